@@ -34,7 +34,7 @@ use crate::metrics;
 use crate::metrics::requests::RequestMetrics;
 use crate::quotas::Quotas;
 use crate::settings::Settings;
-use crate::shares::{Persister, PersisterParts, ShareGroups};
+use crate::shares::{DeadLetterWriter, Persister, PersisterParts, ShareGroups};
 use crate::streams_topics::StreamsTopics;
 
 /// The parts of a [`Broker`].
@@ -77,6 +77,7 @@ pub struct Broker {
     /// The way to the state of share partitions.
     pub(crate) persister: Arc<Persister>,
     pub(crate) share_groups: Arc<ShareGroups>,
+    pub(crate) dead_letters: Arc<DeadLetterWriter>,
     /// Internal topics that are created for streams groups.
     pub(crate) streams_topics: StreamsTopics,
     /// The log levels of this process.
@@ -126,6 +127,13 @@ impl Broker {
             topics: topics.clone(),
             random: Arc::clone(&parts.random),
         });
+        let dead_letters = DeadLetterWriter::new(
+            parts.node_id,
+            &parts.replicas,
+            topics.clone(),
+            Arc::clone(&parts.clock),
+            Arc::clone(&parts.random),
+        );
         Self {
             node_id: parts.node_id,
             cluster_id: parts.cluster_id,
@@ -135,6 +143,7 @@ impl Broker {
             transaction_partitions: GatheredRequests::new(Arc::clone(&parts.replicas)),
             persister: Arc::new(persister),
             share_groups: Arc::default(),
+            dead_letters: Arc::new(dead_letters),
             replicas: parts.replicas,
             fetch_sessions,
             producer_ids: ProducerIds::default(),
@@ -348,7 +357,7 @@ impl Broker {
         metrics::text::loading(metrics, &self.replicas)?;
         metrics::coordinators::groups(metrics, &snapshots.groups, &self.replicas)?;
         self.groups.write_metrics(metrics)?;
-        metrics::shares::write(metrics, &self.share_groups)?;
+        metrics::shares::write(metrics, &self.share_groups, &self.dead_letters)?;
         metrics::coordinators::transactions(metrics, &snapshots.transactions)?;
         self.transactions.write_metrics(metrics)?;
         self.transactions.markers().metrics().write(metrics)?;

@@ -49,6 +49,16 @@ impl TopicCreator {
             let most = if self.in_cluster { usize::MAX } else { active };
             names.iter().map(|name| wanted(name, &settings, most)).collect()
         };
+        self.create_as(topics, requester).await;
+    }
+
+    /// Creates a topic with these settings, and the broker's defaults for the rest.
+    pub(crate) async fn create_with(&self, name: &str, configs: &[(&str, &str)]) {
+        self.create_as(vec![topic(name, (-1, -1), configs)], Requester::BROKER).await;
+    }
+
+    async fn create_as(&self, topics: Vec<CreatableTopic>, requester: Requester<'_>) {
+        let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
         let request =
             CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
         let body = RequestBody::CreateTopics(Box::new(request));
@@ -71,12 +81,8 @@ const MIN_ISR: i32 = 2;
 fn wanted(name: &str, settings: &Settings, most_replicas: usize) -> CreatableTopic {
     let most = i16::try_from(most_replicas).unwrap_or(i16::MAX).max(1);
     let replicas = |given: Option<i16>| given.unwrap_or(INTERNAL_REPLICAS.min(most));
-    let topic = |num_partitions, replication_factor, configs: &[(&str, &str)]| CreatableTopic {
-        name: name.to_owned(),
-        num_partitions,
-        replication_factor,
-        configs: configs.iter().map(|(name, value)| config(name, value)).collect(),
-        ..CreatableTopic::default()
+    let topic = |partitions, replicas, configs: &[(&str, &str)]| {
+        topic(name, (partitions, replicas), configs)
     };
     match name {
         OFFSETS_TOPIC => topic(
@@ -122,6 +128,20 @@ fn wanted(name: &str, settings: &Settings, most_replicas: usize) -> CreatableTop
             )
         }
         _ => topic(-1, -1, &[]),
+    }
+}
+
+fn topic(
+    name: &str,
+    (partitions, replicas): (i32, i16),
+    configs: &[(&str, &str)],
+) -> CreatableTopic {
+    CreatableTopic {
+        name: name.to_owned(),
+        num_partitions: partitions,
+        replication_factor: replicas,
+        configs: configs.iter().map(|(name, value)| config(name, value)).collect(),
+        ..CreatableTopic::default()
     }
 }
 

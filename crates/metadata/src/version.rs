@@ -38,8 +38,10 @@ pub const SUPPORTED_FEATURES: [(&str, VersionRange); 7] = [
     (TRANSACTION_VERSION, VersionRange { min: 0, max: 2 }),
 ];
 
-/// Features of which this version supports the levels, and does not serve the APIs: other nodes of the cluster may.
-pub const UNSERVED_FEATURES: [&str; 1] = [SHARE_VERSION];
+/// The mark by which a broker's registration says that it serves Ottla's own keys of groups. No cluster has a level of this
+/// feature, and Kafka's controllers keep unknown features whose range includes 0.
+pub const OWN_GROUP_KEYS_MARK: (&str, VersionRange) =
+    ("ottla.group.keys", VersionRange { min: 0, max: 1 });
 
 /// The levels that a new cluster begins with, in the order in which Kafka writes them.
 pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [

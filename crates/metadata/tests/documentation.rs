@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use ottla_metadata::config::Update;
 use ottla_metadata::config::broker::{self, BrokerKey, absent};
-use ottla_metadata::config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS};
+use ottla_metadata::config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_GROUP_KEYS};
 use ottla_metadata::config::requirements::GUARDS;
 use ottla_metadata::config::topic::TOPIC_KEYS;
 use ottla_settings::page::{rows, rows_with};
@@ -87,6 +87,8 @@ fn wanted() -> String {
         &rows_with("falls back to", topics),
         "\n## Group\n\n",
         &rows_with("falls back to", groups),
+        "\nThese are Ottla's own ([queues.md](queues.md)). They are refused while a broker of Apache Kafka is registered.\n\n",
+        &rows(OWN_GROUP_KEYS.iter().map(|entry| &entry.key)),
         "\n## Subscription to client metrics\n\n",
         &rows(CLIENT_METRICS_KEYS),
         "\n## Keys of Apache Kafka without a part here\n\n\

@@ -12,7 +12,7 @@ use ottla_coordinator_runtime::{
 };
 use ottla_metadata::config::broker::authorizer::AUTHORIZER;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
-use ottla_metadata::version::TRANSACTION_VERSION;
+use ottla_metadata::version::{OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TRANSACTION_VERSION};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::{
     BrokerListener, DirectorySettings, FetcherConfig, LoadError, ReplicaManager,
@@ -124,7 +124,8 @@ impl RunningBroker {
             rack: config.text("broker.rack").map(str::to_owned),
             ..registration_request!(
                 broker_registration_request::BrokerRegistrationRequest,
-                advertised
+                advertised,
+                SUPPORTED_FEATURES.iter().chain([&OWN_GROUP_KEYS_MARK])
             )
         };
         let metadata_directory = storage.metadata_directory.clone();

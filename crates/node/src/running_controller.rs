@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_broker::Broker;
+use ottla_metadata::version::SUPPORTED_FEATURES;
 use ottla_wire::Uuid;
 use ottla_wire::messages::ControllerRegistrationRequest;
 use tokio::task::JoinHandle;
@@ -52,7 +53,8 @@ impl RunningController {
             incarnation_id: Uuid::from_bytes(random_id(environment.random.as_ref())),
             ..registration_request!(
                 controller_registration_request::ControllerRegistrationRequest,
-                source.endpoints
+                source.endpoints,
+                SUPPORTED_FEATURES.iter()
             )
         };
         let registering = keep_registered(registration, Arc::clone(quorum), metadata.channel());

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::dead_letters::Cause;
 use crate::share_partition::SharePartition;
-use crate::storage::StoredState;
-use crate::window::{Outcome, State};
+use crate::window::{Ending, Outcome, State};
 
 /// A member's decision on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,20 +131,18 @@ impl SharePartition {
         }
         let limits = self.limits;
         self.window.update(first, last_offset, |run| {
-            let is_last = run.deliveries >= limits.deliveries_max;
             let State::Acquired(lock) = &mut run.state else { return };
-            let state = match kind {
+            let ending = match kind {
                 AcknowledgeType::Renew => {
                     lock.until = Some(now + limits.lock_duration);
                     return;
                 }
-                AcknowledgeType::Accept => StoredState::Acknowledged,
-                AcknowledgeType::Release if !is_last => StoredState::Available,
-                AcknowledgeType::Release | AcknowledgeType::Reject | AcknowledgeType::Gap => {
-                    StoredState::Archived
-                }
+                AcknowledgeType::Accept => Ending::Acknowledged,
+                AcknowledgeType::Release => limits.released(run.deliveries),
+                AcknowledgeType::Reject => limits.given_up(Cause::Rejected),
+                AcknowledgeType::Gap => Ending::Archived,
             };
-            lock.outcome = Some(Outcome { state, write });
+            lock.outcome = Some(Outcome { ending, write });
             run.is_unsaved = true;
         });
         kind != AcknowledgeType::Renew

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::share_partition::{Limits, SharePartition};
+use crate::limits::Limits;
+use crate::order::HeldBack;
+use crate::share_partition::SharePartition;
+use crate::storage::give_back;
 use crate::window::{Lock, Run, State};
 
 /// Deliveries from which on records are given out in smaller parts, at the least.
@@ -45,7 +48,10 @@ struct Acquired<'a> {
     wish: &'a Acquisition,
     limits: Limits,
     now: Duration,
+    held: HeldBack,
     left: i64,
+    /// Records that may still be added to a part of suspicious ones.
+    part_left: Option<i64>,
     ranges: Vec<AcquiredRange>,
 }
 
@@ -60,8 +66,9 @@ impl SharePartition {
         batches: &[LogBatch],
         now: Duration,
     ) -> Vec<AcquiredRange> {
-        let (limits, left) = (self.limits, wish.records_max);
-        let mut acquired = Acquired { wish, limits, now, left, ranges: Vec::new() };
+        let (limits, held, left) = (self.limits, self.held_back(), wish.records_max);
+        let mut acquired =
+            Acquired { wish, limits, now, held, left, part_left: None, ranges: Vec::new() };
         let mut next = wish.fetch_offset;
         for batch in batches {
             // A full window takes no new offsets, but those in it can be acquired again.
@@ -69,6 +76,7 @@ impl SharePartition {
                 true => batch.last_offset,
                 false => batch.last_offset.min(self.window.end() - 1),
             };
+            let last = last.min(acquired.held.from - 1);
             if acquired.left <= 0 || last < next {
                 break;
             }
@@ -86,6 +94,10 @@ impl SharePartition {
                 break;
             }
         }
+        for range in acquired.ranges.iter().filter(|range| range.delivery_count == 1) {
+            let (first, last) = (range.first_offset, range.last_offset);
+            self.window.update(first, last, |run| run.range_records = last - first + 1);
+        }
         self.advance();
         acquired.ranges
     }
@@ -93,24 +105,25 @@ impl SharePartition {
     /// Gives out the available records of one batch. Returns false when the member should get no others.
     fn acquire_batch(&mut self, first: i64, batch: &LogBatch, acquired: &mut Acquired<'_>) -> bool {
         let mut next = first;
-        while let Some((first, run)) = self.window.ready_from(next)
+        while let Some((first, last, run)) = self.next_free(next, &acquired.held)
             && first <= batch.last_offset
         {
-            let (last, deliveries) = (run.last.min(batch.last_offset), run.deliveries);
+            let (last, deliveries) = (last.min(batch.last_offset), run.deliveries);
+            let part = acquired.limits.part_of(run.range_records, deliveries);
             next = last + 1;
             if deliveries >= acquired.limits.deliveries_max {
                 // The limit was lowered meanwhile.
-                self.window.update(first, last, |run| {
-                    (run.state, run.is_unsaved) = (State::Archived, true);
-                });
+                self.window
+                    .update(first, last, |run| give_back(run, &acquired.limits, acquired.now));
                 self.is_due = true;
                 continue;
             }
-            let batch_records = batch.last_offset - batch.first_offset + 1;
-            let part = acquired.limits.part_of(batch_records, deliveries);
-            if part.is_some() && !acquired.ranges.is_empty() {
-                return false;
-            }
+            // A part of suspicious records is all that a member gets.
+            let part = match (part, acquired.part_left) {
+                (part, None) if part.is_none() || acquired.ranges.is_empty() => part,
+                (Some(_), Some(left)) if acquired.goes_on_with(first, deliveries + 1) => Some(left),
+                _ => return false,
+            };
             let mut last = last.min(first + part.unwrap_or(i64::MAX - first) - 1);
             if acquired.wish.is_exact {
                 last = last.min(first + acquired.left - 1);
@@ -118,11 +131,25 @@ impl SharePartition {
             acquired.left -= last - first + 1;
             self.window.update(first, last, |run| acquired.take(run));
             acquired.note(first, last, deliveries + 1);
-            if part.is_some() || (acquired.wish.is_exact && acquired.left <= 0) {
+            acquired.part_left = part.map(|part| part - (last - first + 1));
+            if acquired.part_left == Some(0) || (acquired.wish.is_exact && acquired.left <= 0) {
                 return false;
             }
         }
         true
+    }
+
+    /// The next neighbouring records from an offset on that can be acquired: first and last offset, and their run.
+    pub(crate) fn next_free(&self, mut next: i64, held: &HeldBack) -> Option<(i64, i64, &Run)> {
+        while let Some((first, run)) = self.window.ready_from(next)
+            && first < held.from
+        {
+            if let Some((first, last)) = held.first_free(first, run.last) {
+                return Some((first, last, run));
+            }
+            next = run.last + 1;
+        }
+        None
     }
 
     /// Notes that offsets have no records. What a member holds there is left to it.
@@ -153,12 +180,19 @@ impl Acquired<'_> {
         });
     }
 
+    /// True when records lie right behind the last acquired ones, and have had as many deliveries.
+    fn goes_on_with(&self, first_offset: i64, delivery_count: i16) -> bool {
+        self.ranges.last().is_some_and(|last| {
+            last.last_offset + 1 == first_offset && last.delivery_count == delivery_count
+        })
+    }
+
     /// Adds acquired records to the last range, or begins another one.
     fn note(&mut self, first_offset: i64, last_offset: i64, delivery_count: i16) {
+        let goes_on = self.goes_on_with(first_offset, delivery_count);
         match self.ranges.last_mut() {
             Some(last)
-                if last.last_offset + 1 == first_offset
-                    && last.delivery_count == delivery_count
+                if goes_on
                     && last.last_offset - last.first_offset + 1 < self.wish.range_records =>
             {
                 last.last_offset = last_offset;
@@ -171,9 +205,9 @@ impl Acquired<'_> {
 impl Limits {
     /// The number of records to give out at once after so many deliveries; `None` for as many as there are.
     ///
-    /// One bad record keeps its whole batch from being accepted. So a batch that comes back again and again is given
+    /// One bad record keeps its whole range from being accepted. So a range that comes back again and again is given
     /// out in halves, quarters and so on, and a record on its last attempt alone.
-    fn part_of(&self, batch_records: i64, deliveries: i16) -> Option<i64> {
+    fn part_of(&self, range_records: i64, deliveries: i16) -> Option<i64> {
         let suspicious_from = SUSPICIOUS_MIN.max((self.deliveries_max + 1) / 2);
         if deliveries < suspicious_from {
             return None;
@@ -182,7 +216,7 @@ impl Limits {
             return Some(1);
         }
         let halvings = u32::from((deliveries - suspicious_from).unsigned_abs()) + 1;
-        Some(batch_records.checked_shr(halvings).unwrap_or(0).max(1))
+        Some(range_records.checked_shr(halvings).unwrap_or(0).max(1))
     }
 }
 
@@ -191,13 +225,10 @@ mod tests {
     use super::*;
     use crate::{AcknowledgeType, Acknowledgement, StoredWindow};
 
-    const LIMITS: Limits = Limits {
-        deliveries_max: 5,
-        in_flight_max: 20,
-        lock_duration: Duration::from_secs(1),
-        may_renew: false,
-        backoff: Duration::ZERO,
-    };
+    fn partition() -> SharePartition {
+        let limits = Limits { in_flight_max: 20, ..Limits::default() };
+        SharePartition::load(StoredWindow::default(), limits)
+    }
 
     /// Batches of ten records.
     fn tens(count: i64) -> Vec<LogBatch> {
@@ -226,7 +257,7 @@ mod tests {
 
     #[test]
     fn batches_are_whole_unless_the_number_of_records_is_exact() {
-        let mut partition = SharePartition::load(StoredWindow::default(), LIMITS);
+        let mut partition = partition();
         assert_eq!(acquire(&mut partition, &tens(4), 3, true), [(0, 2, 1)]);
         assert_eq!(acquire(&mut partition, &tens(4), 12, false), [(3, 19, 1)]);
         // The window is full.
@@ -235,9 +266,13 @@ mod tests {
 
     #[test]
     fn records_that_come_back_are_given_out_in_smaller_parts() {
-        let mut partition = SharePartition::load(StoredWindow::default(), LIMITS);
+        let mut partition = partition();
+        // Parts are those of the range, whatever batches it has in the log.
+        let batch =
+            |(first_offset, last_offset)| LogBatch { first_offset, last_offset, has_records: true };
+        let batches = [(0, 1), (2, 2), (3, 9)].map(batch);
         let mut next = || {
-            let ranges = acquire(&mut partition, &tens(1), 100, false);
+            let ranges = acquire(&mut partition, &batches, 100, false);
             for (first_offset, last_offset, _) in &ranges {
                 let (first_offset, last_offset) = (*first_offset, *last_offset);
                 let kind = AcknowledgeType::Release;
@@ -250,7 +285,7 @@ mod tests {
         };
         let all: Vec<_> = (0..8).flat_map(|_| next()).collect();
         let whole = [(0, 9, 1), (0, 9, 2), (0, 9, 3)];
-        // Half of the batch; then each on its last attempt, and alone.
+        // Half of the range; then each on its last attempt, and alone.
         let parts = [(0, 4, 4), (0, 0, 5), (1, 1, 5), (2, 2, 5), (3, 3, 5)];
         assert_eq!(all, [whole.as_slice(), &parts].concat());
     }

@@ -1,29 +1,18 @@
-//! A share partition: its limits, the log's start, time, and members that leave.
+//! A share partition: the log's start, time, and members that leave.
 
 use std::time::Duration;
 
+use crate::limits::Limits;
+use crate::order::Keys;
 use crate::storage::{WriteOut, give_back};
 use crate::window::{State, Window};
 
-/// Limits of a share group.
+/// Neighbouring records that were given back, and the time until they are offered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// How often a record is given out before it is given up (`share.delivery.count.limit`).
-    pub deliveries_max: i16,
-    /// Offsets in flight beyond which no new records are acquired (`share.partition.max.record.locks`).
-    pub in_flight_max: i64,
-    /// Time of a member for the records that it acquires (`share.record.lock.duration.ms`).
-    pub lock_duration: Duration,
-    /// True when members may ask for more time (`share.renew.acknowledge.enable`).
-    pub may_renew: bool,
-    /// Pause before a record that was given back is offered again. Kafka has none.
-    pub backoff: Duration,
-}
-
-impl Limits {
-    pub(crate) fn backoff_end(&self, now: Duration) -> Option<Duration> {
-        (!self.backoff.is_zero()).then(|| now + self.backoff)
-    }
+pub struct Pause {
+    pub first_offset: i64,
+    pub last_offset: i64,
+    pub left: Duration,
 }
 
 /// The records of one partition that a share group has in flight.
@@ -31,6 +20,7 @@ impl Limits {
 pub struct SharePartition {
     pub(crate) window: Window,
     pub(crate) limits: Limits,
+    pub(crate) keys: Keys,
     pub(crate) next_write: u64,
     pub(crate) out: Option<WriteOut>,
     /// True when something has changed that a write should carry.
@@ -40,6 +30,9 @@ pub struct SharePartition {
 impl SharePartition {
     /// Puts limits in force that the group's configuration has now.
     pub fn set_limits(&mut self, limits: Limits) {
+        if !limits.is_ordered {
+            self.keys = Keys::default();
+        }
         self.limits = limits;
     }
 
@@ -55,10 +48,13 @@ impl SharePartition {
         self.window.len()
     }
 
-    /// The offset of the next record to acquire. `None` while the window is full.
+    /// The offset of the next record to acquire. `None` while the window is full, or all records wait for others.
     #[must_use]
     pub fn fetch_offset(&self) -> Option<i64> {
-        self.window.first_ready().or_else(|| self.has_room().then(|| self.window.end()))
+        let held = self.held_back();
+        let end = self.window.end();
+        let ready = self.next_free(self.window.start(), &held).map(|(first, ..)| first);
+        ready.or_else(|| (self.has_room() && end < held.from).then_some(end))
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -101,6 +97,31 @@ impl SharePartition {
         }
         self.is_due |= is_due;
         is_ready
+    }
+
+    /// The pauses that are not over. They are not part of the stored state.
+    #[must_use]
+    pub fn pauses(&self, now: Duration) -> Vec<Pause> {
+        let runs = self.window.between(self.window.start(), self.window.end());
+        let pauses = runs.filter_map(|(first_offset, run)| {
+            let State::Available { from: Some(from) } = run.state else { return None };
+            Some(Pause { first_offset, last_offset: run.last, left: from.checked_sub(now)? })
+        });
+        pauses.collect()
+    }
+
+    /// Goes on with a pause that began before the state was loaded.
+    pub fn resume(&mut self, pause: &Pause, now: Duration) {
+        let first = pause.first_offset.max(self.window.start());
+        let last = pause.last_offset.min(self.window.end() - 1);
+        if first > last {
+            return;
+        }
+        self.window.update(first, last, |run| {
+            if let State::Available { from } = &mut run.state {
+                *from = Some(now + pause.left);
+            }
+        });
     }
 
     /// Gives back what a member holds, after its session has ended. Returns true if there was anything.

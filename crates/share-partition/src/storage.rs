@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use crate::share_partition::{Limits, SharePartition};
+use crate::dead_letters::Cause;
+use crate::limits::Limits;
+use crate::order::Keys;
+use crate::share_partition::SharePartition;
 use crate::window::{Outcome, Run, State, Window};
 
 /// State of a record, as it is stored.
@@ -84,21 +87,28 @@ impl SharePartition {
             if batch.first_offset > window.end() {
                 window.push(Run::fresh(batch.first_offset - 1));
             }
+            let deliveries = batch.delivery_count;
             let state = match batch.state {
                 StoredState::Available => State::Available { from: None },
                 StoredState::Acknowledged => State::Acknowledged,
-                StoredState::Archiving | StoredState::Archived => State::Archived,
+                // The cause is not stored. Kafka guesses in the same way.
+                StoredState::Archiving if deliveries >= limits.deliveries_max => {
+                    State::Archiving(Cause::DeliveryLimit)
+                }
+                StoredState::Archiving => State::Archiving(Cause::Rejected),
+                StoredState::Archived => State::Archived,
             };
-            let deliveries = batch.delivery_count;
-            window.push(Run { last: batch.last_offset, state, deliveries, is_unsaved: false });
+            let (last, range_records) =
+                (batch.last_offset, batch.last_offset - batch.first_offset + 1);
+            window.push(Run { last, state, deliveries, range_records, is_unsaved: false });
         }
         window.advance(i64::MAX);
-        Self { window, limits, next_write: 0, out: None, is_due: false }
+        Self { window, limits, keys: Keys::default(), next_write: 0, out: None, is_due: false }
     }
 
     /// The next write, unless one is out or nothing has changed.
     pub fn take_write(&mut self) -> Option<Write> {
-        if self.out.is_some() || !self.is_due {
+        if !self.has_write() {
             return None;
         }
         self.is_due = false;
@@ -147,12 +157,26 @@ impl SharePartition {
     pub(crate) fn advance(&mut self) {
         let first_out = self.out.as_ref().and_then(|out| out.ranges.first());
         self.window.advance(first_out.map_or(i64::MAX, |(first, _)| *first));
+        self.keys.start_at(self.window.start());
     }
 
-    /// True while a write is out, or there is something to write.
+    /// True when the stored state has the last change of a run.
+    pub(crate) fn is_stored(&self, first: i64, run: &Run) -> bool {
+        let out = self.out.as_ref().map_or(&[][..], |out| &out.ranges);
+        let next = out.get(out.partition_point(|(_, last)| *last < first));
+        !run.is_unsaved && next.is_none_or(|(first_out, _)| *first_out > run.last)
+    }
+
+    /// True when [`SharePartition::take_write`] has a write.
+    #[must_use]
+    pub fn has_write(&self) -> bool {
+        self.out.is_none() && self.is_due
+    }
+
+    /// True while a write is out, there is something to write, or a dead letter is due.
     #[must_use]
     pub fn has_unstored_changes(&self) -> bool {
-        self.out.is_some() || self.is_due
+        self.out.is_some() || self.is_due || self.window.archiving().next().is_some()
     }
 }
 
@@ -163,7 +187,9 @@ fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: 
         return;
     };
     match lock.outcome.filter(|outcome| outcome.write == number) {
-        Some(Outcome { state, .. }) if is_stored => settle(run, state, limits, now),
+        Some(Outcome { ending, .. }) if is_stored => {
+            run.state = limits.state_after(ending, run.deliveries, now);
+        }
         Some(_) if lock.until.is_some() => lock.outcome = None,
         Some(_) => give_back(run, limits, now),
         // Given back and acquired again meanwhile.
@@ -171,21 +197,9 @@ fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: 
     }
 }
 
-/// Ends a delivery as its member has decided.
-fn settle(run: &mut Run, state: StoredState, limits: &Limits, now: Duration) {
-    run.state = match state {
-        StoredState::Available => State::Available { from: limits.backoff_end(now) },
-        StoredState::Acknowledged => State::Acknowledged,
-        StoredState::Archiving | StoredState::Archived => State::Archived,
-    };
-}
-
-/// Ends a delivery without an outcome: the records are available again, or archived at the delivery limit.
+/// Ends a delivery without an outcome: the records are available again, or given up at the delivery limit.
 pub(crate) fn give_back(run: &mut Run, limits: &Limits, now: Duration) {
-    run.state = match run.deliveries >= limits.deliveries_max {
-        true => State::Archived,
-        false => State::Available { from: limits.backoff_end(now) },
-    };
+    run.state = limits.state_after(limits.released(run.deliveries), run.deliveries, now);
     run.is_unsaved = true;
 }
 
@@ -228,8 +242,7 @@ mod tests {
             deliveries_max: 1,
             in_flight_max: 10,
             lock_duration: second,
-            may_renew: false,
-            backoff: Duration::ZERO,
+            ..Limits::default()
         };
         let mut partition = SharePartition::load(StoredWindow::default(), limits);
         let wish = Acquisition {

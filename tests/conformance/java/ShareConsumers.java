@@ -8,8 +8,7 @@ import java.util.Set;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
-import org.apache.kafka.clients.admin.FeatureUpdate;
-import org.apache.kafka.clients.admin.UpdateFeaturesOptions;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
@@ -73,6 +72,35 @@ final class ShareConsumers {
                 Judge.equal(Map.of("accept", 1, "release", 5, "reject", 1), counts, "deliveries");
             }
         });
+        judge.test("share group: rejected and exhausted records become dead letters", () -> {
+            String letters = Cluster.unique("dlq.letters");
+            var allowed = Map.of("errors.deadletterqueue.group.enable", "true");
+            cluster.admin.createTopics(List.of(new NewTopic(letters, 1, (short) 1).configs(allowed))).all().get();
+            String group = group(cluster, "errors.deadletterqueue.topic.name", letters,
+                "errors.deadletterqueue.copy.record.enable", "true", "share.delivery.count.limit", "2");
+            String topic = cluster.create("failing", 1);
+            Cluster.send(topic, List.of("accept", "reject", "release"));
+            try (var consumer = consumer(group)) {
+                consumer.subscribe(List.of(topic));
+                for (int count : List.of(3, 1)) {
+                    for (var record : take(consumer, count)) {
+                        consumer.acknowledge(record, AcknowledgeType.valueOf(new String(record.value()).toUpperCase()));
+                    }
+                    consumer.commitSync();
+                }
+                List<String> found = new ArrayList<>();
+                for (var letter : Cluster.readAll(letters, 2)) {
+                    StringBuilder text = new StringBuilder(new String(letter.value()));
+                    letter.headers().forEach(header -> text.append(" " + header.key() + "=" + new String(header.value())));
+                    found.add(text.toString().replace("__dlq.errors.", ""));
+                }
+                String form = "%s topic=" + topic + " partition=0 offset=%d group=" + group + " delivery.count=%d message=%s";
+                var expected = Set.of(
+                    form.formatted("reject", 1, 1, "Offset rejected by client."),
+                    form.formatted("release", 2, 2, "Offset delivery count exceeded the threshold."));
+                Judge.equal(expected, new HashSet<>(found), "dead letters");
+            }
+        });
         judge.test("share group: a member that leaves gives its records back", () -> {
             String group = group(cluster);
             String topic = cluster.create("left", 1);
@@ -106,14 +134,14 @@ final class ShareConsumers {
     }
 
     /** A share group that begins at the start of its topics. */
-    private static String group(Cluster cluster) throws Exception {
-        var update = Map.of("share.version", new FeatureUpdate((short) 1, FeatureUpdate.UpgradeType.UPGRADE));
-        var level = cluster.admin.describeFeatures().featureMetadata().get().finalizedFeatures().get("share.version");
-        if (level == null) cluster.admin.updateFeatures(update, new UpdateFeaturesOptions()).all().get();
+    private static String group(Cluster cluster, String... configs) throws Exception {
         String group = Cluster.unique("queue");
         var resource = new ConfigResource(ConfigResource.Type.GROUP, group);
-        var earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
-        cluster.admin.incrementalAlterConfigs(Map.of(resource, List.of(earliest))).all().get();
+        Map<String, String> settings = Cluster.pairs((Object[]) configs);
+        settings.put("share.auto.offset.reset", "earliest");
+        List<AlterConfigOp> changes = new ArrayList<>();
+        settings.forEach((key, value) -> changes.add(new AlterConfigOp(new ConfigEntry(key, value), AlterConfigOp.OpType.SET)));
+        cluster.admin.incrementalAlterConfigs(Map.of(resource, changes)).all().get();
         return group;
     }
 

@@ -124,9 +124,8 @@ log.dirs={self.folder}/broker
 offsets.topic.replication.factor=1
 {own}""")
         # The levels of a fresh Ottla. With eligible leader replicas every topic shows min.insync.replicas.
-        absent = [f"{name}.version=0" for name in ("eligible.leader.replicas", "share")]
         self.run("storage", ["format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", str(config),
-                             *(word for level in absent for word in ("-f", level))])
+                             "-f", "eligible.leader.replicas.version=0"])
         self.run("broker", [str(config)])
         for _ in range(3000):
             with socket.socket() as probe:

@@ -4,12 +4,29 @@ use std::fmt;
 
 use ottla_coordinator_runtime::metrics::Families;
 
-use crate::shares::ShareGroups;
+use crate::shares::{DeadLetterWriter, ShareGroups};
 
-/// Writes the numbers of sessions, and of records in flight.
-pub(crate) fn write(metrics: &mut Families<'_>, groups: &ShareGroups) -> fmt::Result {
+/// Writes the numbers of sessions, of acknowledgements, of records in flight and of dead letters.
+pub(crate) fn write(
+    metrics: &mut Families<'_>,
+    groups: &ShareGroups,
+    dead_letters: &DeadLetterWriter,
+) -> fmt::Result {
+    const GROUPS: &str = "kafka_server_sharegroupmetrics_";
     const SESSIONS: &str = "kafka_server_sharesessioncache_";
     const PARTITIONS: &str = "kafka_server_sharepartitionmetrics_";
+    let acknowledged = groups.acknowledged().map(|(kind, count)| ([("acktype", kind)], count));
+    let name = format!("{GROUPS}recordacknowledgements");
+    metrics.counters(
+        &name,
+        "Records that members of share groups have acknowledged",
+        acknowledged,
+    )?;
+    let (written, failed) = dead_letters.counts();
+    let name = format!("{GROUPS}deadletterqueuerecordcount");
+    metrics.counter(&name, "Dead letters that this broker has written", written)?;
+    let name = format!("{GROUPS}deadletterqueuefailedrecordcount");
+    metrics.counter(&name, "Records that were archived without their dead letter", failed)?;
     let (sessions, partitions) = groups.session_counts();
     let name = format!("{SESSIONS}sharesessionscount");
     metrics.gauge(&name, "Members of share groups that fetch from this broker", sessions)?;

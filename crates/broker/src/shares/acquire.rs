@@ -9,13 +9,29 @@ use ottla_replicas::{Fetch, Fetched, PartitionRequest};
 use ottla_share_partition::{Acquisition, LogBatch, SharePartition};
 use ottla_wire::ErrorCode;
 
+use super::keys::read_keys;
 use super::leader::{AcquiredRecords, ShareFetch, ShareLeader};
+use super::unpack::unreadable;
 
 /// Reads of the log for one fetch: each that finds no record passes a range without any.
 const READS_MAX: usize = 16;
 
 /// Batches whose headers are read at once, so that a large read of tiny batches costs little when few are wanted.
 const BATCHES_MAX: usize = 10_000;
+
+/// The limits of one read of the log.
+#[derive(Clone, Copy)]
+pub(super) struct Extent {
+    pub bytes_max: usize,
+    pub records_max: i64,
+}
+
+/// Batches of the log, at least one.
+pub(super) struct LogBatches {
+    pub slice: FileSlice,
+    pub borders: Vec<LogBatch>,
+    pub places: Vec<SliceBatch>,
+}
 
 /// Acquires records for a member. `None` when there are none now.
 pub(super) fn acquire(
@@ -26,25 +42,23 @@ pub(super) fn acquire(
     now: Duration,
 ) -> Result<Option<AcquiredRecords>, ErrorCode> {
     for _ in 0..READS_MAX {
-        let Some(fetch_offset) = records.fetch_offset() else { return Ok(None) };
-        let found = match read(leader, fetch_offset, isolation, fetch.bytes_max) {
-            Err(ErrorCode::OffsetOutOfRange) => {
-                let log_start = leader.partition().log_offsets()?.log_start;
-                if log_start <= fetch_offset {
-                    return Ok(None);
-                }
-                records.log_starts_at(log_start);
+        let has_new_keys = read_keys(leader, records, isolation)?;
+        let Some(fetch_offset) = records.fetch_offset() else {
+            if has_new_keys {
                 continue;
             }
-            found => found?,
-        };
-        records.log_starts_at(found.offsets.log_start);
-        let Some(slice) = found.slice.filter(|slice| !slice.is_empty()) else { return Ok(None) };
-        let aborted = found.aborted_transactions.unwrap_or_default();
-        let (log_batches, places) = batches(&slice, fetch_offset, fetch.records_max, aborted)?;
-        if log_batches.is_empty() {
             return Ok(None);
-        }
+        };
+        let extent = Extent { bytes_max: fetch.bytes_max, records_max: fetch.records_max };
+        let start_offset = records.start_offset();
+        let Some(LogBatches { slice, borders, places }) =
+            read_batches(leader, records, fetch_offset, isolation, extent)?
+        else {
+            if records.start_offset() > start_offset {
+                continue;
+            }
+            return Ok(None);
+        };
         let wish = Acquisition {
             member: Arc::clone(&fetch.member_id),
             fetch_offset,
@@ -52,7 +66,7 @@ pub(super) fn acquire(
             range_records: fetch.range_records,
             is_exact: fetch.is_exact,
         };
-        let ranges = records.acquire(&wish, &log_batches, now);
+        let ranges = records.acquire(&wish, &borders, now);
         if let (Some(first), Some(last)) = (ranges.first(), ranges.last()) {
             let begin = places.partition_point(|at| at.header.last_offset() < first.first_offset);
             let end = places.partition_point(|at| at.header.base_offset <= last.last_offset);
@@ -63,6 +77,29 @@ pub(super) fn acquire(
     // There is more to pass: the fetch looks again, and others get their turn before.
     leader.waiters().changed();
     Ok(None)
+}
+
+/// Finds the batches from an offset on, and tells the share partition where the log starts. `None` at the end of the log,
+/// and before its start.
+pub(super) fn read_batches(
+    leader: &ShareLeader,
+    records: &mut SharePartition,
+    offset: i64,
+    isolation: Isolation,
+    extent: Extent,
+) -> Result<Option<LogBatches>, ErrorCode> {
+    let found = match read(leader, offset, isolation, extent.bytes_max) {
+        Err(ErrorCode::OffsetOutOfRange) => {
+            records.log_starts_at(leader.partition().log_offsets()?.log_start);
+            return Ok(None);
+        }
+        found => found?,
+    };
+    records.log_starts_at(found.offsets.log_start);
+    let Some(slice) = found.slice.filter(|slice| !slice.is_empty()) else { return Ok(None) };
+    let aborted = found.aborted_transactions.unwrap_or_default();
+    let (borders, places) = batches(&slice, offset, extent.records_max, aborted)?;
+    Ok((!borders.is_empty()).then_some(LogBatches { slice, borders, places }))
 }
 
 /// Finds the log's records from an offset on.
@@ -101,10 +138,7 @@ fn batches(
     let (mut borders, mut places) = (Vec::new(), Vec::new());
     let mut found = 0;
     for batch in slice.batches().take(BATCHES_MAX) {
-        let batch = batch.map_err(|error| {
-            tracing::error!(%error, "cannot read records for a share group");
-            ErrorCode::KafkaStorageError
-        })?;
+        let batch = batch.map_err(unreadable)?;
         let (first_offset, last_offset) = (batch.header.base_offset, batch.header.last_offset());
         let has_records = !transactions.hide(&batch);
         if last_offset < fetch_offset {

@@ -5,16 +5,26 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ottla_metadata::config::ShareGroupConfig;
 use ottla_replicas::Partition;
+use ottla_share_partition::{AcknowledgeType, Acknowledgement};
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
-use super::leader::{LeaderParts, ShareLeader};
+use super::keeper::Keeper;
+use super::leader::{LeaderParts, LeftPauses, ShareLeader};
 use super::sessions::{Member, OpenedSession, PartitionId, SessionRequest, Sessions};
 use crate::broker::Broker;
+
+/// The kinds of acknowledgements that are counted, with Kafka's names.
+const COUNTED: [(AcknowledgeType, &str); 4] = [
+    (AcknowledgeType::Accept, "Accept"),
+    (AcknowledgeType::Release, "Release"),
+    (AcknowledgeType::Reject, "Reject"),
+    (AcknowledgeType::Renew, "Renew"),
+];
 
 /// Sessions and share partitions on this broker.
 #[derive(Debug, Default)]
@@ -22,12 +32,16 @@ pub(crate) struct ShareGroups {
     /// True once there was a session.
     is_used: AtomicBool,
     registry: Mutex<Registry>,
+    /// Records by the kind of their acknowledgement.
+    acknowledged: [AtomicU64; COUNTED.len()],
 }
 
 #[derive(Debug, Default)]
 struct Registry {
     sessions: Sessions,
     groups: HashMap<Arc<str>, Group>,
+    /// Pauses of groups without members: a record that has crashed the only member must not come back at once.
+    pauses: HashMap<(Arc<str>, PartitionId), LeftPauses>,
 }
 
 #[derive(Debug, Default)]
@@ -94,6 +108,22 @@ impl ShareGroups {
         self.registry.lock().groups.get(group_id)?.leaders.get(&id).map(Arc::clone)
     }
 
+    /// Counts acknowledgements that a share partition has taken.
+    pub fn count(&self, given: &[Acknowledgement]) {
+        for Acknowledgement { first_offset, last_offset, kind } in given {
+            if let Some(at) = COUNTED.iter().position(|(counted, _)| counted == kind) {
+                let records = last_offset.abs_diff(*first_offset).saturating_add(1);
+                self.acknowledged[at].fetch_add(records, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// The number of records for each kind of acknowledgement.
+    pub fn acknowledged(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let counts = self.acknowledged.iter().map(|count| count.load(Ordering::Relaxed));
+        COUNTED.iter().map(|(_, name)| *name).zip(counts)
+    }
+
     /// The number of sessions, and that of the partitions in them.
     pub fn session_counts(&self) -> (usize, usize) {
         self.registry.lock().sessions.counts()
@@ -119,7 +149,7 @@ impl ShareGroups {
     }
 
     /// Forgets a share partition that has ended, and the group with its last one.
-    fn remove(&self, leader: &Arc<ShareLeader>) {
+    pub(super) fn remove(&self, leader: &Arc<ShareLeader>) {
         let mut registry = self.registry.lock();
         let Some(group) = registry.groups.get_mut(leader.group_id()) else { return };
         let id = leader.id();
@@ -133,13 +163,23 @@ impl ShareGroups {
 
     /// Ends a share partition whose state is stored if no member of its group is left. Returns true if it has ended.
     pub(super) fn end_if_unused(&self, leader: &Arc<ShareLeader>) -> bool {
-        let registry = self.registry.lock();
-        let is_unused = !registry.sessions.has_members(leader.group_id()) && leader.end_if_stored();
-        drop(registry);
-        if is_unused {
-            self.remove(leader);
+        let mut registry = self.registry.lock();
+        if registry.sessions.has_members(leader.group_id()) {
+            return false;
         }
-        is_unused
+        let Some(left) = leader.end_if_stored() else { return false };
+        if !left.are_over() {
+            registry.pauses.retain(|_, earlier| !earlier.are_over());
+            registry.pauses.insert((Arc::clone(leader.group_id()), leader.id()), left);
+        }
+        drop(registry);
+        self.remove(leader);
+        true
+    }
+
+    /// Takes the pauses that an earlier leader of a share partition has left on this broker.
+    pub(super) fn take_pauses(&self, leader: &ShareLeader) -> Option<LeftPauses> {
+        self.registry.lock().pauses.remove(&(Arc::clone(leader.group_id()), leader.id()))
     }
 }
 
@@ -220,12 +260,14 @@ impl Broker {
         if let Some(former) = former {
             former.end(ErrorCode::NotLeaderOrFollower);
         }
-        let (persister, clock) = (Arc::clone(&self.persister), Arc::clone(&self.clock));
-        let (groups, keeper) = (Arc::clone(&self.share_groups), Arc::clone(&leader));
-        tokio::spawn(async move {
-            super::keeper::keep(&keeper, &groups, &persister, clock.as_ref()).await;
-            groups.remove(&keeper);
-        });
+        let keeper = Keeper {
+            leader: Arc::clone(&leader),
+            groups: Arc::clone(&self.share_groups),
+            persister: Arc::clone(&self.persister),
+            dead_letters: Arc::clone(&self.dead_letters),
+            clock: Arc::clone(&self.clock),
+        };
+        tokio::spawn(keeper.run());
         Ok(leader)
     }
 }

@@ -1,4 +1,5 @@
-//! Keeps the state of one share partition: loads it, stores what changes, and ends locks in time.
+//! Keeps the state of one share partition: loads it, stores what changes, ends locks in time, and has dead
+//! letters written.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use ottla_world::Clock;
 use tokio::time::{Instant, sleep};
 
 use super::leader::{ShareLeader, Work};
-use super::{Persister, ShareGroups};
+use super::{DeadLetterWriter, Persister, ShareGroups};
 
 /// Pause before changes are written again that could not be stored.
 const RETRY: Duration = Duration::from_secs(1);
@@ -24,17 +25,32 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Start offset of a share partition that nothing was read from yet.
 const NO_START: i64 = -1;
 
-/// Serves a share partition until it ends, or no member of its group is left.
-pub(super) async fn keep(
-    leader: &Arc<ShareLeader>,
-    groups: &ShareGroups,
-    persister: &Persister,
-    clock: &dyn Clock,
-) {
-    if let Err(code) = load(leader, persister, clock).await {
-        leader.end(code);
-        return;
+/// The task of one share partition.
+pub(super) struct Keeper {
+    pub leader: Arc<ShareLeader>,
+    pub groups: Arc<ShareGroups>,
+    pub persister: Arc<Persister>,
+    pub dead_letters: Arc<DeadLetterWriter>,
+    pub clock: Arc<dyn Clock>,
+}
+
+impl Keeper {
+    /// Serves the share partition until it ends, or no member of its group is left.
+    pub async fn run(self) {
+        match load(&self).await {
+            Err(code) => self.leader.end(code),
+            // Acknowledgements do not wait for dead letters.
+            Ok(()) => tokio::select! {
+                () = store(&self) => {}
+                () = self.dead_letters.serve(&self.leader) => {}
+            },
+        }
+        self.groups.remove(&self.leader);
     }
+}
+
+/// Stores one change after the other.
+async fn store(Keeper { leader, groups, persister, .. }: &Keeper) {
     loop {
         match leader.next_work() {
             Work::Ended => return,
@@ -89,11 +105,8 @@ async fn rest(leader: &ShareLeader, until: Option<Instant>) {
 }
 
 /// Reads the state for this leader epoch.
-async fn load(
-    leader: &ShareLeader,
-    persister: &Persister,
-    clock: &dyn Clock,
-) -> Result<(), ErrorCode> {
+async fn load(keeper: &Keeper) -> Result<(), ErrorCode> {
+    let Keeper { leader, groups, persister, clock, .. } = keeper;
     let (topic_id, partition) = leader.id();
     let part = read_share_group_state_request::PartitionData {
         partition,
@@ -119,12 +132,13 @@ async fn load(
     }
     let config = leader.config().ok_or(ErrorCode::NotLeaderOrFollower)?;
     let start_offset = match result.start_offset {
-        NO_START => first_offset(leader, &config, clock)?,
+        NO_START => first_offset(leader, &config, clock.as_ref())?,
         start_offset => start_offset,
     };
     let batches: Option<Vec<StateBatch>> = result.state_batches.iter().map(state_batch).collect();
     let batches = batches.ok_or(ErrorCode::UnknownServerError)?;
-    leader.loaded(result.state_epoch, StoredWindow { start_offset, batches });
+    let stored = StoredWindow { start_offset, batches };
+    leader.loaded(result.state_epoch, stored, groups.take_pauses(leader));
     Ok(())
 }
 

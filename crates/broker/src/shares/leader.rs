@@ -10,7 +10,8 @@ use ottla_log::{FileSlice, Isolation};
 use ottla_metadata::config::ShareGroupConfig;
 use ottla_replicas::{Partition, Waiters};
 use ottla_share_partition::{
-    Acknowledgement, AcquiredRange, Limits, Refusal, SharePartition, StoredWindow, Write,
+    Acknowledgement, AcquiredRange, GivenUp, Limits, Pause, Refusal, SharePartition, StoredWindow,
+    Write,
 };
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
@@ -41,6 +42,8 @@ pub(crate) struct ShareLeader {
     waiters: Arc<Waiters>,
     /// Wakes the keeper.
     has_work: Notify,
+    /// Wakes the writer of dead letters.
+    has_given_up: Notify,
     /// The beginning of this share partition's time.
     since: Instant,
 }
@@ -69,6 +72,21 @@ struct Active {
 struct Waiting {
     write: u64,
     answer: oneshot::Sender<ErrorCode>,
+}
+
+/// The pauses of a share partition that has ended with its group's last session.
+#[derive(Debug)]
+pub(super) struct LeftPauses {
+    state_epoch: i32,
+    ended: Instant,
+    pauses: Vec<Pause>,
+}
+
+impl LeftPauses {
+    pub fn are_over(&self) -> bool {
+        let passed = self.ended.elapsed();
+        self.pauses.iter().all(|pause| pause.left <= passed)
+    }
 }
 
 /// A member's fetch in one share partition.
@@ -126,6 +144,7 @@ impl ShareLeader {
             phase: Mutex::new(Phase::Loading(config)),
             waiters: Arc::default(),
             has_work: Notify::new(),
+            has_given_up: Notify::new(),
             since: Instant::now(),
         }
     }
@@ -183,12 +202,19 @@ impl ShareLeader {
         }
     }
 
-    /// Begins to serve the stored state.
-    pub fn loaded(&self, state_epoch: i32, stored: StoredWindow) {
+    /// Begins to serve the stored state. Pauses go on unless the group's offsets were reset meanwhile.
+    pub(super) fn loaded(&self, state_epoch: i32, stored: StoredWindow, left: Option<LeftPauses>) {
         let mut phase = self.phase.lock();
         let Phase::Loading(config) = &*phase else { return };
+        let mut records = SharePartition::load(stored, limits(config));
+        if let Some(left) = left.filter(|left| left.state_epoch == state_epoch) {
+            let passed = left.ended.elapsed();
+            for pause in left.pauses.into_iter().filter(|pause| pause.left > passed) {
+                records.resume(&Pause { left: pause.left - passed, ..pause }, self.since.elapsed());
+            }
+        }
         let active = Active {
-            records: SharePartition::load(stored, limits(config)),
+            records,
             config: Arc::clone(config),
             state_epoch,
             waiting: Vec::new(),
@@ -200,7 +226,7 @@ impl ShareLeader {
         self.waiters.changed();
     }
 
-    /// Ends it. Whoever waits gets the error.
+    /// Ends it. Acknowledgements that wait get the error.
     pub fn end(&self, code: ErrorCode) {
         let former = std::mem::replace(&mut *self.phase.lock(), Phase::Ended(code));
         if let Phase::Active(active) = former {
@@ -210,16 +236,17 @@ impl ShareLeader {
         self.has_work.notify_one();
     }
 
-    /// Ends it unless something is left to store. Returns true if it has ended.
-    pub fn end_if_stored(&self) -> bool {
+    /// Ends it unless something is left to store. `None` if it goes on.
+    pub(super) fn end_if_stored(&self) -> Option<LeftPauses> {
         let mut phase = self.phase.lock();
-        match &*phase {
-            Phase::Loading(_) => return false,
-            Phase::Active(active) if active.records.has_unstored_changes() => return false,
-            Phase::Active(_) => *phase = Phase::Ended(ErrorCode::NotLeaderOrFollower),
-            Phase::Ended(_) => {}
+        let Phase::Active(active) = &*phase else { return None };
+        if active.records.has_unstored_changes() {
+            return None;
         }
-        true
+        let pauses = active.records.pauses(self.since.elapsed());
+        let left = LeftPauses { state_epoch: active.state_epoch, ended: Instant::now(), pauses };
+        *phase = Phase::Ended(ErrorCode::NotLeaderOrFollower);
+        Some(left)
     }
 
     /// Gives records to a member. `None` when there are none now.
@@ -234,7 +261,9 @@ impl ShareLeader {
         let isolation = isolation(&active.config);
         let found = acquire(self, &mut active.records, isolation, fetch, self.since.elapsed());
         let next = active.records.next_timeout();
-        if next.is_some_and(|next| active.sleeps_until.is_none_or(|until| next < until)) {
+        let is_sooner =
+            next.is_some_and(|next| active.sleeps_until.is_none_or(|until| next < until));
+        if is_sooner || active.records.has_write() {
             self.has_work.notify_one();
         }
         found
@@ -252,7 +281,8 @@ impl ShareLeader {
     pub fn readable_bytes(&self, fetch: &ShareFetch) -> usize {
         let phase = self.phase.lock();
         let Phase::Active(active) = &*phase else { return 0 };
-        let Some(offset) = active.records.fetch_offset() else { return 0 };
+        let unread = || active.records.wanted_keys().map(|wanted| wanted.first_offset);
+        let Some(offset) = active.records.fetch_offset().or_else(unread) else { return 0 };
         let found = super::acquire::read(self, offset, isolation(&active.config), fetch.bytes_max);
         found.map_or(0, |found| found.len())
     }
@@ -330,10 +360,37 @@ impl ShareLeader {
             let mut phase = self.phase.lock();
             let Phase::Active(active) = &mut *phase else { return };
             active.records.written(write, code == ErrorCode::None, self.since.elapsed());
+            if active.records.given_up().next().is_some() {
+                self.has_given_up.notify_one();
+            }
             active.waiting.extract_if(.., |waiting| waiting.write == write).collect()
         };
         answer(ended, code);
         self.waiters.changed();
+    }
+
+    /// Waits until dead letters are due, and returns the first records that need one.
+    pub(super) async fn given_up(
+        &self,
+        ranges_max: usize,
+    ) -> (Vec<GivenUp>, Arc<ShareGroupConfig>) {
+        loop {
+            if let Phase::Active(active) = &*self.phase.lock() {
+                let given_up: Vec<GivenUp> = active.records.given_up().take(ranges_max).collect();
+                if !given_up.is_empty() {
+                    return (given_up, Arc::clone(&active.config));
+                }
+            }
+            self.has_given_up.notified().await;
+        }
+    }
+
+    /// Ends the wait of records for their dead letters.
+    pub(super) fn archive(&self, given_up: &[GivenUp]) {
+        if let Phase::Active(active) = &mut *self.phase.lock() {
+            given_up.iter().for_each(|range| active.records.archive(range));
+        }
+        self.has_work.notify_one();
     }
 }
 
@@ -357,6 +414,9 @@ fn limits(config: &ShareGroupConfig) -> Limits {
         in_flight_max: config.record_locks_max,
         lock_duration: config.lock_duration,
         may_renew: config.may_renew,
-        backoff: Duration::ZERO,
+        backoff: config.backoff,
+        backoff_max: config.backoff_max,
+        has_dead_letters: config.dead_letters.is_some(),
+        is_ordered: config.is_ordered_by_key,
     }
 }

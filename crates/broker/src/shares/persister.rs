@@ -7,7 +7,6 @@
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_coordinator_runtime::{
@@ -24,15 +23,9 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::Random;
 
+use super::retries::Retries;
 use crate::forward::Requester;
 use crate::internal_topics::{SHARE_STATE_TOPIC, TopicCreator};
-
-/// Number of times that a coordinator is asked.
-const ATTEMPTS_MAX: usize = 5;
-/// Pause before the second attempt. Each later one is twice as long.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Names of the connections to a broker. Its answers wait for replicas, and come one after the other on a connection, so
 /// the groups are spread over several.
@@ -154,8 +147,8 @@ impl Persister {
             })
             .collect();
         let mut outcomes: Vec<Option<(Uuid, R::Outcome)>> = vec![None; waiting.len()];
-        let mut pause = PAUSE;
-        for attempt in 1..=ATTEMPTS_MAX {
+        let mut retries = Retries::default();
+        loop {
             self.parts.topics.create_missing(SHARE_STATE_TOPIC, Requester::BROKER).await;
             let answers = waiting.iter().map(|asked| self.ask_once(others, asked));
             for (asked, outcome) in waiting.iter().zip(join_all(answers).await) {
@@ -166,11 +159,9 @@ impl Persister {
                     .as_ref()
                     .is_some_and(|(_, outcome)| is_retriable(R::code(outcome)))
             });
-            if waiting.is_empty() || attempt == ATTEMPTS_MAX {
+            if waiting.is_empty() || !retries.pause(self.parts.random.as_ref()).await {
                 break;
             }
-            tokio::time::sleep(self.jittered(pause)).await;
-            pause = (pause * 2).min(PAUSE_MAX);
         }
         R::response(outcomes.into_iter().flatten().collect())
     }
@@ -204,12 +195,6 @@ impl Persister {
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let leader = topic.partition(partition_for(&key.to_string(), count))?.leader;
         (leader >= 0).then_some(leader)
-    }
-
-    /// A time that is longer or shorter by a fifth at most, so that brokers do not come back together.
-    fn jittered(&self, pause: Duration) -> Duration {
-        let percent = 80 + self.parts.random.below(41);
-        pause * u32::try_from(percent).unwrap_or(100) / 100
     }
 }
 

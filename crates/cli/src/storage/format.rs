@@ -3,12 +3,10 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use ottla_command_line::mode::Mode;
 use ottla_command_line::options::{Arguments, Stop};
 use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::version::UNSERVED_FEATURES;
 use ottla_node::controller::bootstrap::{self, FIRST_SNAPSHOT, listener_name};
 use ottla_node::{MetaProperties, node_id};
 use ottla_tools::features::levels::FeatureLevels;
@@ -27,17 +25,7 @@ pub(super) fn format(arguments: &Arguments, config: &ServerConfig) -> Result<(),
     let quorum = Quorum::choose(arguments, config)?;
     let named = arguments.texts("feature");
     let is_dynamic = matches!(quorum, Quorum::Dynamic(_));
-    let mut levels = FeatureLevels::choose(arguments.text("release-version"), named, is_dynamic)?;
-    if Mode::current() == Mode::Ottla {
-        levels = levels.served_or_named(named);
-        let is_unserved = |(name, _): &&(&str, i16)| UNSERVED_FEATURES.contains(name);
-        for (name, level) in levels.others.iter().filter(is_unserved) {
-            output::warn(format_args!(
-                "a controller of Ottla begins the cluster without {name}; hint: set it once the cluster runs, with \
-                 ottla features upgrade --feature {name}={level}"
-            ));
-        }
-    }
+    let levels = FeatureLevels::choose(arguments.text("release-version"), named, is_dynamic)?;
     let credentials = scram::credentials(arguments.texts("add-scram"), levels.metadata_version)?;
     let node_id = node_id(config).map_err(|error| Stop::refused(error.to_string()))?;
     let format = Format {

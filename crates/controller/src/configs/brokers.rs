@@ -30,9 +30,7 @@ const THREADS: [&str; 9] = [
 ];
 
 /// Keys without a part in this version that Kafka's brokers take at run time: their values are checked only.
-const ELSEWHERE: [Key; 16] = [
-    flag("errors.deadletterqueue.auto.create.topics.enable"),
-    text("errors.deadletterqueue.topic.name.prefix"),
+const ELSEWHERE: [Key; 14] = [
     flag("group.consumer.assignor.offload.enable"),
     flag("group.share.assignor.offload.enable"),
     flag("group.streams.assignor.offload.enable"),
@@ -69,10 +67,6 @@ const fn number(name: &'static str, kind: Kind, least: i64, default: &'static st
 
 const fn flag(name: &'static str) -> Key {
     Key::new(name, Kind::Boolean, "")
-}
-
-const fn text(name: &'static str) -> Key {
-    Key::new(name, Kind::String, "")
 }
 
 const fn class(name: &'static str, known: &'static [&'static str]) -> Key {

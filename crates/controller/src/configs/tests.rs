@@ -43,7 +43,7 @@ fn alter(
 #[test]
 fn refused_changes_have_kafkas_messages() {
     type Case<'a> = ((i8, &'a str), (&'a str, Option<&'a str>, i8), i16, &'a str);
-    let cases: [Case<'_>; 33] = [
+    let cases: [Case<'_>; 34] = [
         (
             (TOPIC, "ok.1"),
             ("retention.ms", Some("5"), 2),
@@ -154,6 +154,12 @@ fn refused_changes_have_kafkas_messages() {
             ("streams.rack.aware.assignment.tags", Some("a,a"), 0),
             40,
             "streams.rack.aware.assignment.tags must not contain duplicate tag keys.",
+        ),
+        (
+            (GROUP, "g"),
+            ("share.ordering", Some("key"), 0),
+            40,
+            "share.ordering cannot be set: broker 1 would ignore it. Every registered broker must run a release of Ottla that has this key.",
         ),
         (
             (GROUP, "g"),

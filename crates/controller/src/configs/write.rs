@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_metadata::config::{Layers, Values};
+use ottla_metadata::config::{Layers, Values, group};
 use ottla_metadata::{ConfigResource, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ClearElrRecord, ConfigRecord, MetadataRecord};
@@ -78,6 +78,17 @@ impl Controller {
             return invalid(
                 "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes.",
             );
+        }
+        if resource.kind == ResourceType::Group
+            && value.is_some_and(|value| group::asks_for_own_key(name, value))
+            && let Some(other) =
+                self.image.brokers.values().find(|broker| !broker.serves_own_group_keys())
+        {
+            return invalid(&format!(
+                "{name} cannot be set: broker {} would ignore it. Every registered broker must run a release of \
+                 Ottla that has this key.",
+                other.id
+            ));
         }
         if resource.kind != ResourceType::Broker {
             return Ok(());

@@ -41,11 +41,6 @@ const fn without_effect(reason: &'static str, entry: GroupKey) -> GroupKey {
     GroupKey { key: entry.key.effect(Effect::None(reason)), ..entry }
 }
 
-/// A key of dead letters (KIP-1191).
-const fn dead_letters(entry: GroupKey) -> GroupKey {
-    without_effect("dead letters are not written yet", entry)
-}
-
 /// Every group key, by name.
 pub static GROUP_KEYS: &[GroupKey] = &[
     number(
@@ -69,20 +64,20 @@ pub static GROUP_KEYS: &[GroupKey] = &[
         "group.consumer.session.timeout.ms",
         "After how long without a heartbeat a member of the group is out.",
     ),
-    dead_letters(other(
+    other(
         "errors.deadletterqueue.copy.record.enable",
         Kind::Boolean,
         "false",
         Rule::Any,
         "Whether records that the share group can't deliver are copied to its dead letter topic as a whole.",
-    )),
-    dead_letters(other(
+    ),
+    other(
         "errors.deadletterqueue.topic.name",
         Kind::String,
         "",
         Rule::Any,
         "The topic that takes the records that the share group can't deliver; empty: none.",
-    )),
+    ),
     number(
         "share.assignment.interval.ms",
         "1000",
@@ -243,6 +238,37 @@ pub static INTERNAL_GROUP_KEYS: &[GroupKey] = &[
     ),
 ];
 
+/// Group keys that Kafka does not have, by name. They are described only once they are set.
+pub static OWN_GROUP_KEYS: &[GroupKey] = &[
+    other(
+        "share.ordering",
+        Kind::String,
+        "none",
+        Rule::OneOf(&["none", "key"]),
+        "With key, a record is delivered only after the earlier ones with its key in its partition are finished.",
+    ),
+    other(
+        "share.release.backoff.max.ms",
+        Kind::Int,
+        "0",
+        Rule::AtLeast(0),
+        "If longer than share.release.backoff.ms, the pause doubles with each delivery up to this one.",
+    ),
+    other(
+        "share.release.backoff.ms",
+        Kind::Int,
+        "0",
+        Rule::AtLeast(0),
+        "Pause before a record that was released, or whose lock has run out, is delivered again.",
+    ),
+];
+
+/// True for a value that asks for something that only Ottla's brokers do.
+#[must_use]
+pub fn asks_for_own_key(name: &str, value: &str) -> bool {
+    OWN_GROUP_KEYS.iter().any(|entry| entry.key.name == name && entry.key.asks(value))
+}
+
 const fn offload(name: &'static str) -> GroupKey {
     let doc = "Whether Kafka computes assignments of the group on another thread.";
     let entry = other(name, Kind::Boolean, "true", Rule::Any, doc);
@@ -275,13 +301,17 @@ pub static CLIENT_METRICS_KEYS: &[Key] = &[
 /// The keys that a group with these values of its own is described with.
 pub fn described(own: Option<&Values>) -> impl Iterator<Item = &'static GroupKey> {
     let is_set = move |entry: &&GroupKey| own.is_some_and(|own| own.contains_key(entry.key.name));
-    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS.iter().filter(is_set))
+    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS.iter().chain(OWN_GROUP_KEYS).filter(is_set))
 }
 
 /// The group key of that name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static GroupKey> {
-    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS).find(|entry| entry.key.name == name)
+    all().find(|entry| entry.key.name == name)
+}
+
+fn all() -> impl Iterator<Item = &'static GroupKey> {
+    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS).chain(OWN_GROUP_KEYS)
 }
 
 #[cfg(test)]
@@ -290,10 +320,10 @@ mod tests {
 
     #[test]
     fn keys_are_sorted_and_their_defaults_are_valid() {
-        for keys in [GROUP_KEYS, INTERNAL_GROUP_KEYS] {
+        for keys in [GROUP_KEYS, INTERNAL_GROUP_KEYS, OWN_GROUP_KEYS] {
             assert!(keys.windows(2).all(|pair| pair[0].key.name < pair[1].key.name));
         }
-        let groups = GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS).map(|entry| &entry.key);
+        let groups = all().map(|entry| &entry.key);
         let keys = groups.chain(CLIENT_METRICS_KEYS);
         for key in keys {
             assert!(key.doc.ends_with('.'), "{}", key.name);

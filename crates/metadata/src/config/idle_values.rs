@@ -32,7 +32,34 @@ pub fn warnings(delta: &MetadataDelta) -> Vec<String> {
         };
         format!("{key}={value} of {owners} has no effect: {reason}")
     };
-    found.into_iter().map(warning).collect()
+    found.into_iter().map(warning).chain(ignored_by_new_brokers(delta)).collect()
+}
+
+/// A warning for each broker that has just registered, and serves groups without their keys that are Ottla's own.
+fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String> {
+    let changed = delta.changes().brokers.iter().filter_map(|id| delta.next().brokers.get(id));
+    let registered = changed.filter(|broker| {
+        delta.base().brokers.get(&broker.id).is_none_or(|before| before.epoch != broker.epoch)
+    });
+    registered.filter(|broker| !broker.serves_own_group_keys()).filter_map(|broker| {
+        let groups = delta.next().configs.iter();
+        let mut asked = groups.filter(|(resource, _)| resource.kind == ResourceType::Group).filter_map(
+            |(resource, values)| {
+                let set = values.iter().find(|(key, value)| group::asks_for_own_key(key, value))?;
+                Some((&resource.name, set))
+            },
+        );
+        let (group, (key, value)) = asked.next()?;
+        let others = match asked.count() {
+            0 => String::new(),
+            count => format!(", nor have such keys of {count} other groups"),
+        };
+        Some(format!(
+            "{key}={value} of group {group} has no effect on partitions that broker {} leads{others}: it runs Apache \
+             Kafka or an older release of Ottla",
+            broker.id
+        ))
+    })
 }
 
 /// The owner's kind and the reason, if a value asks for something that there is not.
@@ -79,12 +106,29 @@ mod tests {
             assert!(set(kind, key, value).is_empty(), "{key}");
         }
         for (kind, key, value) in [
-            (ResourceType::Group, "errors.deadletterqueue.topic.name", "dlq.a"),
             (ResourceType::Group, "streams.num.warmup.replicas", "1"),
             (ResourceType::ClientMetrics, "interval.ms", "1000"),
         ] {
             assert_eq!(set(kind, key, value).len(), 1, "{key}");
         }
+    }
+
+    #[test]
+    fn a_broker_that_ignores_the_order_of_a_group_is_warned_of_when_it_registers() {
+        use ottla_wire::messages::register_broker_record::BrokerFeature;
+        use ottla_wire::messages::{MetadataRecord, RegisterBrokerRecord};
+
+        let mut delta = MetadataDelta::new(MetadataImage::empty());
+        let ordered = config(ResourceType::Group.code(), "a", "share.ordering", Some("key"));
+        delta.apply(&ordered).expect("a known type");
+        for (broker_id, feature) in [(1, crate::version::OWN_GROUP_KEYS_MARK.0), (2, "other")] {
+            let features = vec![BrokerFeature { name: feature.to_owned(), ..Default::default() }];
+            let record = RegisterBrokerRecord { broker_id, features, ..Default::default() };
+            delta.apply(&MetadataRecord::RegisterBroker(record)).expect("a new broker");
+        }
+        let expected = "share.ordering=key of group a has no effect on partitions that broker 2 leads: it runs Apache \
+                        Kafka or an older release of Ottla";
+        assert_eq!(warnings(&delta), [expected]);
     }
 
     #[test]

@@ -34,4 +34,4 @@ pub use listener::{ListenerKey, ListenerValues};
 pub use ottla_settings::{Effect, Invalid, Key, Kind, Rule, list_items, without_logins};
 pub use resolve::{Layer, Layers, Source, Values};
 pub use server::{Notice, ServerConfig};
-pub use share_group::{ShareGroupConfig, ShareOffsetReset};
+pub use share_group::{DeadLetterConfig, ShareGroupConfig, ShareOffsetReset};

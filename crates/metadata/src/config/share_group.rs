@@ -5,7 +5,11 @@ use std::time::Duration;
 use ottla_java::duration::parse_duration;
 
 use super::resolve::{self, Layers};
+use crate::version::SHARE_VERSION;
 use crate::{ConfigResource, MetadataImage, ResourceType};
+
+/// The level of `share.version` that brings dead letters (KIP-1191).
+const DEAD_LETTERS_LEVEL: i16 = 2;
 
 /// Where a share group begins to read a partition (`share.auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +18,14 @@ pub enum ShareOffsetReset {
     Earliest,
     /// The first record that is not older.
     Age(Duration),
+}
+
+/// The place for records that a share group gives up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeadLetterConfig {
+    pub topic: String,
+    /// True when a dead letter has the key and the value of its record.
+    pub copies_records: bool,
 }
 
 /// Settings of one share group.
@@ -28,6 +40,11 @@ pub struct ShareGroupConfig {
     pub may_renew: bool,
     pub reads_committed: bool,
     pub offset_reset: ShareOffsetReset,
+    pub dead_letters: Option<DeadLetterConfig>,
+    /// Pause before a record that was given back is delivered again, and the length to which it grows.
+    pub backoff: Duration,
+    pub backoff_max: Duration,
+    pub is_ordered_by_key: bool,
 }
 
 impl ShareGroupConfig {
@@ -44,14 +61,22 @@ impl ShareGroupConfig {
             valid.unwrap_or_else(|| entry.key.default.unwrap_or_default().to_owned())
         };
         let number = |name| text(name).parse::<i64>().unwrap_or_default();
-        let lock_ms = number("share.record.lock.duration.ms");
+        let millis = |name| Duration::from_millis(number(name).unsigned_abs());
+        let topic = text("errors.deadletterqueue.topic.name");
+        let has_dead_letters =
+            !topic.is_empty() && image.feature_level(SHARE_VERSION) >= DEAD_LETTERS_LEVEL;
+        let copies_records = text("errors.deadletterqueue.copy.record.enable") == "true";
         Self {
             deliveries_max: i16::try_from(number("share.delivery.count.limit")).unwrap_or(i16::MAX),
             record_locks_max: number("share.partition.max.record.locks"),
-            lock_duration: Duration::from_millis(lock_ms.unsigned_abs()),
+            lock_duration: millis("share.record.lock.duration.ms"),
             may_renew: text("share.renew.acknowledge.enable") == "true",
             reads_committed: text("share.isolation.level") == "read_committed",
             offset_reset: offset_reset(&text("share.auto.offset.reset")),
+            dead_letters: has_dead_letters.then_some(DeadLetterConfig { topic, copies_records }),
+            backoff: millis("share.release.backoff.ms"),
+            backoff_max: millis("share.release.backoff.max.ms"),
+            is_ordered_by_key: text("share.ordering") == "key",
         }
     }
 }
@@ -81,6 +106,9 @@ mod tests {
             ("share.record.lock.duration.ms", "15000"),
             ("share.auto.offset.reset", "by_duration:PT2S"),
             ("share.isolation.level", "read_committed"),
+            ("share.ordering", " key"),
+            ("share.release.backoff.ms", "250"),
+            ("errors.deadletterqueue.topic.name", "dlq.mine"),
         ];
         for (name, value) in own {
             let record = ConfigRecord {
@@ -105,6 +133,11 @@ mod tests {
             may_renew: true,
             reads_committed: true,
             offset_reset: ShareOffsetReset::Age(Duration::from_secs(2)),
+            // The cluster has no level of share.version.
+            dead_letters: None,
+            backoff: Duration::from_millis(250),
+            backoff_max: Duration::ZERO,
+            is_ordered_by_key: true,
         };
         assert_eq!(ShareGroupConfig::of("mine", &image, layers), expected);
         let others = ShareGroupConfig::of("other", &image, layers);

@@ -141,16 +141,13 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         &[same("log.cleaner.delete.retention.ms")],
         "How long a tombstone stays readable in a compacted topic after cleaning reached it.",
     ),
-    without_effect(
-        "there are no share groups yet",
-        topic(
-            "errors.deadletterqueue.group.enable",
-            Kind::Boolean,
-            "false",
-            Rule::Any,
-            &[],
-            "Whether share groups may write records that can't be delivered to the topic.",
-        ),
+    topic(
+        "errors.deadletterqueue.group.enable",
+        Kind::Boolean,
+        "false",
+        Rule::Any,
+        &[],
+        "Whether share groups may write records that can't be delivered to the topic.",
     ),
     topic(
         "file.delete.delay.ms",

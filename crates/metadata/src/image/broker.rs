@@ -53,6 +53,12 @@ pub struct BrokerImage {
 }
 
 impl BrokerImage {
+    /// True for a broker that serves the keys of groups which Kafka does not have.
+    #[must_use]
+    pub fn serves_own_group_keys(&self) -> bool {
+        self.features.contains_key(crate::version::OWN_GROUP_KEYS_MARK.0)
+    }
+
     /// The broker that a record registers.
     #[must_use]
     pub fn from_record(record: &RegisterBrokerRecord) -> Self {

@@ -1,7 +1,7 @@
 //! The controller's settings, from the node's configuration and what formatting has left in its metadata directory.
 
 use ottla_controller::Settings;
-use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION, UNSERVED_FEATURES};
+use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
 
 use super::bootstrap::{BootstrapRecords, MetadataFormat};
 use crate::error::StartError;
@@ -36,12 +36,10 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
     if formatted.levels.iter().any(|(name, _)| name == METADATA_VERSION) {
         settings.bootstrap_features = formatted.levels;
     }
-    // Feature levels promise APIs to clients: features that are not served stay at level 0. Eligible leader replicas are
-    // of no use where each partition has one replica.
-    let is_served = |name: &str| {
-        !UNSERVED_FEATURES.contains(&name) && (name != ELR_VERSION || !membership.is_by_itself)
-    };
-    settings.bootstrap_features.retain(|(name, _)| is_served(name));
+    // Eligible leader replicas are of no use where each partition has one replica.
+    if membership.is_by_itself {
+        settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
+    }
     settings.bootstrap_records = formatted.others;
     Ok(settings)
 }
@@ -217,6 +215,7 @@ mod tests {
         let served = [
             ("group.version", 1),
             ("metadata.version", 33),
+            ("share.version", 2),
             ("streams.version", 1),
             ("transaction.version", 2),
         ];

@@ -4,5 +4,5 @@
 mod run;
 mod runs;
 
-pub(crate) use run::{Lock, Outcome, Run, State};
+pub(crate) use run::{Ending, Lock, Outcome, Run, State};
 pub(crate) use runs::Window;

@@ -17,6 +17,8 @@ pub(crate) struct Window {
     ready: BTreeSet<i64>,
     /// Runs whose state ends with time.
     timers: BTreeSet<(Duration, i64)>,
+    /// Runs that wait for their dead letters.
+    archiving: BTreeSet<i64>,
     unsaved: BTreeSet<i64>,
     /// The number of offsets that are delivered or archived.
     delivered: i64,
@@ -30,6 +32,7 @@ impl Window {
             runs: BTreeMap::new(),
             ready: BTreeSet::new(),
             timers: BTreeSet::new(),
+            archiving: BTreeSet::new(),
             unsaved: BTreeSet::new(),
             delivered: 0,
         }
@@ -53,9 +56,9 @@ impl Window {
         self.delivered
     }
 
-    /// The first record that can be acquired now.
-    pub fn first_ready(&self) -> Option<i64> {
-        self.ready.first().copied()
+    /// The runs that wait for their dead letters, with their first offsets.
+    pub fn archiving(&self) -> impl Iterator<Item = (i64, &Run)> {
+        self.archiving.iter().map(|first| (*first, &self.runs[first]))
     }
 
     /// The next time at which a run changes by itself, and its first offset.
@@ -183,6 +186,9 @@ impl Window {
                     self.timers.insert((until, first));
                 }
             }
+            State::Archiving(_) => {
+                self.archiving.insert(first);
+            }
             State::Acknowledged | State::Archived => {}
         }
         if run.is_unsaved {
@@ -207,6 +213,9 @@ impl Window {
                 if let Some(until) = lock.until {
                     self.timers.remove(&(until, first));
                 }
+            }
+            State::Archiving(_) => {
+                self.archiving.remove(&first);
             }
             State::Acknowledged | State::Archived => {}
         }

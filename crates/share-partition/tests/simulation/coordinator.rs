@@ -25,6 +25,16 @@ impl Coordinator {
         StoredWindow { start_offset: self.start_offset, batches: batches.collect() }
     }
 
+    /// True when no leader will deliver the record again.
+    pub fn is_finished(&self, offset: i64) -> bool {
+        let state = self.records.get(&offset).map(|(_, state)| *state);
+        offset < self.start_offset || state.is_some_and(|state| state != StoredState::Available)
+    }
+
+    pub fn start_offset(&self) -> i64 {
+        self.start_offset
+    }
+
     /// Returns false when the leader is not the latest.
     pub fn write(&mut self, leader_epoch: u32, write: &Write) -> bool {
         if leader_epoch != self.leader_epoch {

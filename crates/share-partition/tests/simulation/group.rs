@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_share_partition::{
-    AcknowledgeType, Acknowledgement, AcquiredRange, Acquisition, Limits, SharePartition,
+    AcknowledgeType, Acknowledgement, AcquiredRange, Acquisition, GivenUp, Limits, SharePartition,
     StoredWindow, Write,
 };
 use ottla_sim::Dice;
@@ -31,6 +31,8 @@ pub struct Group {
     partition: SharePartition,
     limits: Limits,
     write: Option<Write>,
+    /// Dead letters on their way.
+    letters: Option<GivenUp>,
     waiting: Vec<Waiting>,
     records: Records,
     members: [Arc<str>; MEMBERS],
@@ -47,6 +49,9 @@ impl Group {
             lock_duration: Duration::from_millis(100),
             may_renew: true,
             backoff: Duration::from_millis(dice.pick(&[0, 0, 30])),
+            backoff_max: Duration::from_millis(dice.pick(&[0, 200])),
+            has_dead_letters: dice.one_in(2),
+            is_ordered: dice.one_in(3),
         };
         Self {
             now: Duration::ZERO,
@@ -56,6 +61,7 @@ impl Group {
             partition: SharePartition::load(StoredWindow::default(), limits),
             limits,
             write: None,
+            letters: None,
             waiting: Vec::new(),
             records: Records::default(),
             members: ["a", "b", "c"].map(Arc::from),
@@ -68,7 +74,8 @@ impl Group {
         match self.dice.below(100) {
             0..25 => self.log.append(&self.dice),
             25..50 => self.fetch(),
-            50..75 => self.acknowledge(),
+            50..70 => self.acknowledge(),
+            70..75 => self.write_dead_letters(),
             75..88 => self.end_write(true),
             88..93 => self.pass_time(),
             93..96 => self.leave(),
@@ -88,6 +95,7 @@ impl Group {
             }
             self.fetch();
             self.acknowledge();
+            self.write_dead_letters();
             self.end_write(false);
             if self.dice.one_in(10) {
                 self.pass_time();
@@ -102,11 +110,16 @@ impl Group {
             self.write = self.partition.take_write();
         }
         let start = self.partition.start_offset();
-        self.records.moved_to(start, &self.log, self.limits.deliveries_max);
+        self.records.moved_to(start, &self.log, &self.limits);
     }
 
     fn fetch(&mut self) {
         self.partition.log_starts_at(self.log.start);
+        if let Some(wanted) = self.partition.wanted_keys() {
+            let first = wanted.first_offset;
+            let end = self.log.end.min(first + self.dice.between(1, wanted.count_max as i64));
+            self.partition.learn_keys(self.log.keys(first, end), end);
+        }
         let Some(fetch_offset) = self.partition.fetch_offset() else { return };
         let batches = self.log.read(fetch_offset, self.dice.between(1, 6) as usize);
         let member = self.dice.below(MEMBERS as u64) as usize;
@@ -125,8 +138,32 @@ impl Group {
         assert!(!is_stuck || batches.is_empty(), "{batches:?} of {:?}", self.partition);
         for range in &acquired {
             self.records.acquired(range, self.limits.deliveries_max);
+            if self.limits.is_ordered {
+                (range.first_offset..=range.last_offset).for_each(|at| self.check_order(at));
+            }
         }
         self.held[member].extend(acquired);
+    }
+
+    /// Checks that no earlier record of the same key can be delivered again, by this leader or another.
+    fn check_order(&self, offset: i64) {
+        let Some(key) = self.log.key(offset) else { return };
+        for earlier in self.coordinator.start_offset()..offset {
+            let is_open = !self.coordinator.is_finished(earlier);
+            assert!(!is_open || self.log.key(earlier) != Some(key), "{offset} passes {earlier}");
+        }
+    }
+
+    /// Writes the next dead letters, or reports those that were written.
+    fn write_dead_letters(&mut self) {
+        if let Some(written) = self.letters.take() {
+            self.partition.archive(&written);
+            return;
+        }
+        self.letters = self.partition.given_up().next();
+        if let Some(letters) = &self.letters {
+            self.records.dead_letters(letters, self.limits.deliveries_max);
+        }
     }
 
     /// A member acknowledges a part of what it was given, however long ago.
@@ -198,6 +235,7 @@ impl Group {
         self.leader_epoch = self.coordinator.leader_epoch;
         self.partition = SharePartition::load(stored, self.limits);
         self.waiting.clear();
+        self.letters = None;
         self.records.leader_changed();
     }
 }

@@ -1,6 +1,6 @@
 //! The log of the partition: batches of records and of markers.
 
-use ottla_share_partition::LogBatch;
+use ottla_share_partition::{Key, LogBatch};
 use ottla_sim::Dice;
 
 #[derive(Debug, Default)]
@@ -8,12 +8,15 @@ pub struct Log {
     pub start: i64,
     pub end: i64,
     batches: Vec<LogBatch>,
+    /// By offset.
+    keys: Vec<Option<u64>>,
 }
 
 impl Log {
     pub fn append(&mut self, dice: &Dice) {
         let first_offset = self.end;
         self.end += dice.between(1, 12);
+        self.keys.resize_with(self.end as usize, || dice.below(8).checked_sub(1));
         let has_records = !dice.one_in(8);
         self.batches.push(LogBatch { first_offset, last_offset: self.end - 1, has_records });
     }
@@ -35,6 +38,16 @@ impl Log {
     pub fn read(&self, offset: i64, count: usize) -> Vec<LogBatch> {
         let found = self.batches.iter().filter(|batch| batch.last_offset >= offset);
         found.take(count).copied().collect()
+    }
+
+    /// The key of the record at an offset, if there is one with a key.
+    pub fn key(&self, offset: i64) -> Option<u64> {
+        self.keys[offset as usize].filter(|_| self.has_record(offset))
+    }
+
+    /// The keys of the records from one offset up to another.
+    pub fn keys(&self, first: i64, end: i64) -> impl Iterator<Item = (i64, Key)> {
+        (first..end).filter_map(|offset| Some((offset, Key::Hash(self.key(offset)?))))
     }
 
     pub fn has_record(&self, offset: i64) -> bool {

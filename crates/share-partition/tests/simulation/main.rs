@@ -1,8 +1,8 @@
 //! Share groups on a partition, from seeds.
 //!
 //! The log grows, is compacted and loses its start; writes fail, or succeed and are reported as failed; leaders change
-//! while a write is out; members acknowledge late, twice or never. Then the faults stop, and every record comes to its
-//! end.
+//! while a write is out; members acknowledge late, twice or never. Some groups have dead letters, some order by key.
+//! Then the faults stop, and every record comes to its end.
 //!
 //! - `log`: the log of the partition; `coordinator`: the stored state; `records`: judges each record's way
 //! - `group`: leader, members, and what happens to them

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_share_partition::{AcknowledgeType, AcquiredRange};
+use ottla_share_partition::{AcknowledgeType, AcquiredRange, GivenUp, Limits};
 
 use crate::log::Log;
 
@@ -16,6 +16,9 @@ struct Seen {
     is_judged: bool,
     /// True once a member has learnt that its judgement holds.
     is_final: bool,
+    /// True once a member has accepted it.
+    is_accepted: bool,
+    has_dead_letter: bool,
 }
 
 #[derive(Debug, Default)]
@@ -31,6 +34,7 @@ impl Records {
         for offset in range.first_offset..=range.last_offset {
             let seen = self.seen.entry(offset).or_default();
             assert!(!seen.is_final, "{offset} is given out again");
+            assert!(!seen.has_dead_letter, "{offset} is given out after its dead letter");
             seen.deliveries += 1;
             assert!(seen.deliveries <= range.delivery_count, "{offset} has lost a delivery");
             seen.count = seen.count.max(range.delivery_count);
@@ -41,6 +45,17 @@ impl Records {
         if matches!(kind, AcknowledgeType::Accept | AcknowledgeType::Reject) {
             self.seen.range_mut(first..=last).for_each(|(_, seen)| seen.is_judged = true);
         }
+        if kind == AcknowledgeType::Accept {
+            self.seen.range_mut(first..=last).for_each(|(_, seen)| seen.is_accepted = true);
+        }
+    }
+
+    pub fn dead_letters(&mut self, given_up: &GivenUp, deliveries_max: i16) {
+        for offset in given_up.first_offset..=given_up.last_offset {
+            let seen = self.seen.entry(offset).or_default();
+            assert!(seen.is_judged || seen.count == deliveries_max, "{offset} is given up early");
+            seen.has_dead_letter = true;
+        }
     }
 
     pub fn is_final(&mut self, first: i64, last: i64) {
@@ -48,12 +63,13 @@ impl Records {
     }
 
     /// Checks the records that the window has left behind.
-    pub fn moved_to(&mut self, start: i64, log: &Log, deliveries_max: i16) {
+    pub fn moved_to(&mut self, start: i64, log: &Log, limits: &Limits) {
         for offset in self.start..start {
-            let is_done = self
-                .seen
-                .get(&offset)
-                .is_some_and(|seen| seen.is_judged || seen.count == deliveries_max);
+            let is_done =
+                self.seen.get(&offset).is_some_and(|seen| match limits.has_dead_letters {
+                    true => seen.is_accepted || seen.has_dead_letter,
+                    false => seen.is_judged || seen.count == limits.deliveries_max,
+                });
             assert!(is_done || !log.has_record(offset), "{offset} is lost");
         }
         self.start = self.start.max(start);

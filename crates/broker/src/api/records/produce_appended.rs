@@ -12,6 +12,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::ProduceResponse;
 use ottla_wire::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    TopicProduceResponse,
 };
 use tokio::time::Instant;
 
@@ -63,6 +64,22 @@ impl UnacknowledgedAppend {
         let ends = *self.handover_ends.get_or_insert(now + HANDOVER_TIMEOUT);
         if now < ends { Ok(false) } else { outcome }
     }
+}
+
+/// Waits until records of the broker itself are as safe as those of a producer with `acks=all`.
+pub(crate) async fn replicated(
+    partition: Arc<Partition>,
+    appended: Appended,
+    timeout_ms: i32,
+) -> ErrorCode {
+    let partition_responses = vec![failed(partition.index(), ErrorCode::None)];
+    let topic = TopicProduceResponse { partition_responses, ..TopicProduceResponse::default() };
+    let response = ProduceResponse { responses: vec![topic], ..ProduceResponse::default() };
+    let mut pending = PendingProduce::new(-1, 0, timeout_ms).answered_with(response);
+    let at = ResponseIndex { topic: 0, partition: 0 };
+    pending.note(at, Ok((partition, appended)));
+    pending.settled().await;
+    ErrorCode::from_code(pending.answer_at(at).error_code)
 }
 
 /// A produce request whose records are in the log.

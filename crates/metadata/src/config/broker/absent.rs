@@ -78,8 +78,6 @@ static READ_ONLY: &[&str] = &[
 
 /// Keys that Kafka lets change while a cluster runs, sorted.
 pub(super) static DYNAMIC: &[&str] = &[
-    "errors.deadletterqueue.auto.create.topics.enable",
-    "errors.deadletterqueue.topic.name.prefix",
     "follower.fetch.last.tiered.offset.enable",
     "group.consumer.assignor.offload.enable",
     "group.coordinator.cached.buffer.max.bytes",

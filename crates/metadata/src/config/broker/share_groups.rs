@@ -7,6 +7,22 @@ use super::{BrokerKey, Update, key};
 /// Every key of this part, by name.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
+        "errors.deadletterqueue.auto.create.topics.enable",
+        Kind::Boolean,
+        Some("false"),
+        (Rule::Any, Update::ClusterWide),
+        Effect::Full,
+        "Whether the dead letter topic of a share group is created with its first record.",
+    ),
+    key(
+        "errors.deadletterqueue.topic.name.prefix",
+        Kind::String,
+        Some("dlq."),
+        (Rule::Any, Update::ClusterWide),
+        Effect::Full,
+        "The beginning that names of dead letter topics must have; empty: any.",
+    ),
+    key(
         "group.share.assignment.interval.ms",
         Kind::Int,
         Some("1000"),

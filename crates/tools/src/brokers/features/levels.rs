@@ -5,7 +5,7 @@ use ottla_command_line::output;
 use ottla_metadata::MetadataVersion;
 use ottla_metadata::version::{
     ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION,
-    TRANSACTION_VERSION, UNSERVED_FEATURES,
+    TRANSACTION_VERSION,
 };
 
 /// Features besides metadata.version, in the order in which Kafka lists them: for each level from 1 on, the
@@ -178,17 +178,6 @@ impl FeatureLevels {
         Ok(Self { metadata_version, kraft_version, others })
     }
 
-    /// Leaves out the features that Ottla does not serve, unless `settings` name them.
-    #[must_use]
-    pub fn served_or_named(mut self, settings: &[String]) -> Self {
-        let is_named = |feature: &str| {
-            let mut names = settings.iter().filter_map(|setting| setting.split_once('='));
-            names.any(|(name, _)| name.trim() == feature)
-        };
-        self.others.retain(|(name, _)| !UNSERVED_FEATURES.contains(name) || is_named(name));
-        self
-    }
-
     /// All levels that are written as records, metadata.version first.
     pub fn recorded(&self) -> Vec<(&'static str, i16)> {
         let mut recorded = vec![(METADATA_VERSION, self.metadata_version.0)];
@@ -254,19 +243,6 @@ mod tests {
         }
         for name in ["3.0", "4", "3.6-IV9", "4.5", ""] {
             assert!(release(name, false).is_err(), "{name}");
-        }
-    }
-
-    #[test]
-    fn unserved_features_have_a_level_only_if_they_are_named() {
-        for (settings, expected) in [(&[][..], None), (&["share.version=1".to_owned()], Some(1))] {
-            let levels = FeatureLevels::choose(Some("4.4"), settings, false).expect("known levels");
-            assert!(levels.others.iter().any(|(name, _)| *name == STREAMS_VERSION));
-            let others = levels.served_or_named(settings).others;
-            let level_of =
-                |wanted| others.iter().find(|(name, _)| *name == wanted).map(|(_, level)| *level);
-            assert_eq!((level_of(SHARE_VERSION), level_of(STREAMS_VERSION)), (expected, Some(1)));
-            assert_eq!(level_of(ELR_VERSION), Some(1));
         }
     }
 

@@ -68,7 +68,11 @@ fn take_in(
     let Some(leader) = broker.share_groups.find(&member.group_id, id) else {
         return failed(ErrorCode::UnknownTopicOrPartition);
     };
-    match leader.acknowledge(&member.member_id, given) {
+    let outcome = leader.acknowledge(&member.member_id, given);
+    if matches!(outcome, Acknowledged::Now | Acknowledged::Later(_)) {
+        broker.share_groups.count(given);
+    }
+    match outcome {
         Acknowledged::Now => Pending::Done(ErrorCode::None, None),
         Acknowledged::Later(answer) => Pending::Storing(answer),
         Acknowledged::Failed(code) => failed(code),

@@ -9,6 +9,8 @@
 //! Sessions and records in flight are in `crate::shares`.
 mod acknowledgements;
 mod caller;
+#[cfg(test)]
+mod queue_tests;
 mod reading;
 mod share_acknowledge;
 mod share_fetch;

@@ -23,7 +23,7 @@ pub(super) struct Wanted {
     records_max: i64,
     range_records: i64,
     is_exact: bool,
-    deadline: Instant,
+    pub deadline: Instant,
 }
 
 /// The outcome in one partition. `None` without records.

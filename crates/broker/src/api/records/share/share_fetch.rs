@@ -5,7 +5,6 @@
 //! v2: renewals, and exact limits of records.
 
 use std::collections::HashMap;
-use std::time::Duration;
 
 use ottla_log::FileSlice;
 use ottla_wire::messages::share_fetch_response::{
@@ -55,17 +54,18 @@ pub(crate) async fn share_fetch(
         return ShareFetchAnswer::refused(ErrorCode::InvalidRequest);
     }
     let sessions_max = broker.settings().share_sessions_max;
-    let session = session_request(context, &request);
-    let opened = match broker.share_groups.fetch(&member, session, sessions_max) {
+    let open =
+        || broker.share_groups.fetch(&member, session_request(context, &request), sessions_max);
+    let wanted = Wanted::of(broker, context, &request);
+    let mut opened = open();
+    if matches!(opened, Err(ErrorCode::ShareSessionLimitReached)) {
+        // The client would try again at once. A session may end meanwhile: that of a connection which it has closed.
+        tokio::time::sleep_until(wanted.deadline).await;
+        opened = open();
+    }
+    let opened = match opened {
         Ok(opened) => opened,
-        Err(code) => {
-            if code == ErrorCode::ShareSessionLimitReached {
-                // The client tries again at once.
-                let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
-                tokio::time::sleep(Duration::from_millis(wait_ms)).await;
-            }
-            return ShareFetchAnswer::refused(code);
-        }
+        Err(code) => return ShareFetchAnswer::refused(code),
     };
     let acknowledging = {
         let image = broker.image();
@@ -74,10 +74,7 @@ pub(crate) async fn share_fetch(
     };
     let readings = match request.is_renew_ack {
         true => Vec::new(),
-        false => {
-            let wanted = Wanted::of(broker, context, &request);
-            read(broker, context, &member, &opened, &wanted).await
-        }
+        false => read(broker, context, &member, &opened, &wanted).await,
     };
     if request.share_session_epoch == FINAL_EPOCH {
         broker.share_groups.close(&member);

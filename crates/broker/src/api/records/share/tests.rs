@@ -24,15 +24,15 @@ use crate::fixture::{Fixture, append, batch, context};
 use crate::internal_topics::SHARE_STATE_TOPIC;
 use crate::request::{Connection, RequestContext};
 
-const ACCEPT: i8 = 1;
-const RELEASE: i8 = 2;
+pub(super) const ACCEPT: i8 = 1;
+pub(super) const RELEASE: i8 = 2;
 
 /// A broker with topic `a`, from whose start group `g` reads.
-async fn fixture() -> (Fixture, Uuid) {
+pub(super) async fn fixture() -> (Fixture, Uuid) {
     let mut fixture = Fixture::new();
     fixture.apply([MetadataRecord::FeatureLevel(FeatureLevelRecord {
         name: SHARE_VERSION.to_owned(),
-        feature_level: 1,
+        feature_level: 2,
         ..FeatureLevelRecord::default()
     })]);
     fixture.create(SHARE_STATE_TOPIC, 1, &[]);
@@ -51,7 +51,7 @@ async fn fixture() -> (Fixture, Uuid) {
 }
 
 /// Appends a batch of values.
-fn put(fixture: &Fixture, values: &[&str]) {
+pub(super) fn put(fixture: &Fixture, values: &[&str]) {
     fixture.partition("a", 0).append(batch(values), append(1)).expect("a valid batch");
 }
 
@@ -63,14 +63,14 @@ async fn until_waiting(fixture: &Fixture) {
 }
 
 /// The context of a member's connection.
-fn on_connection(id: u64) -> RequestContext {
+pub(super) fn on_connection(id: u64) -> RequestContext {
     let context = context(2);
     let connection = Connection { id, ..Connection::clone(&context.connection) };
     RequestContext { connection: Arc::new(connection), ..context }
 }
 
 /// A fetch of partition 0 that acknowledges ranges.
-fn request(
+pub(super) fn request(
     member: &str,
     epoch: i32,
     topic_id: Uuid,
@@ -107,7 +107,7 @@ fn only(answer: &ShareFetchAnswer) -> &PartitionData {
 }
 
 /// First offset, last offset and delivery count of what was acquired.
-fn acquired(answer: &ShareFetchAnswer) -> Vec<(i64, i64, i16)> {
+pub(super) fn acquired(answer: &ShareFetchAnswer) -> Vec<(i64, i64, i16)> {
     let ranges = only(answer).acquired_records.iter();
     ranges.map(|range| (range.first_offset, range.last_offset, range.delivery_count)).collect()
 }

@@ -1,0 +1,194 @@
+//! Dead letters, order by key and pauses, against a broker on a memory disk.
+
+use std::time::Duration;
+
+use ottla_log::Isolation;
+use ottla_metadata::ResourceType;
+use ottla_replicas::{Fetch, PartitionRequest};
+use ottla_wire::Uuid;
+use ottla_wire::messages::{ConfigRecord, MetadataRecord, ShareFetchRequest};
+use ottla_wire::records::{BatchBuilder, BatchOptions, Batches, Compression, CompressionType};
+use tokio::time::Instant;
+
+use super::share_fetch;
+use super::tests::{ACCEPT, RELEASE, acquired, fixture, on_connection, put, request};
+use crate::fixture::{Fixture, START_MS, append, metrics};
+
+const REJECT: i8 = 3;
+const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
+const COPIED: (&str, &str) = ("errors.deadletterqueue.copy.record.enable", "true");
+const TO_TOPIC: (&str, &str) = ("errors.deadletterqueue.topic.name", "dlq.a");
+
+/// A member of group `g`, which reads topic `a`.
+struct Queue {
+    fixture: Fixture,
+    topic_id: Uuid,
+    epoch: i32,
+}
+
+impl Queue {
+    async fn with(settings: &[(&str, &str)]) -> Self {
+        let (mut fixture, topic_id) = fixture().await;
+        fixture.apply(settings.iter().map(|(name, value)| {
+            MetadataRecord::Config(ConfigRecord {
+                resource_type: ResourceType::Group.code(),
+                resource_name: "g".to_owned(),
+                name: (*name).to_owned(),
+                value: Some((*value).to_owned()),
+                ..ConfigRecord::default()
+            })
+        }));
+        Self { fixture, topic_id, epoch: 0 }
+    }
+
+    /// Acknowledges records, and waits for the next ones.
+    async fn next(&mut self, given: &[(i64, i64, i8)]) -> Vec<(i64, i64, i16)> {
+        self.fetch(given, 10_000).await
+    }
+
+    async fn fetch(&mut self, given: &[(i64, i64, i8)], max_wait_ms: i32) -> Vec<(i64, i64, i16)> {
+        let request =
+            ShareFetchRequest { max_wait_ms, ..request("m", self.epoch, self.topic_id, given) };
+        self.epoch += 1;
+        let answer = share_fetch(&self.fixture.broker, &on_connection(1), request).await;
+        if answer.response.responses.is_empty() { Vec::new() } else { acquired(&answer) }
+    }
+
+    /// Waits until every record is done.
+    async fn until_done(&self) {
+        let groups = &self.fixture.broker.share_groups;
+        until(|| groups.in_flight().iter().all(|(_, count)| *count == 0)).await;
+    }
+
+    /// The value and the values of the headers of each dead letter.
+    fn letters(&self) -> Vec<String> {
+        let request = PartitionRequest {
+            fetch_offset: 0,
+            log_start_offset: -1,
+            bytes_max: i32::MAX,
+            current_leader_epoch: None,
+            last_fetched_epoch: None,
+        };
+        let fetch = Fetch {
+            replica: None,
+            replica_epoch: -1,
+            only_from_leader: true,
+            isolation: Isolation::HighWatermark,
+            bytes_left: usize::MAX,
+            min_one_batch: true,
+        };
+        let found = self.fixture.partition("dlq.a", 0).fetch(&request, &fetch).expect("a leader");
+        let bytes = found.slice.map(|slice| slice.read().expect("readable")).unwrap_or_default();
+        let mut letters = Vec::new();
+        for batch in Batches::new(bytes) {
+            for record in batch.expect("a batch").records(usize::MAX).expect("records").iter() {
+                let record = record.expect("a record");
+                let values = record.headers.into_iter().map(|header| header.value);
+                let texts = [record.value].into_iter().chain(values).map(|value| {
+                    value
+                        .map_or("null".into(), |value| String::from_utf8_lossy(&value).into_owned())
+                });
+                letters.push(texts.collect::<Vec<_>>().join(" "));
+            }
+        }
+        letters
+    }
+}
+
+async fn until(mut holds: impl FnMut() -> bool) {
+    let begun = std::time::Instant::now();
+    while !holds() {
+        assert!(begun.elapsed() < Duration::from_secs(30), "it never held");
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn rejected_and_exhausted_records_become_dead_letters() {
+    let mut queue = Queue::with(&[TO_TOPIC, COPIED, ("share.delivery.count.limit", "2")]).await;
+    queue.fixture.create("dlq.a", 1, &[ENABLED]);
+    put(&queue.fixture, &["good", "rejected", "released"]);
+    assert_eq!(queue.next(&[]).await, [(0, 2, 1)]);
+    assert_eq!(queue.next(&[(0, 0, ACCEPT), (1, 1, REJECT), (2, 2, RELEASE)]).await, [(2, 2, 2)]);
+    assert_eq!(queue.fetch(&[(2, 2, RELEASE)], 0).await, []);
+    queue.until_done().await;
+    let expected = [
+        "rejected a 0 1 g 1 Offset rejected by client.",
+        "released a 0 2 g 2 Offset delivery count exceeded the threshold.",
+    ];
+    assert_eq!(queue.letters(), expected);
+}
+
+#[tokio::test]
+async fn letters_fit_the_batches_of_their_topic() {
+    let mut queue = Queue::with(&[TO_TOPIC, COPIED]).await;
+    queue.fixture.create("dlq.a", 1, &[ENABLED, ("max.message.bytes", "500")]);
+    put(&queue.fixture, &["one", "two", &"large".repeat(100), "three"]);
+    assert_eq!(queue.next(&[]).await, [(0, 3, 1)]);
+    queue.fetch(&[(0, 3, REJECT)], 0).await;
+    queue.until_done().await;
+    let expected = ["one a 0 0", "two a 0 1", "null a 0 2", "three a 0 3"];
+    assert_eq!(queue.letters(), expected.map(|it| format!("{it} g 1 Offset rejected by client.")));
+}
+
+#[tokio::test]
+async fn a_topic_that_has_not_allowed_dead_letters_gets_none_and_the_queue_goes_on() {
+    let mut queue = Queue::with(&[TO_TOPIC]).await;
+    queue.fixture.create("dlq.a", 1, &[]);
+    put(&queue.fixture, &["x"]);
+    assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
+    queue.fetch(&[(0, 0, REJECT)], 0).await;
+    queue.until_done().await;
+    assert!(queue.letters().is_empty());
+    assert!(metrics(&queue.fixture).await.contains("deadletterqueuefailedrecordcount_total 1"));
+}
+
+#[tokio::test]
+async fn the_next_leader_writes_letters_that_the_former_one_could_not() {
+    let mut queue = Queue::with(&[TO_TOPIC]).await;
+    let letters = queue.fixture.create("dlq.a", 1, &[ENABLED]);
+    queue.fixture.lead_elsewhere(letters, 7);
+    put(&queue.fixture, &["x"]);
+    assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
+    queue.fetch(&[(0, 0, REJECT)], 0).await;
+    let node_id = queue.fixture.broker.node_id;
+    for (topic_id, leader) in [(queue.topic_id, 7), (letters, node_id), (queue.topic_id, node_id)] {
+        queue.fixture.lead_elsewhere(topic_id, leader);
+    }
+    put(&queue.fixture, &["y"]);
+    assert_eq!(queue.next(&[]).await, [(1, 1, 1)]);
+    queue.fetch(&[(1, 1, ACCEPT)], 0).await;
+    queue.until_done().await;
+    assert_eq!(queue.letters(), ["null a 0 0 g 1 Offset rejected by client."]);
+}
+
+#[tokio::test]
+async fn records_of_a_key_are_given_out_one_after_the_other() {
+    let mut queue = Queue::with(&[("share.ordering", "key")]).await;
+    for (keys, kind) in [("aab", CompressionType::Lz4), ("bc", CompressionType::None)] {
+        let options = BatchOptions { compression: Compression::of(kind), ..Default::default() };
+        let mut builder = BatchBuilder::new(options);
+        for key in keys.as_bytes().chunks(1) {
+            builder.append(START_MS, Some(key), Some(b"x"), &[]).expect("a small record");
+        }
+        let batch = builder.build().expect("a small batch").freeze();
+        queue.fixture.partition("a", 0).append(batch, append(1)).expect("a valid batch");
+    }
+    assert_eq!(queue.next(&[]).await, [(0, 0, 1), (2, 2, 1), (4, 4, 1)]);
+    assert_eq!(queue.next(&[(0, 0, RELEASE)]).await, [(0, 0, 2)]);
+    assert_eq!(queue.next(&[(2, 2, ACCEPT)]).await, [(3, 3, 1)]);
+    assert_eq!(queue.next(&[(0, 0, ACCEPT)]).await, [(1, 1, 1)]);
+}
+
+#[tokio::test]
+async fn a_pause_outlasts_the_last_member_of_its_group() {
+    let mut queue = Queue::with(&[("share.release.backoff.ms", "300")]).await;
+    put(&queue.fixture, &["x"]);
+    assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
+    let released = Instant::now();
+    queue.fixture.broker.disconnected(1);
+    until(|| queue.fixture.broker.share_groups.in_flight().is_empty()).await;
+    queue.epoch = 0;
+    assert_eq!(queue.next(&[]).await, [(0, 0, 2)]);
+    assert!(released.elapsed() >= Duration::from_millis(300));
+}

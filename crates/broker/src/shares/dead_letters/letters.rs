@@ -1,0 +1,81 @@
+//! Pure. Dead letters as Kafka writes them: headers name the record, and key and value are its own or null.
+
+use bytes::Bytes;
+use ottla_share_partition::{Cause, GivenUp};
+use ottla_wire::records::{BatchBuilder, BatchOptions, BuildError, HeaderView, Record};
+
+/// The size from which on a batch takes no further letter, whatever its topic allows.
+const BATCH_BYTES_ENOUGH: usize = 1 << 20;
+
+/// The share partition that dead letters come from.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Origin<'a> {
+    pub group_id: &'a str,
+    pub topic: &'a str,
+    pub partition: i32,
+}
+
+/// The fate of a letter that was offered to a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Added {
+    Whole,
+    /// The topic takes no batch that holds its key and value.
+    HeadersOnly,
+    /// It belongs into the next batch.
+    No,
+}
+
+/// A batch of dead letters.
+pub(super) struct Letters<'a> {
+    origin: Origin<'a>,
+    now_ms: i64,
+    bytes_max: usize,
+    builder: BatchBuilder,
+}
+
+impl<'a> Letters<'a> {
+    pub fn new(origin: Origin<'a>, now_ms: i64, bytes_max: usize) -> Self {
+        Self { origin, now_ms, bytes_max, builder: BatchBuilder::new(BatchOptions::default()) }
+    }
+
+    /// Adds the letter of one record of a range. An empty batch takes any.
+    pub fn add(
+        &mut self,
+        range: &GivenUp,
+        offset: i64,
+        copy: Option<&Record>,
+    ) -> Result<Added, BuildError> {
+        let message = match range.cause {
+            Cause::Rejected => "Offset rejected by client.",
+            Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+        };
+        let (partition, offset) = (self.origin.partition.to_string(), offset.to_string());
+        let delivery_count = range.delivery_count.to_string();
+        let headers = [
+            ("__dlq.errors.topic", self.origin.topic),
+            ("__dlq.errors.partition", &partition),
+            ("__dlq.errors.offset", &offset),
+            ("__dlq.errors.group", self.origin.group_id),
+            ("__dlq.errors.delivery.count", &delivery_count),
+            ("__dlq.errors.message", message),
+        ]
+        .map(|(key, value)| HeaderView { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        let key = copy.and_then(|record| record.key.as_deref());
+        let value = copy.and_then(|record| record.value.as_deref());
+        let bytes = self.builder.uncompressed_bytes()
+            + self.builder.next_record_bytes(self.now_ms, key, value, &headers);
+        if !self.builder.is_empty() && bytes > self.bytes_max.min(BATCH_BYTES_ENOUGH) {
+            return Ok(Added::No);
+        }
+        if bytes > self.bytes_max && copy.is_some() {
+            self.builder.append(self.now_ms, None, None, &headers)?;
+            return Ok(Added::HeadersOnly);
+        }
+        self.builder.append(self.now_ms, key, value, &headers)?;
+        Ok(Added::Whole)
+    }
+
+    pub fn build(self) -> Result<Bytes, BuildError> {
+        Ok(self.builder.build()?.freeze())
+    }
+}

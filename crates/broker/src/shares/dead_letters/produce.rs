@@ -1,0 +1,110 @@
+//! The way of a batch to the leader of its partition, this broker or another one, with `acks=all`.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_coordinator_runtime::{GatheredRequest, GatheredRequests};
+use ottla_log::{AppendOrigin, Verification};
+use ottla_replicas::{Append, ReplicaManager};
+use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ottla_wire::messages::{ProduceRequest, ProduceResponse};
+use ottla_wire::{ErrorCode, Records};
+
+use crate::api::records::produce_appended::replicated;
+
+/// Time for the replicas of a batch.
+const TIMEOUT_MS: i32 = 20_000;
+/// Batches of one request to another broker.
+const BATCHES_MAX: usize = 16;
+const CONNECTION: &str = "dead letters";
+
+/// A batch for a partition.
+#[derive(Clone, Debug)]
+pub(super) struct Parcel {
+    pub topic: String,
+    pub partition: i32,
+    pub batch: Bytes,
+}
+
+/// Produces as the broker itself.
+pub(super) struct Producer {
+    node_id: i32,
+    replicas: Arc<ReplicaManager>,
+    others: Arc<GatheredRequests<Parcels>>,
+}
+
+impl Producer {
+    pub fn new(node_id: i32, replicas: &Arc<ReplicaManager>) -> Self {
+        let others = GatheredRequests::new(Arc::clone(replicas));
+        Self { node_id, replicas: Arc::clone(replicas), others }
+    }
+
+    /// Returns once the batch is on all replicas that are in sync.
+    pub async fn send(&self, leader: i32, parcel: Parcel, now_ms: i64) -> Result<(), ErrorCode> {
+        let code = match leader {
+            ..0 => ErrorCode::LeaderNotAvailable,
+            _ if leader == self.node_id => {
+                let partition = self.replicas.get(&parcel.topic, parcel.partition);
+                let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
+                let append = Append {
+                    origin: AppendOrigin::Client,
+                    required_acks: -1,
+                    now_ms,
+                    transaction_version: 0,
+                    verification: Verification::NotRequired,
+                };
+                let appended =
+                    partition.append(parcel.batch, append).map_err(|failure| failure.code)?;
+                replicated(partition, appended, TIMEOUT_MS).await
+            }
+            _ => {
+                let answer = self.others.ask((leader, CONNECTION), parcel).await;
+                answer.unwrap_or(ErrorCode::NetworkException)
+            }
+        };
+        if code == ErrorCode::None { Ok(()) } else { Err(code) }
+    }
+}
+
+/// Produce requests with a batch for each of several partitions.
+struct Parcels;
+
+impl GatheredRequest for Parcels {
+    type Request = ProduceRequest;
+    type Part = Parcel;
+    type Answer = ErrorCode;
+
+    /// Those that name topics.
+    const VERSIONS: RangeInclusive<i16> = 3..=12;
+
+    fn add(request: &mut ProduceRequest, parcel: &Parcel) -> bool {
+        let topics = &mut request.topic_data;
+        let at = topics.iter().position(|topic| topic.name == parcel.topic);
+        let is_taken = at.is_some_and(|at| {
+            topics[at].partition_data.iter().any(|taken| taken.index == parcel.partition)
+        });
+        let batches: usize = topics.iter().map(|topic| topic.partition_data.len()).sum();
+        if is_taken || batches == BATCHES_MAX {
+            return false;
+        }
+        let at = at.unwrap_or_else(|| {
+            topics.push(TopicProduceData { name: parcel.topic.clone(), ..Default::default() });
+            topics.len() - 1
+        });
+        topics[at].partition_data.push(PartitionProduceData {
+            index: parcel.partition,
+            records: Some(Records::Bytes(parcel.batch.clone())),
+            ..Default::default()
+        });
+        (request.acks, request.timeout_ms) = (-1, TIMEOUT_MS);
+        true
+    }
+
+    fn answer(response: &ProduceResponse, parcel: &Parcel) -> ErrorCode {
+        let topics = response.responses.iter().filter(|topic| topic.name == parcel.topic);
+        let mut partitions = topics.flat_map(|topic| &topic.partition_responses);
+        let found = partitions.find(|partition| partition.index == parcel.partition);
+        found.map_or(ErrorCode::UnknownServerError, |found| ErrorCode::from_code(found.error_code))
+    }
+}

@@ -1,0 +1,71 @@
+//! Pure. The topics that may take dead letters.
+//!
+//! A broker writes them with its own permissions, so a topic has to say that it wants them.
+
+use std::fmt;
+
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::BrokerValues;
+
+/// The key by which a topic allows dead letters.
+pub(super) const ENABLE: &str = "errors.deadletterqueue.group.enable";
+const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
+
+/// The partition that takes the dead letters of one share partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Destination {
+    pub partition: i32,
+    /// -1 without a leader.
+    pub leader: i32,
+    pub batch_bytes_max: usize,
+}
+
+/// The reason why a topic takes no dead letters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Unfit {
+    Internal,
+    WithoutPrefix(String),
+    NotEnabled,
+    Missing,
+}
+
+impl fmt::Display for Unfit {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Internal => write!(formatter, "its name begins with __"),
+            Self::WithoutPrefix(prefix) => {
+                write!(formatter, "its name does not begin with \"{prefix}\" ({PREFIX})")
+            }
+            Self::NotEnabled => write!(formatter, "it does not have {ENABLE}=true"),
+            Self::Missing => write!(formatter, "it does not exist, and {AUTO_CREATE} is false"),
+        }
+    }
+}
+
+/// The place of a partition's dead letters in a topic. `None` for a topic that is to be created.
+pub(super) fn destination(
+    name: &str,
+    source_partition: i32,
+    image: &MetadataImage,
+    broker: &BrokerValues,
+) -> Result<Option<Destination>, Unfit> {
+    if name.starts_with("__") {
+        return Err(Unfit::Internal);
+    }
+    if let Some(prefix) = broker.text(PREFIX).filter(|prefix| !name.starts_with(prefix)) {
+        return Err(Unfit::WithoutPrefix(prefix));
+    }
+    let Some(topic) = image.topics.by_name(name) else {
+        return if broker.flag(AUTO_CREATE) { Ok(None) } else { Err(Unfit::Missing) };
+    };
+    let own = |key: &str| Some(image.configs.topic(name)?.get(key)?.trim());
+    if !own(ENABLE).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        return Err(Unfit::NotEnabled);
+    }
+    let partition = source_partition % i32::try_from(topic.partitions.len().max(1)).unwrap_or(1);
+    let leader = topic.partition(partition).map_or(-1, |partition| partition.leader);
+    let batch_bytes_max = own("max.message.bytes").and_then(|bytes| bytes.parse().ok());
+    let batch_bytes_max = batch_bytes_max.unwrap_or_else(|| broker.size("message.max.bytes"));
+    Ok(Some(Destination { partition, leader, batch_bytes_max }))
+}

@@ -1,0 +1,209 @@
+//! From records that are given up to dead letters that their topic has acknowledged.
+//!
+//! As in Kafka, records whose letters can't be written are archived all the same, with an error in the log: a topic that is
+//! missing must not stop the queue.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use ottla_metadata::config::DeadLetterConfig;
+use ottla_replicas::ReplicaManager;
+use ottla_share_partition::GivenUp;
+use ottla_wire::ErrorCode;
+use ottla_wire::records::BuildError;
+use ottla_world::{Clock, Random};
+
+use super::letters::{Added, Letters, Origin};
+use super::originals::Originals;
+use super::produce::{Parcel, Producer};
+use super::topic::{Destination, ENABLE, Unfit, destination};
+use crate::internal_topics::TopicCreator;
+use crate::shares::ShareLeader;
+use crate::shares::retries::Retries;
+
+/// Ranges of records that are looked at for one batch.
+const RANGES_MAX: usize = 1_000;
+
+/// Writes the dead letters of all share partitions of a broker.
+pub(crate) struct DeadLetterWriter {
+    node_id: i32,
+    producer: Producer,
+    topics: TopicCreator,
+    clock: Arc<dyn Clock>,
+    random: Arc<dyn Random>,
+    written: AtomicU64,
+    failed: AtomicU64,
+}
+
+/// The reason why dead letters were not written.
+enum Failure {
+    Unfit(Unfit),
+    Refused(ErrorCode),
+    Unbuildable(BuildError),
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unfit(unfit) => unfit.fmt(formatter),
+            Self::Refused(code) => write!(formatter, "{}: {}", code.name(), code.message()),
+            Self::Unbuildable(error) => error.fmt(formatter),
+        }
+    }
+}
+
+impl DeadLetterWriter {
+    pub fn new(
+        node_id: i32,
+        replicas: &Arc<ReplicaManager>,
+        topics: TopicCreator,
+        clock: Arc<dyn Clock>,
+        random: Arc<dyn Random>,
+    ) -> Self {
+        Self {
+            node_id,
+            producer: Producer::new(node_id, replicas),
+            topics,
+            clock,
+            random,
+            written: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
+        }
+    }
+
+    /// The number of dead letters that were written, and of those that could not be.
+    pub fn counts(&self) -> (u64, u64) {
+        (self.written.load(Ordering::Relaxed), self.failed.load(Ordering::Relaxed))
+    }
+
+    /// Writes the dead letters of a share partition, one batch at a time, until this broker has ceased to lead it.
+    pub(in crate::shares) async fn serve(&self, leader: &ShareLeader) {
+        loop {
+            let (given_up, config) = leader.given_up(RANGES_MAX).await;
+            // The group has had a topic when it gave them up, and wants no letters any more.
+            let Some(config) = &config.dead_letters else {
+                leader.archive(&given_up);
+                continue;
+            };
+            match self.write(leader, &given_up, config).await {
+                Ok(written) => {
+                    self.written.fetch_add(count(&written), Ordering::Relaxed);
+                    leader.archive(&written);
+                }
+                // The next leader writes them.
+                Err(_) if !leader.is_led_by(self.node_id) => {
+                    leader.end(ErrorCode::NotLeaderOrFollower);
+                    return;
+                }
+                Err(reason) => {
+                    let (topic, partition) = (leader.partition().topic(), leader.id().1);
+                    tracing::error!(
+                        group = %leader.group_id(), %topic, partition, offsets = %offsets(&given_up),
+                        "records are archived without dead letters: cannot write to topic {}: {reason}",
+                        config.topic
+                    );
+                    self.failed.fetch_add(count(&given_up), Ordering::Relaxed);
+                    leader.archive(&given_up);
+                }
+            }
+        }
+    }
+
+    /// Writes letters for as many of the records as fit into a batch, and returns those.
+    async fn write(
+        &self,
+        leader: &ShareLeader,
+        given_up: &[GivenUp],
+        config: &DeadLetterConfig,
+    ) -> Result<Vec<GivenUp>, Failure> {
+        let mut retries = Retries::default();
+        loop {
+            let outcome = self.attempt(leader, given_up, config).await;
+            let may_pass = matches!(&outcome, Err(Failure::Refused(code)) if code.is_retriable());
+            if !may_pass || !retries.pause(self.random.as_ref()).await {
+                return outcome;
+            }
+        }
+    }
+
+    async fn attempt(
+        &self,
+        leader: &ShareLeader,
+        given_up: &[GivenUp],
+        config: &DeadLetterConfig,
+    ) -> Result<Vec<GivenUp>, Failure> {
+        let Destination { partition, leader: broker, batch_bytes_max } =
+            self.destination(&config.topic, leader.id().1).await?;
+        let (group_id, topic) = (leader.group_id(), leader.partition().topic());
+        let origin = Origin { group_id, topic, partition: leader.id().1 };
+        let now_ms = self.clock.now_ms();
+        let mut letters = Letters::new(origin, now_ms, batch_bytes_max);
+        let taken = fill(&mut letters, leader, given_up, config)?;
+        let batch = letters.build().map_err(Failure::Unbuildable)?;
+        let parcel = Parcel { topic: config.topic.clone(), partition, batch };
+        self.producer.send(broker, parcel, now_ms).await.map_err(Failure::Refused)?;
+        Ok(taken)
+    }
+
+    /// Finds the partition for dead letters, and creates its topic where brokers may.
+    async fn destination(&self, topic: &str, source: i32) -> Result<Destination, Failure> {
+        let find = || {
+            let (image, settings) = (self.topics.image.load(), self.topics.settings.load());
+            destination(topic, source, &image, &settings.values).map_err(Failure::Unfit)
+        };
+        if let Some(found) = find()? {
+            return Ok(found);
+        }
+        let configs = [(ENABLE, "true"), ("message.timestamp.type", "CreateTime")];
+        self.topics.create_with(topic, &configs).await;
+        find()?.ok_or(Failure::Refused(ErrorCode::UnknownTopicOrPartition))
+    }
+}
+
+/// Adds letters until the batch is full, and returns the records that have one.
+fn fill(
+    letters: &mut Letters<'_>,
+    leader: &ShareLeader,
+    given_up: &[GivenUp],
+    config: &DeadLetterConfig,
+) -> Result<Vec<GivenUp>, Failure> {
+    let mut originals = Originals::of(leader);
+    let mut taken = Vec::new();
+    for range in given_up {
+        for offset in range.first_offset..=range.last_offset {
+            let copy = match config.copies_records {
+                true => originals.get(offset).map_err(Failure::Refused)?,
+                false => None,
+            };
+            match letters.add(range, offset, copy).map_err(Failure::Unbuildable)? {
+                Added::Whole => {}
+                Added::HeadersOnly => tracing::warn!(
+                    topic = %leader.partition().topic(), partition = leader.id().1, offset,
+                    "a dead letter has headers only: its record exceeds max.message.bytes of topic {}",
+                    config.topic
+                ),
+                Added::No => {
+                    let begun = GivenUp { last_offset: offset - 1, ..*range };
+                    taken.extend((offset > range.first_offset).then_some(begun));
+                    return Ok(taken);
+                }
+            }
+        }
+        taken.push(*range);
+    }
+    Ok(taken)
+}
+
+fn count(ranges: &[GivenUp]) -> u64 {
+    ranges.iter().map(|range| range.last_offset.abs_diff(range.first_offset) + 1).sum()
+}
+
+/// Offsets for the log, such as `3,7-9`.
+fn offsets(ranges: &[GivenUp]) -> String {
+    let text = |range: &GivenUp| match (range.first_offset, range.last_offset) {
+        (first, last) if first == last => first.to_string(),
+        (first, last) => format!("{first}-{last}"),
+    };
+    ranges.iter().map(text).collect::<Vec<_>>().join(",")
+}
