@@ -120,8 +120,10 @@ fn normal(text: &str, names: &[(&str, &str)]) -> Vec<String> {
 }
 
 /// Options that Apache's tools do not have, by tool. Their lines in a help are left out of the comparison.
-const OWN_OPTIONS: [(&str, &[&str]); 1] =
-    [("consumer-groups", &["--expiry", "--rates", "--rebalances"])];
+const OWN_OPTIONS: [(&str, &[&str]); 2] = [
+    ("consumer-groups", &["--expiry", "--rates", "--rebalances"]),
+    ("share-groups", &["--redrive"]),
+];
 
 /// The lines without those of our own options, each of which must be there in a help.
 fn without_own(tool: &str, lines: Vec<String>) -> Vec<String> {

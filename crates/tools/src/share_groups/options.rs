@@ -44,6 +44,10 @@ pub(super) fn parser() -> Parser {
         .described_as("command config property file");
     reset_options(&mut parser);
     describe_options(&mut parser);
+    parser.flag(
+        "redrive",
+        "Send the records of the group's dead letters back to their partitions, each once. --dry-run only counts them. --topic names the dead letter topic, if it is not the group's present one.",
+    );
     parser
 }
 
@@ -121,6 +125,12 @@ fn describe_options(parser: &mut Parser) {
 pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     options.help_or_version(ABOUT)?;
     options.require(&["bootstrap-server"])?;
+    if options.has("redrive") {
+        options.require(&["group"])?;
+        options.forbid_with("dry-run", &["execute"])?;
+        let others = [&ACTIONS[..], &SCENARIOS, &["all-groups", "all-topics", "export"]].concat();
+        return options.forbid_with("redrive", &others);
+    }
     let has_group = options.has("group") || options.has("all-groups");
     if options.has("describe") {
         check_describe(options, has_group)?;

@@ -80,7 +80,7 @@ async fn plan(admin: &Admin, options: &Options<'_>, group: &str) -> Result<Plan,
 }
 
 /// Start offsets of the group; `None` where it has not begun to read.
-async fn current(
+pub(super) async fn current(
     admin: &Admin,
     group: &str,
 ) -> Result<HashMap<TopicPartition, Option<i64>>, Failure> {

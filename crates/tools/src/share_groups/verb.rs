@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use ottla_command_line::connect;
 use ottla_command_line::options::{Options, Stop, end};
 
-use super::{delete, describe, list, options, reset};
+use super::{delete, describe, list, options, redrive, reset};
 use crate::consumer_groups::failure::{Failure, tell};
 
 /// Runs the tool.
@@ -22,6 +22,10 @@ fn share_groups(arguments: &[String]) -> Result<(), Stop> {
             Ok(()) => Ok(()),
             Err(Failure::Stop(stop)) => Err(stop),
             Err(Failure::Usage(message)) => Err(options.usage(&message)),
+            // Kafka's tool ends with 0 after a failure; this action is not bound to that.
+            Err(Failure::Work(message)) if options.has("redrive") => {
+                Err(Stop::refused(format!("cannot send dead letters back: {message}")))
+            }
             Err(Failure::Work(message)) => {
                 tell(&format!("Executing share group command failed due to {}", message.trim_end()))
             }
@@ -41,6 +45,8 @@ async fn act(options: &Options<'_>) -> Result<(), Failure> {
         list::list(&admin, options).await
     } else if options.has("describe") {
         describe::describe(&admin, options).await
+    } else if options.has("redrive") {
+        redrive::redrive(&admin, options).await
     } else if options.has("delete") {
         delete::delete_groups(&admin, options).await
     } else if options.has("reset-offsets") {

@@ -1,0 +1,166 @@
+//! `--redrive`: sends the records of a group's dead letters back to their partitions. Kafka's tool has no such action.
+//!
+//! The letters stay in their topic. The offsets of another share group, `GROUP.redrive`, say how far they were sent: unlike
+//! those of a consumer group they never expire. They move after the records are acknowledged, so a run that is killed
+//! loses nothing, and the next one may repeat its last step.
+
+mod letter;
+mod reader;
+
+use std::collections::{BTreeMap, HashMap};
+
+use ottla_client::admin::{Admin, ConfigResource, ConfigResourceKind, OffsetSpec};
+use ottla_client::{ConsumerRecord, Producer, ProducerConfig, TopicPartition};
+use ottla_command_line::options::{Options, Stop};
+use ottla_command_line::output;
+
+use self::letter::{Letters, returned};
+use self::reader::Reader;
+use super::reset::current;
+use crate::consumer_groups::failure::Failure;
+use crate::consumer_groups::partitions::offsets;
+use crate::consumer_groups::reset::whole_topics;
+use crate::table::table;
+
+const TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
+
+/// The numbers of one partition's dead letters.
+#[derive(Default)]
+struct Tally {
+    sent: u64,
+    /// Letters without a copy of a record that its partition has lost, or of a partition that the group does not read.
+    skipped: u64,
+}
+
+/// One run of the action.
+struct Redrive<'a> {
+    admin: &'a Admin,
+    group: &'a str,
+    /// The group's partitions. A letter can't send anything elsewhere, whatever its headers say.
+    own: HashMap<TopicPartition, Option<i64>>,
+    originals: Reader,
+    /// `None` in a dry run.
+    producer: Option<Producer>,
+    tallies: BTreeMap<TopicPartition, Tally>,
+}
+
+/// Runs the action.
+pub(super) async fn redrive(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+    let group = options.text("group")?.unwrap_or_default();
+    let topic = match options.text("topic")? {
+        Some(topic) => topic.to_owned(),
+        None => dead_letter_topic(admin, group).await?,
+    };
+    let producer = (!options.has("dry-run")).then(|| {
+        // The topics have taken these records before: their limits decide.
+        let config = ProducerConfig::new("");
+        let config = ProducerConfig {
+            request_size_max: config.buffer_memory,
+            create_topics: false,
+            ..config
+        };
+        Producer::over(admin.cluster().clone(), config)
+    });
+    let own = current(admin, group).await?;
+    let (originals, tallies) = (Reader::over(admin), BTreeMap::new());
+    let mut redrive = Redrive { admin, group, own, originals, producer, tallies };
+    redrive.topic(&topic).await?;
+    Ok(redrive.report(&topic)?)
+}
+
+async fn dead_letter_topic(admin: &Admin, group: &str) -> Result<String, Failure> {
+    let resource = ConfigResource { kind: ConfigResourceKind::Group, name: group.to_owned() };
+    let described = admin.describe_configs(&[resource], &Default::default()).await;
+    for (_, entries) in described.map_err(Failure::plain)? {
+        let entry = entries.map_err(Failure::plain)?.into_iter().find(|it| it.name == TOPIC_KEY);
+        if let Some(topic) = entry.and_then(|it| it.value).filter(|topic| !topic.is_empty()) {
+            return Ok(topic);
+        }
+    }
+    Err(Failure::Work(format!(
+        "share group '{group}' has no {TOPIC_KEY}\nhint: name the topic of its dead letters with --topic"
+    )))
+}
+
+impl Redrive<'_> {
+    /// Sends the letters that are in the topic now. A record that fails again meanwhile is left to the next run.
+    async fn topic(&mut self, topic: &str) -> Result<(), Failure> {
+        let progress_group = format!("{}.redrive", self.group);
+        let partitions = whole_topics(self.admin, &[&topic.to_owned()]).await?;
+        let progress = current(self.admin, &progress_group).await?;
+        let starts = offsets(self.admin, &partitions, OffsetSpec::Earliest).await?;
+        let ends = offsets(self.admin, &partitions, OffsetSpec::Latest).await?;
+        let mut reader = Reader::over(self.admin);
+        for partition in partitions {
+            let (start, end) = (starts[&partition], ends[&partition]);
+            let mut next = progress.get(&partition).copied().flatten().unwrap_or(0).max(start);
+            while next < end {
+                let records;
+                (records, next) = reader.read(&partition, next..end).await?;
+                self.send(records).await?;
+                if self.producer.is_some() {
+                    self.note(&progress_group, (partition.clone(), next)).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the records of some letters, and waits until they are acknowledged.
+    async fn send(&mut self, records: Vec<ConsumerRecord>) -> Result<(), Failure> {
+        let mut deliveries = Vec::new();
+        for (partition, letters) in Letters::of(self.group, records).by_partition {
+            let mut held = 0..0;
+            let is_own = self.own.contains_key(&partition);
+            if is_own {
+                let only = std::slice::from_ref(&partition);
+                held = offsets(self.admin, only, OffsetSpec::Earliest).await?[&partition]
+                    ..offsets(self.admin, only, OffsetSpec::Latest).await?[&partition];
+            }
+            let tally = self.tallies.entry(partition.clone()).or_default();
+            for (offset, letter) in letters {
+                let original = match held.contains(&offset) {
+                    true => self.originals.record(&partition, offset).await?,
+                    false => None,
+                };
+                let Some(record) = returned(&partition, letter, original).filter(|_| is_own) else {
+                    let reason =
+                        if is_own { "its record is gone" } else { "the group does not read it" };
+                    output::warn(format_args!("skipped offset {offset} of {partition}: {reason}"));
+                    tally.skipped += 1;
+                    continue;
+                };
+                if let Some(producer) = &self.producer {
+                    deliveries.push(producer.send(record).await.map_err(Failure::plain)?);
+                }
+                tally.sent += 1;
+            }
+        }
+        for delivery in deliveries {
+            delivery.await.map_err(Failure::plain)?;
+        }
+        Ok(())
+    }
+
+    async fn note(&self, group: &str, progress: (TopicPartition, i64)) -> Result<(), Failure> {
+        let results = self.admin.alter_share_group_offsets(group, &[progress]).await;
+        for (_, result) in results.map_err(Failure::plain)?.map_err(Failure::plain)? {
+            result.map_err(Failure::plain)?;
+        }
+        Ok(())
+    }
+
+    fn report(&self, topic: &str) -> Result<(), Stop> {
+        if self.tallies.is_empty() {
+            let group = self.group;
+            return output::line(format!("No new dead letters of group '{group}' in '{topic}'."));
+        }
+        let row = |(key, tally): (&TopicPartition, &Tally)| {
+            let [sent, skipped] = [tally.sent, tally.skipped].map(|count| count.to_string());
+            [self.group.to_owned(), key.topic.to_string(), key.partition.to_string(), sent, skipped]
+        };
+        let sent = if self.producer.is_some() { "SENT" } else { "TO-SEND" };
+        let rows: Vec<_> = self.tallies.iter().map(row).collect();
+        output::line(table(["GROUP", "TOPIC", "PARTITION", sent, "SKIPPED"], &rows))
+    }
+}

@@ -1,0 +1,54 @@
+//! Pure. Dead letters by the records that they name, and the record that is sent for one.
+
+use std::collections::BTreeMap;
+
+use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
+
+/// The dead letters of one group.
+pub(super) struct Letters {
+    /// By the offsets of their records. A letter that a broker has written twice is here once.
+    pub by_partition: BTreeMap<TopicPartition, BTreeMap<i64, ConsumerRecord>>,
+}
+
+impl Letters {
+    /// Picks the letters of a group out of a topic that others may share.
+    pub fn of(group: &str, records: Vec<ConsumerRecord>) -> Self {
+        let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for record in records {
+            if let Some((partition, offset)) = origin(group, &record) {
+                by_partition.entry(partition).or_default().insert(offset, record);
+            }
+        }
+        Self { by_partition }
+    }
+}
+
+fn origin(group: &str, letter: &ConsumerRecord) -> Option<(TopicPartition, i64)> {
+    let header = |name: &str| {
+        let found = letter.headers.iter().find(|header| header.key == name.as_bytes())?;
+        std::str::from_utf8(found.value.as_deref()?).ok()
+    };
+    let topic = header("__dlq.errors.topic")?;
+    let partition = TopicPartition::new(topic, header("__dlq.errors.partition")?.parse().ok()?);
+    let offset = header("__dlq.errors.offset")?.parse().ok()?;
+    (header("__dlq.errors.group")? == group).then_some((partition, offset))
+}
+
+/// The record to send: the original, which has its headers, or else the letter's copy.
+pub(super) fn returned(
+    partition: &TopicPartition,
+    letter: ConsumerRecord,
+    original: Option<ConsumerRecord>,
+) -> Option<ProducerRecord> {
+    let is_copy = letter.key.is_some() || letter.value.is_some();
+    // A topic that was created anew has other records at the same offsets.
+    let is_same =
+        |it: &ConsumerRecord| !is_copy || (it.key == letter.key && it.value == letter.value);
+    let (key, value, headers) = match original.filter(is_same) {
+        Some(original) => (original.key, original.value, original.headers),
+        None if is_copy => (letter.key, letter.value, Vec::new()),
+        None => return None,
+    };
+    let (topic, partition) = (partition.topic.to_string(), Some(partition.partition));
+    Some(ProducerRecord { topic, partition, timestamp: None, key, value, headers })
+}

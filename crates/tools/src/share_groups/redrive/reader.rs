@@ -1,0 +1,79 @@
+//! Records at given offsets, without a group.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use ottla_client::admin::Admin;
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+
+use crate::consumer_groups::failure::Failure;
+
+const POLL: Duration = Duration::from_millis(100);
+/// Time for a partition to answer, that of a new leader's election included.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Reads one partition at a time.
+pub(super) struct Reader {
+    consumer: Consumer,
+    /// The partition and the offsets of the last poll, and its records.
+    polled: Option<(TopicPartition, Range<i64>)>,
+    records: Vec<ConsumerRecord>,
+}
+
+impl Reader {
+    pub fn over(admin: &Admin) -> Self {
+        let config = ConsumerConfig {
+            offset_reset: OffsetReset::Earliest,
+            create_topics: false,
+            // A fetch ahead must not keep the next one waiting, which is for other offsets.
+            fetch_wait_max: Duration::from_millis(10),
+            ..ConsumerConfig::new("", None)
+        };
+        let consumer = Consumer::over(admin.cluster().clone(), config);
+        Self { consumer, polled: None, records: Vec::new() }
+    }
+
+    /// The first records in a range of offsets that the partition has reached, and the offset to go on with.
+    pub async fn read(
+        &mut self,
+        partition: &TopicPartition,
+        wanted: Range<i64>,
+    ) -> Result<(Vec<ConsumerRecord>, i64), Failure> {
+        let end = self.poll_from(partition, wanted.start).await?.min(wanted.end);
+        let records = self.records.iter().filter(|record| record.offset < end);
+        Ok((records.cloned().collect(), end))
+    }
+
+    /// The record at an offset that the partition has reached, unless it was removed.
+    pub async fn record(
+        &mut self,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> Result<Option<ConsumerRecord>, Failure> {
+        let polled = self.polled.as_ref();
+        if !polled.is_some_and(|(known, offsets)| known == partition && offsets.contains(&offset)) {
+            self.poll_from(partition, offset).await?;
+        }
+        Ok(self.records.iter().find(|record| record.offset == offset).cloned())
+    }
+
+    /// Polls until the position has passed an offset, and returns the position.
+    async fn poll_from(&mut self, partition: &TopicPartition, offset: i64) -> Result<i64, Failure> {
+        let polled = self.polled.take();
+        if !polled.is_some_and(|(known, offsets)| known == *partition && offsets.end == offset) {
+            self.consumer.assign(std::slice::from_ref(partition)).await.map_err(Failure::plain)?;
+            self.consumer.seek(partition, offset).map_err(Failure::plain)?;
+        }
+        let begun = Instant::now();
+        while begun.elapsed() < PATIENCE {
+            self.records = self.consumer.poll(POLL).await.map_err(Failure::plain)?;
+            let position = self.consumer.position(partition).await.map_err(Failure::plain)?;
+            if position > offset {
+                self.polled = Some((partition.clone(), offset..position));
+                return Ok(position);
+            }
+        }
+        Err(Failure::Work(format!("offset {offset} of {partition} was not read within a minute")))
+    }
+}
