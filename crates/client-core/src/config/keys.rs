@@ -36,7 +36,6 @@ pub fn find(name: &str) -> Option<&'static Key> {
 const KEYS: Effect = Effect::None("keys are bytes here");
 const VALUES: Effect = Effect::None("values are bytes here");
 const WINDOWS: Effect = Effect::None("metrics are not sampled in windows");
-const SHARE: Effect = Effect::None("there are no share consumers");
 
 const SERVERS: Key =
     Key::new("bootstrap.servers", List, "Brokers to begin with: `host:port`, separated by commas.");
@@ -239,10 +238,10 @@ pub const CONSUMER: Ranked = &[
         Key::new("partition.assignment.strategy", List, "Assignors of the classic protocol, the preferred one first.")
             .or("class org.apache.kafka.clients.consumer.RangeAssignor,class org.apache.kafka.clients.consumer.CooperativeStickyAssignor"),
         RECEIVE_BUFFER.or("65536"),
-        Key::new("share.acknowledgement.mode", String, "Acknowledgement of a share group's records.")
-            .or("implicit").effect(SHARE),
-        Key::new("share.acquire.mode", String, "Size of a share group's batches.")
-            .or("BATCH_OPTIMIZED").effect(SHARE),
+        Key::new("share.acknowledgement.mode", String, "Share consumers: `implicit` accepts the records of a poll with the next one, `explicit` leaves each to `acknowledge`.")
+            .or("implicit"),
+        Key::new("share.acquire.mode", String, "Share consumers: `batch_optimized` rounds `max.poll.records` up to whole batches, `record_limit` keeps to it.")
+            .or("BATCH_OPTIMIZED"),
     ]),
     ("LOW", &[
         Key::new("auto.commit.interval.ms", Int, "Time between two commits of `enable.auto.commit`.")
