@@ -46,10 +46,18 @@ pub use ottla_consumer as consumer;
 pub use ottla_producer as producer;
 
 pub use admin::Admin;
-pub use consumer::{Consumer, ConsumerConfig, ConsumerRecord, GroupMetadata, RebalanceListener};
+pub use consumer::{
+    AcknowledgeType, Consumer, ConsumerConfig, ConsumerRecord, GroupMetadata, RebalanceListener,
+    ShareConsumer, ShareConsumerConfig, ShareRecord,
+};
 pub use producer::{Producer, ProducerConfig, ProducerRecord, RecordMetadata};
 
 /// Compiles the examples of the manual's page.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/client.md")]
 struct ClientPage;
+
+/// Compiles the examples of the page on queues.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/queues.md")]
+struct QueuesPage;

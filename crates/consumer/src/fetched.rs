@@ -95,10 +95,7 @@ impl Fetched {
     }
 
     fn open(&mut self, batch: &Batch) -> Result<(), Error> {
-        let after = Position {
-            offset: batch.next_offset(),
-            leader_epoch: Some(batch.partition_leader_epoch).filter(|epoch| *epoch >= 0),
-        };
+        let after = Position { offset: batch.next_offset(), leader_epoch: leader_epoch(batch) };
         // The first batch may begin before the position, and compaction may leave one that ends before it.
         if after.offset <= self.next.offset {
             return Ok(());
@@ -107,7 +104,7 @@ impl Fetched {
             batch.check_crc().map_err(|error| self.unreadable(&error.to_string()))?;
         }
         if !self.is_filtered(batch)? {
-            self.unpack(batch, after)?;
+            self.unpack(batch)?;
         }
         self.next = after;
         Ok(())
@@ -140,28 +137,9 @@ impl Fetched {
         Ok(marker.is_ok_and(|marker| !marker.is_commit))
     }
 
-    fn unpack(&mut self, batch: &Batch, after: Position) -> Result<(), Error> {
-        let records = batch
-            .records(RECORDS_BYTES_MAX)
-            .map_err(|error| self.unreadable(&error.to_string()))?;
-        for record in records.iter() {
-            let record = record.map_err(|error| self.unreadable(&error.to_string()))?;
-            if record.offset < self.next.offset {
-                continue;
-            }
-            self.ready.push_back(ConsumerRecord {
-                topic: Arc::clone(&self.partition.topic),
-                partition: self.partition.partition,
-                offset: record.offset,
-                timestamp: record.timestamp,
-                timestamp_type: batch.timestamp_type(),
-                leader_epoch: after.leader_epoch,
-                key: record.key,
-                value: record.value,
-                headers: record.headers,
-            });
-        }
-        Ok(())
+    fn unpack(&mut self, batch: &Batch) -> Result<(), Error> {
+        let read = read_records(&self.partition, batch, self.next.offset, &mut self.ready);
+        read.map_err(|detail| self.unreadable(&detail))
     }
 
     fn unreadable(&self, detail: &str) -> Error {
@@ -173,44 +151,46 @@ impl Fetched {
     }
 }
 
+/// Appends the records of `batch` from `first_offset` on to `into`. The error says why the rest can't be read.
+pub(super) fn read_records(
+    partition: &TopicPartition,
+    batch: &Batch,
+    first_offset: i64,
+    into: &mut VecDeque<ConsumerRecord>,
+) -> Result<(), String> {
+    let records = batch.records(RECORDS_BYTES_MAX).map_err(|error| error.to_string())?;
+    let leader_epoch = leader_epoch(batch);
+    for record in records.iter() {
+        let record = record.map_err(|error| error.to_string())?;
+        if record.offset < first_offset {
+            continue;
+        }
+        into.push_back(ConsumerRecord {
+            topic: Arc::clone(&partition.topic),
+            partition: partition.partition,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            timestamp_type: batch.timestamp_type(),
+            leader_epoch,
+            key: record.key,
+            value: record.value,
+            headers: record.headers,
+        });
+    }
+    Ok(())
+}
+
+fn leader_epoch(batch: &Batch) -> Option<i32> {
+    Some(batch.partition_leader_epoch).filter(|epoch| *epoch >= 0)
+}
+
+#[cfg(test)]
+pub(crate) mod samples;
+
 #[cfg(test)]
 mod tests {
-    use ottla_wire::records::{BatchBuilder, BatchOptions};
-
+    use super::samples::{batch, marker};
     use super::*;
-
-    fn batch(base_offset: i64, count: u8, producer_id: i64) -> Vec<u8> {
-        let is_transactional = producer_id >= 0;
-        let (producer_epoch, base_sequence) = if is_transactional { (0, 0) } else { (-1, -1) };
-        let mut builder = BatchBuilder::new(BatchOptions {
-            base_offset,
-            producer_id,
-            producer_epoch,
-            base_sequence,
-            is_transactional,
-            partition_leader_epoch: 3,
-            ..BatchOptions::default()
-        });
-        for index in 0..count {
-            builder.append(1, None, Some(&[index]), &[]).expect("small");
-        }
-        builder.build().expect("small").to_vec()
-    }
-
-    fn marker(offset: i64, producer_id: i64, committed: bool) -> Vec<u8> {
-        let marker = EndTransactionMarker { is_commit: committed, coordinator_epoch: 0 };
-        let mut builder = BatchBuilder::new(BatchOptions {
-            base_offset: offset,
-            producer_id,
-            producer_epoch: 0,
-            is_transactional: true,
-            is_control: true,
-            ..BatchOptions::default()
-        });
-        let key = marker.control_type().key();
-        builder.append(1, Some(&key), Some(&marker.value()), &[]).expect("small");
-        builder.build().expect("small").to_vec()
-    }
 
     fn fetched(parts: &[Vec<u8>], offset: i64, aborted: &[(i64, i64)], committed: bool) -> Fetched {
         let position = Position { offset, leader_epoch: None };

@@ -10,6 +10,7 @@
 //! - `positions`, `offsets`: position of each partition, and the lookup of a first one
 //! - `fetcher`, `session`, `fetch_request`, `fetched`: fetch requests, fetch sessions, decoding of records
 //! - [`group`], `assignors`: group membership, client-side assignors
+//! - `share`: the consumer of a share group
 //! - `config`, `record`: configuration and record types
 
 mod assignors;
@@ -26,6 +27,7 @@ mod positions;
 mod rebalance;
 mod record;
 mod session;
+mod share;
 mod stream;
 
 pub use assignors::Assignor;
@@ -35,6 +37,10 @@ pub use config::{ConsumerConfig, GroupProtocol, OffsetReset};
 pub use group::GroupMetadata;
 pub use rebalance::RebalanceListener;
 pub use record::ConsumerRecord;
+pub use share::{
+    AcknowledgeType, AcknowledgementCommit, AcknowledgementMode, AcquireMode, ShareConsumer,
+    ShareConsumerConfig, ShareRecord,
+};
 pub use stream::ConsumerStream;
 
 use client::Event;

@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, WriteHalf, split};
 use tokio::sync::mpsc;
 
 use crate::cluster::{SimulatedCluster, State, TOPIC, pass};
-use crate::{coordinator, fetch, transaction};
+use crate::{coordinator, fetch, share_group, transaction};
 
 const CLUSTER_ID: &str = "simulated";
 pub const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
@@ -160,6 +160,18 @@ async fn respond_to(simulated: &SimulatedCluster, node: i32, bytes: &Bytes) -> O
             let request = decode::<ListOffsetsRequest>(&start, &mut reader);
             respond::<ListOffsetsRequest>(&start, &fetch::list_offsets(simulated, node, &request))
         }
+        ApiKey::ShareFetch => {
+            let request = decode::<ShareFetchRequest>(&start, &mut reader);
+            respond::<ShareFetchRequest>(
+                &start,
+                &share_group::fetch(simulated, node, request).await,
+            )
+        }
+        ApiKey::ShareAcknowledge => {
+            let request = decode::<ShareAcknowledgeRequest>(&start, &mut reader);
+            let response = share_group::acknowledge(simulated, node, request);
+            respond::<ShareAcknowledgeRequest>(&start, &response)
+        }
         _ => coordinated(simulated, node, &start, &mut reader).await,
     }
 }
@@ -207,6 +219,11 @@ async fn coordinated(
             let request = decode::<ConsumerGroupHeartbeatRequest>(start, reader);
             let response = coordinator::consumer_heartbeat(simulated, node, request);
             respond::<ConsumerGroupHeartbeatRequest>(start, &response)
+        }
+        ApiKey::ShareGroupHeartbeat => {
+            let request = decode::<ShareGroupHeartbeatRequest>(start, reader);
+            let response = share_group::heartbeat(simulated, node, request);
+            respond::<ShareGroupHeartbeatRequest>(start, &response)
         }
         ApiKey::OffsetCommit => {
             let request = decode::<OffsetCommitRequest>(start, reader);
@@ -256,6 +273,9 @@ fn versions(newest: i16) -> ApiVersionsResponse {
         (ApiKey::OffsetCommit, newest.min(10)),
         (ApiKey::OffsetFetch, 9),
         (ApiKey::ConsumerGroupHeartbeat, 1),
+        (ApiKey::ShareGroupHeartbeat, 1),
+        (ApiKey::ShareFetch, 2),
+        (ApiKey::ShareAcknowledge, 2),
     ];
     let api_keys = spoken.map(|(api, max_version)| ApiVersion {
         api_key: api.number(),

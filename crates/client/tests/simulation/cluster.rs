@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::fetch::Session;
 use crate::group::Group;
 use crate::partition::Partition;
+use crate::share_group::ShareGroup;
 use crate::transaction::Transaction;
 
 pub const TOPIC: &str = "t";
@@ -122,6 +123,7 @@ pub struct State {
     pub newest: i16,
     pub coordinator: i32,
     pub group: Group,
+    pub share_group: ShareGroup,
     pub transaction: Transaction,
     /// Whether the group uses the consumer protocol.
     pub uses_consumer_protocol: bool,
@@ -154,6 +156,7 @@ impl SimulatedCluster {
             newest: dice.between(9, 13) as i16,
             coordinator: 1,
             group: Group::default(),
+            share_group: ShareGroup::default(),
             transaction: Transaction::default(),
             uses_consumer_protocol: false,
             sessions: HashMap::new(),

@@ -10,6 +10,7 @@
 //! - `fetch`, `coordinator`, `group`: responses for consumers
 //! - `partition`: a log that checks sequences as Kafka's does
 //! - `producing`, `consuming`: what producers and consumers do, and the checks
+//! - `share_group`, `sharing`: responses for share consumers; what they do, and the checks
 //! - `transaction`, `transacting`: the transaction coordinator; a transactional producer and the checks
 //! - `membership`, `own_assignor`: members of a group with a protocol of their own; consumers with an assignor of their own
 //! - `one_by_one`: `recv` and the stream of a consumer
@@ -33,6 +34,8 @@ mod partition;
 mod producing;
 mod reaching;
 mod read_replica;
+mod share_group;
+mod sharing;
 mod topic_policy;
 mod transacting;
 mod transaction;
@@ -54,6 +57,11 @@ fn sent_records_are_settled_in_time_in_order_and_once() {
 #[test]
 fn owned_partitions_are_read_once_and_completely() {
     run_seeds(consuming::simulate_seed);
+}
+
+#[test]
+fn shared_records_end_as_the_application_has_decided() {
+    run_seeds(sharing::simulate_seed);
 }
 
 #[test]

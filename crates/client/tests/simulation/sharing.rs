@@ -1,0 +1,200 @@
+//! Members of a share group, and the checks of what becomes of their records.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use ottla_client::consumer::{AcknowledgementMode, AcquireMode};
+use ottla_client::{AcknowledgeType, Error, ShareConsumer, ShareConsumerConfig, ShareRecord};
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, pass};
+use crate::network::connect;
+use crate::share_group::{ACCEPT, GAP, Place, REJECT, RELEASE, RENEW, is_control};
+
+/// Virtual time in which a group finishes every record after the last fault.
+const RECOVERY: Duration = Duration::from_mins(2);
+
+/// One member after the other, each until it is closed.
+#[derive(Clone)]
+struct Worker {
+    simulated: Arc<SimulatedCluster>,
+    config: ShareConsumerConfig,
+    /// Every decision of an application.
+    decided: Arc<Mutex<HashSet<(Place, i8)>>>,
+    faults_end: Instant,
+}
+
+/// Simulates the members of one seed; returns what went wrong.
+pub fn simulate_seed(seed: u64) -> Vec<String> {
+    in_virtual_time(simulate(Dice::new(seed)))
+}
+
+async fn simulate(dice: Dice) -> Vec<String> {
+    let rate = |high: u64| if dice.in_thousand(500) { dice.below(high) } else { 0 };
+    let faults = FaultRates {
+        retriable_error: rate(200),
+        connection_loss: rate(60),
+        delay: rate(300),
+        hang: rate(10),
+        connect_failure: rate(200),
+        serves_closed_connections: dice.in_thousand(500),
+        ..FaultRates::default()
+    };
+    let (nodes, partitions) = (dice.between(1, 3) as i32, dice.between(1, 4) as usize);
+    let simulated = Arc::new(SimulatedCluster::new(dice.clone(), nodes, partitions, faults));
+    let faults_end = Instant::now() + dice.millis(1000, 6000);
+    let decided = Arc::default();
+    let mut workers = JoinSet::new();
+    for _ in 0..dice.between(1, 3) {
+        let (simulated, decided) = (Arc::clone(&simulated), Arc::clone(&decided));
+        workers.spawn(Worker { simulated, config: config(&dice), decided, faults_end }.run());
+    }
+    let fill = async {
+        loop {
+            simulated.append_records();
+            pass(dice.millis(1, 200)).await;
+        }
+    };
+    let faults = simulated.inject_faults(dice.millis(20, 1500), Damage::Retention);
+    let _ = timeout_at(faults_end, async { tokio::join!(faults, fill) }).await;
+    simulated.recover();
+    let stopped = timeout(RECOVERY * 3, workers.join_all()).await;
+    let mut state = simulated.state.lock();
+    let mut findings = std::mem::take(&mut state.findings);
+    findings.extend(stopped.err().map(|_| "a member does not stop".to_owned()));
+    for (index, partition) in (0..).zip(&state.partitions) {
+        for batch in &partition.log {
+            for place in (batch.base_offset..batch.end()).map(|offset| (index, offset)) {
+                match state.share_group.finished.get(&place) {
+                    Some(&GAP) if is_control(batch) => {}
+                    Some(&code)
+                        if !is_control(batch) && decided.lock().contains(&(place, code)) => {}
+                    other => findings.push(format!("{place:?} has ended as {other:?}")),
+                }
+            }
+        }
+    }
+    findings
+}
+
+fn config(dice: &Dice) -> ShareConsumerConfig {
+    let mut config = ShareConsumerConfig::new("n1:9092", "g");
+    config.client.request_timeout = dice.millis(300, 3000);
+    config.client.connect_timeout = dice.millis(50, 2000);
+    config.client.retry_backoff = dice.millis(1, 100);
+    config.poll_interval_max = dice.millis(1500, 6000);
+    config.poll_records_max = dice.between(1, 20) as usize;
+    config.fetch_wait_max = dice.millis(20, 200);
+    config.acknowledgement_mode =
+        dice.pick(&[AcknowledgementMode::Implicit, AcknowledgementMode::Explicit]);
+    config.acquire_mode = dice.pick(&[AcquireMode::BatchOptimized, AcquireMode::RecordLimit]);
+    config
+}
+
+fn code(kind: AcknowledgeType) -> i8 {
+    match kind {
+        AcknowledgeType::Accept => ACCEPT,
+        AcknowledgeType::Release => RELEASE,
+        AcknowledgeType::Reject => REJECT,
+        _ => RENEW,
+    }
+}
+
+impl Worker {
+    async fn run(self) {
+        while !self.is_done() {
+            if let Err(error) = self.member().await {
+                self.found(format!("a call failed: {error}"));
+                return;
+            }
+        }
+    }
+
+    async fn member(&self) -> Result<(), Error> {
+        let dice = &self.simulated.dice;
+        let cluster = connect(&self.simulated, &self.config.client);
+        let mut consumer = ShareConsumer::over(cluster, self.config.clone())?;
+        consumer.subscribe([TOPIC]).await?;
+        let (mut sent, reported) = (0, self.count_reports(&mut consumer));
+        while !self.is_done() {
+            let Ok(records) =
+                timeout(dice.millis(0, 600), consumer.poll(dice.millis(0, 300))).await
+            else {
+                continue;
+            };
+            let records = records?;
+            let is_limited = self.config.acquire_mode == AcquireMode::RecordLimit;
+            if is_limited && records.len() > self.config.poll_records_max {
+                self.found(format!("a poll has returned {} records", records.len()));
+            }
+            let is_wild = Instant::now() < self.faults_end;
+            pass(dice.millis(0, if is_wild && dice.in_thousand(20) { 7000 } else { 10 })).await;
+            if is_wild && dice.in_thousand(20) {
+                break;
+            }
+            self.decide(&mut consumer, &records)?;
+            sent += records.len();
+            let is_implicit = self.config.acknowledgement_mode == AcknowledgementMode::Implicit;
+            match dice.below(4) {
+                0 => drop(timeout(dice.millis(0, 50), consumer.commit_sync()).await),
+                1 => consumer.commit_async(),
+                _ if is_implicit && self.is_done() => consumer.commit_async(),
+                _ => {}
+            }
+        }
+        // The last commits may fail, and the callback hears of it.
+        if let Err(error @ Error::Timeout { .. }) = consumer.close(RECOVERY).await {
+            return Err(error);
+        }
+        let reported = reported.load(Ordering::Relaxed);
+        if reported != sent {
+            self.found(format!("the callback has heard of {reported} of {sent} decisions"));
+        }
+        Ok(())
+    }
+
+    /// Counts the offsets that the callback hears of, and checks its successes.
+    fn count_reports(&self, consumer: &mut ShareConsumer) -> Arc<AtomicUsize> {
+        let reported = Arc::new(AtomicUsize::new(0));
+        let (worker, counter) = (self.clone(), Arc::clone(&reported));
+        consumer.set_acknowledgement_commit_callback(move |commit| {
+            counter.fetch_add(commit.offsets.len(), Ordering::Relaxed);
+            for (offset, kind) in commit.offsets.into_iter().filter(|_| commit.result.is_ok()) {
+                let place = (commit.partition.partition, offset);
+                let ended = worker.simulated.state.lock().share_group.finished.get(&place).copied();
+                if [ACCEPT, REJECT].contains(&code(kind)) && ended != Some(code(kind)) {
+                    worker.found(format!("{place:?} is reported as {kind:?}, and is {ended:?}"));
+                }
+            }
+        });
+        reported
+    }
+
+    fn decide(&self, consumer: &mut ShareConsumer, records: &[ShareRecord]) -> Result<(), Error> {
+        use AcknowledgeType::{Accept, Reject, Release, Renew};
+        for record in records {
+            let mut kind = Accept;
+            if self.config.acknowledgement_mode == AcknowledgementMode::Explicit {
+                kind = self.simulated.dice.pick(&[Accept, Accept, Accept, Release, Reject, Renew]);
+                consumer.acknowledge(record, kind)?;
+            }
+            self.decided.lock().insert(((record.partition, record.offset), code(kind)));
+        }
+        Ok(())
+    }
+
+    fn is_done(&self) -> bool {
+        let (state, now) = (self.simulated.state.lock(), Instant::now());
+        let offsets: i64 = state.partitions.iter().map(|partition| partition.next_offset()).sum();
+        let is_finished = state.share_group.finished.len() as i64 == offsets;
+        now > self.faults_end && is_finished || now > self.faults_end + RECOVERY
+    }
+
+    fn found(&self, finding: String) {
+        self.simulated.state.lock().findings.push(finding);
+    }
+}

@@ -1,0 +1,358 @@
+//! The share consumer's public methods.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use ottla_client_core::{Cluster, Error, TopicPartition};
+use tokio::time::{Instant, timeout};
+
+use super::acknowledgements::{Acknowledgements, Cause, Decision};
+use super::config::{AcknowledgementMode, ShareConsumerConfig};
+use super::heartbeats::{Heartbeats, Membership, leave};
+use super::held::Held;
+use super::leaders::Leaders;
+use super::record::{AcknowledgeType, AcknowledgementCommit, ShareRecord};
+use super::sessions::Acquired;
+use super::shared::Shared;
+use crate::client::{AbortOnDrop, misuse};
+
+/// Longest wait before a poll looks again for work that nothing announces, such as old metadata.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+
+/// Numbers the default `client.id` of each share consumer.
+static CONSUMERS: AtomicU32 = AtomicU32::new(1);
+
+/// Results of commits by partition: the first error, if there is one.
+type Results = BTreeMap<TopicPartition, Result<(), Error>>;
+
+/// A member of a share group: it gets records that no other member has at the moment, and acknowledges each.
+///
+/// ```no_run
+/// # mod ottla_client { pub use ottla_consumer::*; pub use ottla_client_core::Error; }
+/// use std::time::Duration;
+///
+/// use ottla_client::{ShareConsumer, ShareConsumerConfig};
+///
+/// # async fn example() -> Result<(), ottla_client::Error> {
+/// let mut consumer = ShareConsumer::new(ShareConsumerConfig::new("127.0.0.1:9092", "workers"))?;
+/// consumer.subscribe(["jobs"]).await?;
+/// for record in consumer.poll(Duration::from_secs(1)).await? {
+///     println!("{:?}, delivery {}", record.value_str(), record.delivery_count);
+/// }
+/// for (_partition, result) in consumer.commit_sync().await {
+///     result?;
+/// }
+/// consumer.close(Duration::from_secs(30)).await
+/// # }
+/// ```
+pub struct ShareConsumer {
+    shared: Arc<Shared>,
+    membership: Arc<Membership>,
+    /// From the first poll of a subscription on.
+    heartbeats: Option<AbortOnDrop>,
+    /// The coordinator may know this member.
+    has_joined: bool,
+    leaders: Leaders,
+    held: Held,
+    /// Number of commits without a result yet, by partition.
+    committing: BTreeMap<TopicPartition, usize>,
+    callback: Option<Box<dyn FnMut(AcknowledgementCommit) + Send>>,
+}
+
+impl ShareConsumer {
+    /// Creates a share consumer, which connects at the first poll. Must be used inside a tokio runtime.
+    pub fn new(mut config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
+        if config.client.client_id.is_empty() {
+            let number = CONSUMERS.fetch_add(1, Ordering::Relaxed);
+            config.client.client_id = format!("consumer-{}-{number}", config.group_id);
+        }
+        Self::over(Cluster::new(config.client.clone())?, config)
+    }
+
+    /// Creates a share consumer that uses the connections of `cluster`, and ends them when it is closed.
+    pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
+        config.check()?;
+        Ok(Self {
+            shared: Arc::new(Shared::new(cluster, config)),
+            membership: Arc::new(Membership::new()),
+            heartbeats: None,
+            has_joined: false,
+            leaders: Leaders::default(),
+            held: Held::default(),
+            committing: BTreeMap::new(),
+            callback: None,
+        })
+    }
+
+    /// The consumer's connection to the cluster.
+    pub fn cluster(&self) -> &Cluster {
+        &self.shared.cluster
+    }
+
+    /// Subscribes to these topics, in place of those before. No topics at all is [`unsubscribe`](Self::unsubscribe).
+    pub async fn subscribe(
+        &mut self,
+        topics: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<(), Error> {
+        let topics: BTreeSet<String> = topics.into_iter().map(Into::into).collect();
+        if topics.is_empty() {
+            return self.unsubscribe().await;
+        }
+        if topics.iter().any(|topic| topic.trim().is_empty()) {
+            let detail = "Topic collection to subscribe to cannot contain null or empty topic";
+            return Err(misuse(detail.to_owned()));
+        }
+        let mut member = self.membership.state.lock();
+        if member.topics != topics {
+            member.topics = topics;
+            self.membership.changed.notify_one();
+        }
+        Ok(())
+    }
+
+    /// The subscribed topics, in order.
+    pub fn subscription(&self) -> Vec<String> {
+        self.membership.state.lock().topics.iter().cloned().collect()
+    }
+
+    /// Commits the decisions of [`acknowledge`](Self::acknowledge), releases all other records and leaves the group. Fails
+    /// if a commit does, or after `default.api.timeout.ms`.
+    pub async fn unsubscribe(&mut self) -> Result<(), Error> {
+        let limit = self.shared.config.client.api_timeout;
+        let left = timeout(limit, self.leave_group()).await;
+        left.unwrap_or_else(|_| Err(timed_out("unsubscribing", limit)))
+    }
+
+    /// Returns the next records, or none after `timeout`. They are locked for this consumer for
+    /// [`acquisition_lock_timeout`](Self::acquisition_lock_timeout), counted from their fetch.
+    ///
+    /// It first sends the acknowledgements of the poll before: in implicit mode it accepts all of those records, in explicit
+    /// mode it fails unless each was acknowledged. The consumer stays usable after an error.
+    ///
+    /// Cancel-safe: dropping the future interrupts the poll and loses no records.
+    pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ShareRecord>, Error> {
+        if self.membership.state.lock().topics.is_empty() {
+            return Err(misuse("Consumer is not subscribed to any topics.".to_owned()));
+        }
+        if self.held.has_undecided() {
+            let detail = "All records must be acknowledged in explicit acknowledgement mode.";
+            return Err(misuse(detail.to_owned()));
+        }
+        let started = Instant::now();
+        loop {
+            // Before the step, so that a callback that panics takes no records with it.
+            self.report_completed();
+            let records = self.step()?;
+            let left = timeout.saturating_sub(started.elapsed());
+            if !records.is_empty() || left.is_zero() {
+                return Ok(records);
+            }
+            let pause = left.min(self.time_to_next_step());
+            // Either way the next step shows what there is.
+            let _ = tokio::time::timeout(pause, self.shared.changed.notified()).await;
+        }
+    }
+
+    /// Decides on a record of the last poll, in explicit mode. The next commit or poll sends the decision; until then
+    /// another call replaces it.
+    pub fn acknowledge(
+        &mut self,
+        record: &ShareRecord,
+        kind: AcknowledgeType,
+    ) -> Result<(), Error> {
+        if self.is_implicit() {
+            return Err(misuse("Implicit acknowledgement of delivery is being used.".to_owned()));
+        }
+        match self.held.decide(record, kind) {
+            true => Ok(()),
+            false => Err(misuse("The record cannot be acknowledged.".to_owned())),
+        }
+    }
+
+    /// Sends the acknowledgements, in implicit mode for all records of the last poll, and waits up to
+    /// `default.api.timeout.ms` until brokers have stored them. Returns a result for each partition, earlier commits that
+    /// were still on their way included. Records of a partition with an error may be delivered again.
+    pub async fn commit_sync(&mut self) -> Vec<(TopicPartition, Result<(), Error>)> {
+        self.commit_async();
+        let (limit, started) = (self.shared.config.client.api_timeout, Instant::now());
+        let mut results = Results::new();
+        loop {
+            merge(&mut results, self.report_completed());
+            let left = limit.saturating_sub(started.elapsed());
+            if self.committing.is_empty() || left.is_zero() {
+                break;
+            }
+            let _ = timeout(left, self.shared.changed.notified()).await;
+        }
+        let late = self.committing.keys().cloned();
+        merge(&mut results, late.map(|key| (key, Err(timed_out("ShareAcknowledge", limit)))));
+        results.into_iter().collect()
+    }
+
+    /// Sends the acknowledgements as [`commit_sync`](Self::commit_sync) does, and returns at once. The
+    /// [callback](Self::set_acknowledgement_commit_callback) gets the results.
+    pub fn commit_async(&mut self) {
+        self.report_completed();
+        let decided = self.held.take_decided(Cause::Commit);
+        let mut sessions = self.shared.sessions.lock();
+        for acknowledgements in decided {
+            *self.committing.entry(acknowledgements.origin.partition.clone()).or_default() += 1;
+            sessions.queue(acknowledgements);
+        }
+        let requests = sessions.acknowledgements();
+        drop(sessions);
+        self.shared.send(requests);
+    }
+
+    /// Has `callback` told the result of all acknowledgements, whether a commit or a poll has sent them. It is called
+    /// inside polls, commits, `unsubscribe` and `close`. Without one, failures of a poll's acknowledgements are only logged.
+    pub fn set_acknowledgement_commit_callback(
+        &mut self,
+        callback: impl FnMut(AcknowledgementCommit) + Send + 'static,
+    ) {
+        self.callback = Some(Box::new(callback));
+    }
+
+    /// The time for which a record is locked, as a broker has told it last; `None` before the first fetch.
+    pub fn acquisition_lock_timeout(&self) -> Option<Duration> {
+        self.shared.sessions.lock().lock_timeout()
+    }
+
+    /// Commits the decisions of [`acknowledge`](Self::acknowledge), releases all other records, leaves the group and
+    /// disconnects. In implicit mode the records of the last poll are released, unless they were committed. Fails if a
+    /// commit does, or after `timeout`.
+    pub async fn close(mut self, timeout: Duration) -> Result<(), Error> {
+        let left = tokio::time::timeout(timeout, self.leave_group()).await;
+        self.shared.cluster.close().await;
+        left.unwrap_or_else(|_| Err(timed_out("closing the share consumer", timeout)))
+    }
+
+    fn is_implicit(&self) -> bool {
+        self.shared.config.acknowledgement_mode == AcknowledgementMode::Implicit
+    }
+
+    /// Sends the decisions on the last poll, and takes fetched records or fetches.
+    fn step(&mut self) -> Result<Vec<ShareRecord>, Error> {
+        self.membership.polled();
+        self.has_joined = true;
+        self.heartbeats.get_or_insert_with(|| {
+            let heartbeats =
+                Heartbeats::new(Arc::clone(&self.shared), Arc::clone(&self.membership));
+            AbortOnDrop::new(heartbeats.run())
+        });
+        let error = self.shared.error.lock().take();
+        let kind = self.is_implicit().then_some(AcknowledgeType::Accept);
+        let member = self.membership.state.lock();
+        let mut sessions = self.shared.sessions.lock();
+        self.held.take_decided(Cause::Poll).into_iter().for_each(|decided| sessions.queue(decided));
+        let (mut records, mut requests) = (Vec::new(), Vec::new());
+        while error.is_none() && records.len() < self.shared.config.poll_records_max {
+            let Some(acquired) = sessions.take_acquired() else { break };
+            if member.topics.contains(&*acquired.origin.partition.topic) {
+                self.held.add(acquired.origin, &acquired.records, kind);
+                records.extend(acquired.records);
+            } else {
+                sessions.queue(released(acquired));
+            }
+        }
+        if records.is_empty() && error.is_none() {
+            requests = sessions.fetches(self.leaders.find(&self.shared, &member), Instant::now());
+        }
+        requests.extend(sessions.acknowledgements());
+        drop((sessions, member));
+        self.shared.send(requests);
+        error.map_or(Ok(records), Err)
+    }
+
+    fn time_to_next_step(&self) -> Duration {
+        let now = Instant::now();
+        let resumes_at = self.shared.sessions.lock().resumes_at(now);
+        let backoffs = resumes_at.into_iter().chain(self.leaders.resumes_at());
+        // A poll that waits counts as polling.
+        let longest = LOOK_AGAIN.min(self.shared.config.poll_interval_max / 2);
+        backoffs.map(|at| at.saturating_duration_since(now)).fold(longest, Duration::min)
+    }
+
+    /// Tells the callback of the acknowledgements that have a result; returns the results of commits.
+    fn report_completed(&mut self) -> Results {
+        let completed = self.shared.sessions.lock().take_completed();
+        let mut results = Results::new();
+        for (acknowledgements, result) in completed {
+            let partition = acknowledgements.origin.partition.clone();
+            if acknowledgements.cause == Cause::Commit {
+                if let Some(count) = self.committing.remove(&partition).filter(|count| *count > 1) {
+                    self.committing.insert(partition.clone(), count - 1);
+                }
+                merge(&mut results, [(partition.clone(), result.clone())]);
+            }
+            if let Some(callback) = &mut self.callback {
+                let offsets = acknowledgements.offsets();
+                callback(AcknowledgementCommit { partition, offsets, result });
+            } else if let Err(error) = result {
+                tracing::warn!(%partition, %error, "acknowledgement failed: its records may be delivered again");
+            }
+        }
+        results
+    }
+
+    async fn leave_group(&mut self) -> Result<(), Error> {
+        if !self.is_implicit() {
+            self.commit_async();
+        }
+        self.held = Held::default();
+        self.leaders = Leaders::default();
+        self.heartbeats = None;
+        self.membership = Arc::new(Membership::new());
+        let requests = {
+            let mut sessions = self.shared.sessions.lock();
+            sessions.close();
+            sessions.acknowledgements()
+        };
+        self.shared.send(requests);
+        let mut results = Results::new();
+        loop {
+            let is_closing = self.shared.sessions.lock().is_closing();
+            merge(&mut results, self.report_completed());
+            if !is_closing {
+                break;
+            }
+            self.shared.changed.notified().await;
+        }
+        if self.has_joined {
+            leave(&self.shared).await;
+            self.has_joined = false;
+        }
+        *self.shared.error.lock() = None;
+        results.into_values().collect()
+    }
+}
+
+/// Adds results; the first error of a partition stays.
+fn merge(
+    results: &mut Results,
+    more: impl IntoIterator<Item = (TopicPartition, Result<(), Error>)>,
+) {
+    for (partition, result) in more {
+        let known = results.entry(partition).or_insert(Ok(()));
+        if known.is_ok() {
+            *known = result;
+        }
+    }
+}
+
+/// Gives back records of a topic that is not subscribed any more.
+fn released(Acquired { origin, records }: Acquired) -> Acknowledgements {
+    let (mut decisions, kind) = (Vec::new(), Some(AcknowledgeType::Release));
+    for record in records {
+        let decision = Decision { first_offset: record.offset, last_offset: record.offset, kind };
+        decision.append_to(&mut decisions);
+    }
+    Acknowledgements { origin, decisions, renewed: Vec::new(), cause: Cause::Unassigned }
+}
+
+fn timed_out(operation: &str, limit: Duration) -> Error {
+    let timeout_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+    Error::Timeout { operation: operation.to_owned(), timeout_ms, last: None }
+}

@@ -1,0 +1,206 @@
+//! Membership in a share group: the task that joins and keeps the assignment, and leaving.
+//!
+//! Nothing is revoked in a share group, and locks belong to sessions: a new assignment only changes what is fetched next.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client_core::cluster::Backoff;
+use ottla_client_core::{ApiError, Error, Target};
+use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use ottla_wire::{ErrorCode, Message};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::acknowledgements::PartitionId;
+use super::shared::Shared;
+
+const JOINING: i32 = 0;
+const LEAVING: i32 = -1;
+
+/// Pause after a heartbeat with a subscription. It doubles up to the group's interval: the coordinator assigns partitions
+/// only once it has initialized them, which takes far less than that interval.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+
+const UNSUPPORTED: &str = "The cluster does not support the share group protocol. To use share groups, the cluster \
+     must have the share group protocol enabled.";
+
+/// Membership state that polls and the heartbeat task share.
+pub(super) struct Membership {
+    pub(super) state: Mutex<MemberState>,
+    /// Wakes the task after a change of the subscription, or for a poll after it has left.
+    pub(super) changed: Notify,
+}
+
+pub(super) struct MemberState {
+    pub(super) topics: BTreeSet<String>,
+    pub(super) assignment: BTreeSet<PartitionId>,
+    polled_at: Instant,
+    /// `max.poll.interval.ms` has passed without a poll.
+    has_left: bool,
+}
+
+impl Membership {
+    pub(super) fn new() -> Self {
+        let (topics, assignment) = (BTreeSet::new(), BTreeSet::new());
+        let state = MemberState { topics, assignment, polled_at: Instant::now(), has_left: false };
+        Self { state: Mutex::new(state), changed: Notify::new() }
+    }
+
+    pub(super) fn polled(&self) {
+        let mut state = self.state.lock();
+        state.polled_at = Instant::now();
+        if std::mem::take(&mut state.has_left) {
+            self.changed.notify_one();
+        }
+    }
+}
+
+/// The heartbeat task.
+pub(super) struct Heartbeats {
+    shared: Arc<Shared>,
+    membership: Arc<Membership>,
+    epoch: i32,
+    /// The subscription that the coordinator is known to have.
+    reported: Option<BTreeSet<String>>,
+    pause: Duration,
+    failures: u32,
+}
+
+impl Heartbeats {
+    pub(super) fn new(shared: Arc<Shared>, membership: Arc<Membership>) -> Self {
+        Self { shared, membership, epoch: JOINING, reported: None, pause: FIRST_PAUSE, failures: 0 }
+    }
+
+    /// Sends heartbeats until the task is aborted.
+    pub(super) async fn run(mut self) {
+        let mut due = Instant::now();
+        loop {
+            let polled_at = self.membership.state.lock().polled_at;
+            let patience = self.shared.config.poll_interval_max.saturating_sub(polled_at.elapsed());
+            let pause = due.saturating_duration_since(Instant::now());
+            if patience.is_zero() {
+                self.leave_until_polled(polled_at).await;
+                due = Instant::now();
+            } else if pause.is_zero() {
+                let pause = self.beat().await;
+                due = Instant::now() + pause;
+            } else {
+                let changed = self.membership.changed.notified();
+                if tokio::time::timeout(pause.min(patience), changed).await.is_ok() {
+                    due = Instant::now();
+                }
+            }
+        }
+    }
+
+    /// Sends one heartbeat; returns the time until the next one.
+    async fn beat(&mut self) -> Duration {
+        let topics = self.membership.state.lock().topics.clone();
+        // After a failure the topics are sent again, which also has the assignment sent again.
+        let is_reported = self.reported.take().is_some_and(|reported| reported == topics);
+        let names = (!is_reported).then(|| topics.iter().cloned().collect());
+        let response = match send(&self.shared, self.epoch, names).await {
+            Ok(response) => response,
+            Err(error) => return self.failed(error),
+        };
+        (self.epoch, self.reported, self.failures) = (response.member_epoch, Some(topics), 0);
+        if let Some(assignment) = response.assignment {
+            let partitions = assignment.topic_partitions.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|partition| (topic.topic_id, *partition))
+            });
+            self.membership.state.lock().assignment = partitions.collect();
+            self.shared.changed.notify_one();
+        }
+        let interval_ms = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
+        let pause = if is_reported { self.pause * 2 } else { FIRST_PAUSE };
+        self.pause = pause.min(Duration::from_millis(interval_ms));
+        self.pause
+    }
+
+    fn failed(&mut self, error: Error) -> Duration {
+        let config = &self.shared.config;
+        self.failures = self.failures.saturating_add(1);
+        let backoff = Backoff::new(config.client.retry_backoff, config.client.retry_backoff_max);
+        let pause = backoff.after(self.failures, self.shared.cluster.random().next_u64());
+        match error.code() {
+            // A group that is not found was deleted after this member's session had timed out.
+            Some(
+                ErrorCode::FencedMemberEpoch
+                | ErrorCode::UnknownMemberId
+                | ErrorCode::GroupIdNotFound,
+            ) if self.epoch != JOINING => {
+                tracing::warn!(group = %config.group_id, %error, "member fenced by the coordinator, will rejoin");
+                self.forget_membership();
+            }
+            Some(code @ ErrorCode::UnsupportedVersion) => {
+                let refusal = ApiError { code, message: Some(UNSUPPORTED.to_owned()) };
+                self.shared.report("ShareGroupHeartbeat", &refusal.into());
+            }
+            // A coordinator that is starting is no cause for a warning; one that stays away is, now and then.
+            _ if error.is_retriable() && self.failures >= 8 && self.failures.is_power_of_two() => {
+                tracing::warn!(group = %config.group_id, %error, "ShareGroupHeartbeat failed, will retry");
+            }
+            _ => self.shared.report("ShareGroupHeartbeat", &error),
+        }
+        pause
+    }
+
+    /// Leaves the group, and waits for a poll later than the one at `polled_at`.
+    async fn leave_until_polled(&mut self, polled_at: Instant) {
+        tracing::warn!(
+            group = %self.shared.config.group_id,
+            "max.poll.interval.ms exceeded between two polls, leaving the group"
+        );
+        self.forget_membership();
+        self.membership.state.lock().has_left = true;
+        leave(&self.shared).await;
+        while self.membership.state.lock().polled_at == polled_at {
+            self.membership.changed.notified().await;
+        }
+    }
+
+    fn forget_membership(&mut self) {
+        (self.epoch, self.reported) = (JOINING, None);
+        self.membership.state.lock().assignment.clear();
+    }
+}
+
+/// Sends the last heartbeat. If that fails, the coordinator removes the member when its session times out.
+pub(super) async fn leave(shared: &Shared) {
+    let mut outcome = send(shared, LEAVING, None).await;
+    // The coordinator may have moved since the last heartbeat.
+    if outcome.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::NotCoordinator)) {
+        outcome = send(shared, LEAVING, None).await;
+    }
+    if let Err(error) = outcome {
+        tracing::debug!(%error, group = %shared.config.group_id, "leaving the group failed");
+    }
+}
+
+async fn send(
+    shared: &Shared,
+    member_epoch: i32,
+    topics: Option<Vec<String>>,
+) -> Result<ShareGroupHeartbeatResponse, Error> {
+    let Shared { cluster, config, member_id, .. } = shared;
+    let rack = &config.client.rack;
+    let build = |_| ShareGroupHeartbeatRequest {
+        group_id: config.group_id.clone(),
+        member_id: member_id.clone(),
+        member_epoch,
+        rack_id: (topics.is_some() && !rack.is_empty()).then(|| rack.clone()),
+        subscribed_topic_names: topics.clone(),
+        ..ShareGroupHeartbeatRequest::default()
+    };
+    let target = Target::Group(config.group_id.clone());
+    let versions = <ShareGroupHeartbeatRequest as Message>::VERSIONS;
+    let attempt = cluster.attempt(&target, &versions, &build, None).await;
+    let checked = attempt.and_then(|(response, _)| {
+        ApiError::check(response.error_code, response.error_message.clone())?;
+        Ok(response)
+    });
+    checked.inspect_err(|error| cluster.suspect(&target, error))
+}

@@ -1,0 +1,172 @@
+//! ShareFetch and ShareAcknowledge: requests in the protocol's shape, and their responses out of it. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use ottla_client_core::{ApiError, Error};
+use ottla_wire::messages::share_acknowledge_request::{
+    self, AcknowledgePartition, AcknowledgeTopic,
+};
+use ottla_wire::messages::share_fetch_request::{self, FetchPartition, FetchTopic, ForgottenTopic};
+use ottla_wire::messages::{
+    ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
+};
+use ottla_wire::{Message, Uuid};
+
+use super::acknowledgements::{Decision, PartitionId};
+use super::acquired::decode;
+use super::config::{AcquireMode, ShareConsumerConfig};
+use super::record::AcknowledgeType;
+use super::sessions::{Fetch, Request, Response};
+
+/// First version of both requests with renewals and `record_limit`.
+const RENEWAL_VERSION: i16 = 2;
+
+/// A ShareFetch, and the versions that can carry it.
+pub(super) fn fetch_request(
+    config: &ShareConsumerConfig,
+    member_id: &str,
+    request: &Request,
+    fetch: &Fetch,
+) -> (ShareFetchRequest, RangeInclusive<i16>) {
+    let batch = |decision: &Decision| share_fetch_request::AcknowledgementBatch {
+        first_offset: decision.first_offset,
+        last_offset: decision.last_offset,
+        acknowledge_types: vec![code(decision)],
+        ..Default::default()
+    };
+    let acknowledged = &request.acknowledged.0;
+    let named: BTreeSet<&PartitionId> = fetch.added.iter().chain(acknowledged.keys()).collect();
+    let topics = by_topic_id(named, |id| FetchPartition {
+        partition_index: id.1,
+        acknowledgement_batches: (acknowledged.get(id).into_iter())
+            .flat_map(|decisions| decisions.values().map(batch))
+            .collect(),
+        ..FetchPartition::default()
+    });
+    let topic = |(topic_id, partitions)| FetchTopic { topic_id, partitions, ..Default::default() };
+    let forgotten =
+        |(topic_id, partitions)| ForgottenTopic { topic_id, partitions, ..Default::default() };
+    let is_limited = config.acquire_mode == AcquireMode::RecordLimit;
+    let records_max = i32::try_from(config.poll_records_max).unwrap_or(i32::MAX);
+    let message = ShareFetchRequest {
+        group_id: Some(config.group_id.clone()),
+        member_id: Some(member_id.to_owned()),
+        share_session_epoch: request.epoch,
+        max_wait_ms: i32::try_from(fetch.wait_max.as_millis()).unwrap_or(i32::MAX),
+        min_bytes: config.fetch_bytes_min,
+        max_bytes: config.fetch_bytes_max,
+        max_records: records_max,
+        batch_size: records_max,
+        share_acquire_mode: i8::from(is_limited),
+        topics: topics.into_iter().map(topic).collect(),
+        forgotten_topics_data: (by_topic_id(&fetch.forgotten, |id| id.1).into_iter())
+            .map(forgotten)
+            .collect(),
+        ..ShareFetchRequest::default()
+    };
+    (message, versions::<ShareFetchRequest>(is_limited))
+}
+
+/// A ShareAcknowledge, and the versions that can carry it.
+pub(super) fn acknowledge_request(
+    config: &ShareConsumerConfig,
+    member_id: &str,
+    request: &Request,
+) -> (ShareAcknowledgeRequest, RangeInclusive<i16>) {
+    let batch = |decision: &Decision| share_acknowledge_request::AcknowledgementBatch {
+        first_offset: decision.first_offset,
+        last_offset: decision.last_offset,
+        acknowledge_types: vec![code(decision)],
+        ..Default::default()
+    };
+    let acknowledged = &request.acknowledged.0;
+    let topics = by_topic_id(acknowledged.keys(), |id| AcknowledgePartition {
+        partition_index: id.1,
+        acknowledgement_batches: acknowledged[id].values().map(batch).collect(),
+        ..AcknowledgePartition::default()
+    });
+    let topic =
+        |(topic_id, partitions)| AcknowledgeTopic { topic_id, partitions, ..Default::default() };
+    let is_renew_ack = request.acknowledged.has_renewals();
+    let message = ShareAcknowledgeRequest {
+        group_id: Some(config.group_id.clone()),
+        member_id: Some(member_id.to_owned()),
+        share_session_epoch: request.epoch,
+        is_renew_ack,
+        topics: topics.into_iter().map(topic).collect(),
+        ..ShareAcknowledgeRequest::default()
+    };
+    (message, versions::<ShareAcknowledgeRequest>(is_renew_ack))
+}
+
+/// The response to `fetch`, with its records decoded.
+pub(super) fn fetch_response(
+    message: ShareFetchResponse,
+    fetch: &Fetch,
+    check_crcs: bool,
+) -> Result<Response, Error> {
+    ApiError::check(message.error_code, message.error_message)?;
+    let lock_timeout = lock_timeout(message.acquisition_lock_timeout_ms);
+    let mut response = Response { lock_timeout, ..Response::default() };
+    for topic in message.responses {
+        for data in topic.partitions {
+            let id = (topic.topic_id, data.partition_index);
+            let Some(partition) = fetch.partitions.get(&id) else { continue };
+            let result =
+                ApiError::check(data.acknowledge_error_code, data.acknowledge_error_message);
+            response.acknowledged.insert(id, result);
+            let decoded = ApiError::check(data.error_code, data.error_message).map(|()| {
+                let bytes = data.records.and_then(|records| records.bytes().cloned());
+                decode(partition, bytes.unwrap_or_default(), data.acquired_records, check_crcs)
+            });
+            response.fetched.push((id, partition.clone(), decoded));
+        }
+    }
+    Ok(response)
+}
+
+/// The response to a ShareAcknowledge.
+pub(super) fn acknowledge_response(message: ShareAcknowledgeResponse) -> Result<Response, Error> {
+    ApiError::check(message.error_code, message.error_message)?;
+    let lock_timeout = lock_timeout(message.acquisition_lock_timeout_ms);
+    let mut response = Response { lock_timeout, ..Response::default() };
+    for topic in message.responses {
+        for data in topic.partitions {
+            let result = ApiError::check(data.error_code, data.error_message);
+            response.acknowledged.insert((topic.topic_id, data.partition_index), result);
+        }
+    }
+    Ok(response)
+}
+
+fn code(decision: &Decision) -> i8 {
+    match decision.kind {
+        None => 0,
+        Some(AcknowledgeType::Accept) => 1,
+        Some(AcknowledgeType::Release) => 2,
+        Some(AcknowledgeType::Reject) => 3,
+        Some(AcknowledgeType::Renew) => 4,
+    }
+}
+
+fn by_topic_id<'a, T>(
+    ids: impl IntoIterator<Item = &'a PartitionId>,
+    entry: impl Fn(&PartitionId) -> T,
+) -> BTreeMap<Uuid, Vec<T>> {
+    let mut topics: BTreeMap<Uuid, Vec<T>> = BTreeMap::new();
+    for id in ids {
+        topics.entry(id.0).or_default().push(entry(id));
+    }
+    topics
+}
+
+fn versions<M: Message>(needs_renewal_version: bool) -> RangeInclusive<i16> {
+    if needs_renewal_version { RENEWAL_VERSION..=*M::VERSIONS.end() } else { M::VERSIONS }
+}
+
+/// `None` where a response leaves it out.
+fn lock_timeout(timeout_ms: i32) -> Option<Duration> {
+    u64::try_from(timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis)
+}

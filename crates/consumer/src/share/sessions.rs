@@ -1,0 +1,337 @@
+//! The share session with each broker, and the request that is due. Pure.
+//!
+//! A session has one request in flight. After a request that failed as a whole the session counts as lost: the next
+//! fetch opens another, and acknowledgements of records from the lost one fail.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use ottla_client_core::{ApiError, Error, TopicPartition};
+use ottla_wire::ErrorCode;
+use tokio::time::Instant;
+
+use super::acknowledgements::{Acknowledgements, Cause, Merged, Origin, PartitionId};
+use super::acquired::Decoded;
+use super::config::{AcquireMode, ShareConsumerConfig};
+use super::record::ShareRecord;
+
+/// Epoch of the fetch that opens a session.
+const FIRST_EPOCH: i32 = 0;
+/// Epoch of the request that closes a session, which releases its records.
+const FINAL_EPOCH: i32 = -1;
+
+/// Partitions with their names.
+pub(super) type Partitions = BTreeMap<PartitionId, TopicPartition>;
+
+/// A ShareFetch, or without `fetch` a ShareAcknowledge.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) node: i32,
+    pub(super) epoch: i32,
+    pub(super) acknowledged: Merged,
+    pub(super) fetch: Option<Fetch>,
+}
+
+/// The part of a request that fetches.
+#[derive(Debug)]
+pub(super) struct Fetch {
+    /// All partitions of the session.
+    pub(super) partitions: Partitions,
+    pub(super) added: Vec<PartitionId>,
+    pub(super) forgotten: Vec<PartitionId>,
+    pub(super) wait_max: Duration,
+}
+
+/// A response of either kind.
+#[derive(Debug, Default)]
+pub(super) struct Response {
+    pub(super) lock_timeout: Option<Duration>,
+    pub(super) acknowledged: BTreeMap<PartitionId, Result<(), ApiError>>,
+    pub(super) fetched: Vec<(PartitionId, TopicPartition, Result<Decoded, ApiError>)>,
+}
+
+/// Records of one partition that wait for a poll.
+#[derive(Debug)]
+pub(super) struct Acquired {
+    pub(super) origin: Origin,
+    pub(super) records: Vec<ShareRecord>,
+}
+
+/// Acknowledgements with their result.
+pub(super) type Completed = (Acknowledgements, Result<(), Error>);
+
+/// Sessions by broker, and their results until the consumer takes them.
+#[derive(Debug)]
+pub(super) struct Sessions {
+    sessions: BTreeMap<i32, Session>,
+    /// At most one response of each broker: nothing is fetched while records wait here.
+    waiting: VecDeque<Acquired>,
+    completed: Vec<Completed>,
+    /// Partitions that failed, and the end of their backoff.
+    failed: BTreeMap<PartitionId, Instant>,
+    lock_timeout: Option<Duration>,
+    /// The broker of the last fetch, and the number of fetches since the last one with records.
+    last_node: i32,
+    empty_fetches: usize,
+    acquire_mode: AcquireMode,
+    wait_max: Duration,
+    backoff: Duration,
+}
+
+#[derive(Debug, Default)]
+struct Session {
+    /// Number of sessions with this broker that have ended.
+    number: u64,
+    /// Epoch of the next request.
+    epoch: i32,
+    partitions: Partitions,
+    queued: VecDeque<Acknowledgements>,
+    in_flight: Option<InFlight>,
+    /// End of the backoff after a failure.
+    resumes_at: Option<Instant>,
+    is_closing: bool,
+}
+
+#[derive(Debug)]
+struct InFlight {
+    acknowledgements: Vec<Acknowledgements>,
+    is_fetch: bool,
+}
+
+impl Sessions {
+    pub(super) fn new(config: &ShareConsumerConfig) -> Self {
+        Self {
+            sessions: BTreeMap::new(),
+            waiting: VecDeque::new(),
+            completed: Vec::new(),
+            failed: BTreeMap::new(),
+            lock_timeout: None,
+            last_node: -1,
+            empty_fetches: 0,
+            acquire_mode: config.acquire_mode,
+            wait_max: config.fetch_wait_max,
+            backoff: config.client.retry_backoff,
+        }
+    }
+
+    /// Queues acknowledgements for the broker that their records came from.
+    pub(super) fn queue(&mut self, acknowledgements: Acknowledgements) {
+        let origin = &acknowledgements.origin;
+        match self.sessions.get_mut(&origin.node) {
+            Some(session) if session.number == origin.session => {
+                session.queued.push_back(acknowledgements);
+            }
+            _ => self.complete(acknowledgements, Err(ErrorCode::ShareSessionNotFound.into())),
+        }
+    }
+
+    /// Takes the next records that wait for a poll.
+    pub(super) fn take_acquired(&mut self) -> Option<Acquired> {
+        self.waiting.pop_front()
+    }
+
+    /// Takes the application's acknowledgements that have a result.
+    pub(super) fn take_completed(&mut self) -> Vec<Completed> {
+        std::mem::take(&mut self.completed)
+    }
+
+    /// The fetches for a poll that has no records; `leaders` has the assigned partitions by broker.
+    pub(super) fn fetches(
+        &mut self,
+        mut leaders: BTreeMap<i32, Partitions>,
+        now: Instant,
+    ) -> Vec<Request> {
+        // Renewed records come back, and their next renewal must not wait behind a long poll.
+        if !self.waiting.is_empty() || self.sessions.values().any(Session::is_renewing) {
+            return Vec::new();
+        }
+        self.failed.retain(|_, resumes_at| now < *resumes_at);
+        let brokers = leaders.len();
+        leaders.retain(|node, partitions| {
+            partitions.retain(|id, _| !self.failed.contains_key(id));
+            !partitions.is_empty()
+                && self.sessions.entry(*node).or_default().may_fetch(partitions, now)
+        });
+        let mut wait_max = self.wait_max;
+        if self.acquire_mode == AcquireMode::RecordLimit && !leaders.is_empty() {
+            if self.sessions.values().any(Session::is_fetching) {
+                return Vec::new();
+            }
+            let next = leaders.keys().find(|node| **node > self.last_node);
+            self.last_node = *next.or(leaders.keys().next()).expect("there is a leader");
+            leaders.retain(|node, _| *node == self.last_node);
+            // One broker's long poll holds up the records of the others: none waits until all were found empty.
+            wait_max = match brokers > 1 && self.empty_fetches < brokers {
+                true => Duration::ZERO,
+                false => wait_max / u32::try_from(brokers).unwrap_or(u32::MAX),
+            };
+        }
+        let fetches = leaders.into_iter().filter_map(|(node, partitions)| {
+            Some(self.sessions.get_mut(&node)?.fetch(node, partitions, wait_max))
+        });
+        fetches.collect()
+    }
+
+    /// The requests that acknowledge without a fetch, or close a session.
+    pub(super) fn acknowledgements(&mut self) -> Vec<Request> {
+        self.sessions.iter_mut().filter_map(|(node, session)| session.acknowledge(*node)).collect()
+    }
+
+    /// Takes in the outcome of the request to `node`, whose session epoch was `epoch`.
+    pub(super) fn responded(
+        &mut self,
+        node: i32,
+        epoch: i32,
+        outcome: Result<Response, Error>,
+        now: Instant,
+    ) {
+        let Some(session) = self.sessions.get_mut(&node) else { return };
+        let Some(InFlight { acknowledgements, is_fetch }) = session.in_flight.take() else {
+            return;
+        };
+        let (number, is_closing) = (session.number, session.is_closing);
+        let mut orphans = VecDeque::new();
+        match &outcome {
+            Ok(_) if epoch == FINAL_EPOCH => orphans = session.end(),
+            Ok(_) => session.epoch = epoch.checked_add(1).unwrap_or(1),
+            // A renewal that the broker is too old for was never sent.
+            Err(Error::UnsupportedVersion { .. }) if !is_fetch && epoch != FINAL_EPOCH => {}
+            Err(_) => {
+                session.resumes_at = Some(now + self.backoff);
+                orphans = session.end();
+            }
+        }
+        for mut sent in acknowledgements {
+            let result = match &outcome {
+                Ok(response) => match response.acknowledged.get(&sent.origin.id()) {
+                    Some(result) => result.clone().map_err(Error::from),
+                    None => Err(ErrorCode::InvalidRecordState.into()),
+                },
+                Err(error) => Err(error.clone()),
+            };
+            let records = std::mem::take(&mut sent.renewed);
+            if result.is_ok() && !records.is_empty() && !is_closing {
+                self.waiting.push_front(Acquired { origin: sent.origin.clone(), records });
+            }
+            self.complete(sent, result);
+        }
+        for orphan in orphans {
+            self.complete(orphan, Err(ErrorCode::ShareSessionNotFound.into()));
+        }
+        self.empty_fetches = self.empty_fetches.saturating_add(usize::from(is_fetch));
+        let Ok(response) = outcome else { return };
+        self.lock_timeout = response.lock_timeout.or(self.lock_timeout);
+        for (id, partition, decoded) in response.fetched {
+            match decoded {
+                Ok(_) if is_closing => {}
+                Ok(decoded) => {
+                    self.keep(Origin { partition, topic_id: id.0, node, session: number }, decoded);
+                }
+                Err(_) => drop(self.failed.insert(id, now + self.backoff)),
+            }
+        }
+    }
+
+    /// Has all sessions closed once their acknowledgements are sent, and forgets the records that wait.
+    pub(super) fn close(&mut self) {
+        self.waiting.clear();
+        self.sessions.values_mut().for_each(|session| session.is_closing = true);
+    }
+
+    pub(super) fn is_closing(&self) -> bool {
+        self.sessions.values().any(|session| session.is_closing)
+    }
+
+    /// The next end of a backoff.
+    pub(super) fn resumes_at(&self, now: Instant) -> Option<Instant> {
+        let of_sessions = self.sessions.values().filter_map(|session| session.resumes_at);
+        of_sessions.chain(self.failed.values().copied()).filter(|at| now < *at).min()
+    }
+
+    /// The duration of locks, as a broker has told it last.
+    pub(super) fn lock_timeout(&self) -> Option<Duration> {
+        self.lock_timeout
+    }
+
+    fn keep(&mut self, origin: Origin, Decoded { records, decisions, .. }: Decoded) {
+        if !decisions.is_empty() {
+            let (origin, renewed) = (origin.clone(), Vec::new());
+            self.queue(Acknowledgements { origin, decisions, renewed, cause: Cause::Unreadable });
+        }
+        if !records.is_empty() {
+            self.empty_fetches = 0;
+            self.waiting.push_back(Acquired { origin, records });
+        }
+    }
+
+    fn complete(&mut self, acknowledgements: Acknowledgements, result: Result<(), Error>) {
+        if matches!(acknowledgements.cause, Cause::Poll | Cause::Commit) {
+            self.completed.push((acknowledgements, result));
+        }
+    }
+}
+
+impl Session {
+    fn is_fetching(&self) -> bool {
+        self.in_flight.as_ref().is_some_and(|request| request.is_fetch)
+    }
+
+    fn is_renewing(&self) -> bool {
+        let sent = self.in_flight.iter().flat_map(|request| &request.acknowledgements);
+        sent.chain(&self.queued).any(|acknowledgements| !acknowledgements.renewed.is_empty())
+    }
+
+    /// Whether the next request can be a fetch of `partitions`. A fetch adds each partition that it acknowledges to the
+    /// session, so acknowledgements of other partitions go first, by themselves.
+    fn may_fetch(&mut self, partitions: &Partitions, now: Instant) -> bool {
+        let mut merged = Merged::default();
+        let mut may_wait = true;
+        for queued in &mut self.queued {
+            let fits = partitions.contains_key(&queued.origin.id()) && merged.add(queued);
+            if !fits && queued.cause == Cause::Unreadable {
+                queued.cause = Cause::Unassigned;
+            }
+            may_wait &= fits && queued.cause != Cause::Commit;
+        }
+        let is_idle = self.in_flight.is_none() && !self.is_closing;
+        may_wait && is_idle && self.resumes_at.is_none_or(|at| at <= now)
+    }
+
+    fn fetch(&mut self, node: i32, partitions: Partitions, wait_max: Duration) -> Request {
+        let before = std::mem::replace(&mut self.partitions, partitions.clone());
+        let added = partitions.keys().filter(|id| !before.contains_key(id)).copied().collect();
+        let forgotten = before.into_keys().filter(|id| !partitions.contains_key(id)).collect();
+        self.request(node, self.epoch, Some(Fetch { partitions, added, forgotten, wait_max }))
+    }
+
+    fn acknowledge(&mut self, node: i32) -> Option<Request> {
+        if self.in_flight.is_some() {
+            return None;
+        }
+        if self.queued.iter().any(|queued| self.is_closing || queued.cause != Cause::Unreadable) {
+            return Some(self.request(node, self.epoch, None));
+        }
+        self.is_closing &= self.epoch != FIRST_EPOCH;
+        self.is_closing.then(|| self.request(node, FINAL_EPOCH, None))
+    }
+
+    /// A request with as many of the queued acknowledgements as one can carry.
+    fn request(&mut self, node: i32, epoch: i32, fetch: Option<Fetch>) -> Request {
+        let mut acknowledged = Merged::default();
+        let count = self.queued.iter().take_while(|queued| acknowledged.add(queued)).count();
+        let acknowledgements = self.queued.drain(..count).collect();
+        self.in_flight = Some(InFlight { acknowledgements, is_fetch: fetch.is_some() });
+        Request { node, epoch, acknowledged, fetch }
+    }
+
+    /// Ends the session; returns the acknowledgements that can't be sent any more.
+    fn end(&mut self) -> VecDeque<Acknowledgements> {
+        self.number += 1;
+        self.epoch = FIRST_EPOCH;
+        self.partitions.clear();
+        std::mem::take(&mut self.queued)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,110 @@
+use ottla_wire::Uuid;
+
+use super::super::acknowledgements::Decision;
+use super::super::record::AcknowledgeType::{self, Accept, Release};
+use super::*;
+
+const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
+
+fn sessions(acquire_mode: AcquireMode) -> Sessions {
+    Sessions::new(&ShareConsumerConfig { acquire_mode, ..ShareConsumerConfig::new("a:1", "g") })
+}
+
+/// Partitions by broker, from pairs of the two.
+fn leaders(pairs: &[(i32, i32)]) -> BTreeMap<i32, Partitions> {
+    let mut leaders: BTreeMap<i32, Partitions> = BTreeMap::new();
+    for &(node, index) in pairs {
+        leaders.entry(node).or_default().insert((TOPIC_ID, index), TopicPartition::new("t", index));
+    }
+    leaders
+}
+
+/// A decision on one offset that the first session with broker 1 has acquired.
+fn decided(index: i32, offset: i64, kind: AcknowledgeType, cause: Cause) -> Acknowledgements {
+    let partition = TopicPartition::new("t", index);
+    let origin = Origin { partition, topic_id: TOPIC_ID, node: 1, session: 0 };
+    let decisions = vec![Decision { first_offset: offset, last_offset: offset, kind: Some(kind) }];
+    Acknowledgements { origin, decisions, renewed: Vec::new(), cause }
+}
+
+/// Answers the requests of a poll with success, and describes them.
+fn poll(sessions: &mut Sessions, pairs: &[(i32, i32)], now: Instant) -> String {
+    let mut requests = sessions.fetches(leaders(pairs), now);
+    requests.extend(sessions.acknowledgements());
+    let mut words = Vec::new();
+    for Request { node, epoch, acknowledged, fetch } in requests {
+        words.push(format!("{node}@{epoch}"));
+        if let Some(fetch) = fetch {
+            words.push(format!("wait={}", fetch.wait_max.as_millis()));
+            words.extend(fetch.added.iter().map(|(_, index)| format!("+{index}")));
+            words.extend(fetch.forgotten.iter().map(|(_, index)| format!("-{index}")));
+        }
+        let mut response = Response::default();
+        for (id, decisions) in acknowledged.0 {
+            words.push(format!("{}:{:?}", id.1, decisions.keys()));
+            response.acknowledged.insert(id, Ok(()));
+        }
+        sessions.responded(node, epoch, Ok(response), now);
+    }
+    words.join(" ")
+}
+
+#[test]
+fn acknowledgements_of_a_poll_go_with_the_fetch_where_they_can() {
+    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    assert_eq!(poll(&mut sessions, &[(1, 0), (1, 1)], now), "1@0 wait=500 +0 +1");
+    sessions.queue(decided(0, 5, Accept, Cause::Poll));
+    sessions.queue(decided(0, 4, Release, Cause::Unreadable));
+    assert_eq!(poll(&mut sessions, &[(1, 0), (1, 1)], now), "1@1 wait=500 0:[4, 5]");
+    sessions.queue(decided(0, 6, Accept, Cause::Commit));
+    assert_eq!(poll(&mut sessions, &[(1, 0), (1, 1)], now), "1@2 0:[6]");
+    sessions.queue(decided(1, 0, Release, Cause::Unreadable));
+    assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@3 1:[0]", "no longer assigned");
+    assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@4 wait=500 -1");
+    assert_eq!(sessions.take_completed().len(), 2, "those of the application");
+}
+
+#[test]
+fn two_decisions_on_one_offset_go_in_two_requests() {
+    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    poll(&mut sessions, &[(1, 0)], now);
+    sessions.queue(decided(0, 5, Release, Cause::Poll));
+    sessions.queue(decided(0, 5, Accept, Cause::Poll));
+    assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@1 0:[5]");
+    assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@2 wait=500 0:[5]");
+}
+
+#[test]
+fn lost_session_fails_its_acknowledgements_and_is_opened_after_a_backoff() {
+    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    poll(&mut sessions, &[(1, 0)], now);
+    sessions.queue(decided(0, 1, Accept, Cause::Commit));
+    assert_eq!(sessions.acknowledgements().len(), 1);
+    sessions.queue(decided(0, 2, Accept, Cause::Commit));
+    sessions.responded(1, 1, Err(ErrorCode::InvalidShareSessionEpoch.into()), now);
+    assert_eq!(poll(&mut sessions, &[(1, 0)], now), "");
+    let later = sessions.resumes_at(now).expect("a backoff");
+    assert_eq!(poll(&mut sessions, &[(1, 0)], later), "1@0 wait=500 +0");
+    sessions.queue(decided(0, 3, Accept, Cause::Commit));
+    let completed = sessions.take_completed().into_iter();
+    let codes: Vec<_> = completed.map(|(_, result)| result.expect_err("lost").code()).collect();
+    let lost = Some(ErrorCode::ShareSessionNotFound);
+    assert_eq!(codes, [Some(ErrorCode::InvalidShareSessionEpoch), lost, lost]);
+}
+
+#[test]
+fn record_limit_asks_brokers_in_turn_and_waits_once_all_are_empty() {
+    let (mut sessions, now) = (sessions(AcquireMode::RecordLimit), Instant::now());
+    let polls = [(); 4].map(|()| poll(&mut sessions, &[(1, 0), (2, 1)], now));
+    assert_eq!(polls, ["1@0 wait=0 +0", "2@0 wait=0 +1", "1@1 wait=250", "2@1 wait=250"]);
+}
+
+#[test]
+fn close_sends_what_is_queued_and_then_the_final_epoch() {
+    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    poll(&mut sessions, &[(1, 0)], now);
+    sessions.queue(decided(0, 4, Release, Cause::Unreadable));
+    sessions.close();
+    assert_eq!([(); 3].map(|()| poll(&mut sessions, &[], now)), ["1@1 0:[4]", "1@-1", ""]);
+    assert!(!sessions.is_closing());
+}

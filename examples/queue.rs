@@ -1,0 +1,94 @@
+//! The cluster that an example of queues runs on: a topic and a share group of its own, and jobs in it.
+
+use std::error::Error;
+use std::time::Duration;
+
+use ottla_client::admin::{
+    AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, CreateTopicsOptions,
+    NewTopic,
+};
+use ottla_client::{
+    Admin, ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord, ShareConsumer,
+    ShareConsumerConfig,
+};
+
+/// Outcome of everything that an example does with the cluster.
+pub type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
+
+/// Time that a poll waits for records.
+pub const POLL: Duration = Duration::from_millis(200);
+/// Time that closing a client may take.
+pub const CLOSE: Duration = Duration::from_secs(30);
+
+/// The broker that the first argument names, or a node on this machine.
+pub fn address() -> String {
+    std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:9092".to_owned())
+}
+
+/// A topic with one partition, and a share group of the same name.
+pub struct Queue {
+    pub name: String,
+    address: String,
+    admin: Admin,
+}
+
+impl Queue {
+    /// Creates a queue whose name begins with `prefix` and is new, so that an example can run again.
+    pub async fn create(address: &str, prefix: &str) -> Outcome<Queue> {
+        let cluster = Cluster::new(ClientConfig::new(address))?;
+        let name = format!("{prefix}-{}", cluster.now_ms());
+        let queue = Queue { name, address: address.to_owned(), admin: Admin::new(cluster) };
+        queue.create_topic(&queue.name, &[]).await?;
+        // A new share group would otherwise begin behind the records that are there.
+        queue.configure(&[("share.auto.offset.reset", "earliest")]).await?;
+        Ok(queue)
+    }
+
+    /// Creates a topic with one partition.
+    pub async fn create_topic(&self, name: &str, settings: &[(&str, &str)]) -> Outcome {
+        let configs = settings.iter().map(|&(key, value)| (key.into(), value.into())).collect();
+        let topic =
+            NewTopic { name: name.into(), partitions: Some(1), configs, ..Default::default() };
+        for (_, created) in
+            self.admin.create_topics(&[topic], CreateTopicsOptions::default()).await?
+        {
+            created?;
+        }
+        Ok(())
+    }
+
+    /// Changes settings of the group, as `ottla configs --alter --entity-type groups` does.
+    pub async fn configure(&self, settings: &[(&str, &str)]) -> Outcome {
+        let resource = ConfigResource { kind: ConfigResourceKind::Group, name: self.name.clone() };
+        let set = |&(key, value): &(&str, &str)| (key.into(), AlterConfigOp::Set(value.into()));
+        let alteration = ConfigAlteration { resource, changes: settings.iter().map(set).collect() };
+        for (_, altered) in self.admin.alter_configs(&[alteration], false).await? {
+            altered?;
+        }
+        Ok(())
+    }
+
+    /// Writes jobs, each a key and a value.
+    pub async fn send(&self, jobs: impl IntoIterator<Item = (String, String)>) -> Outcome {
+        let producer = Producer::new(ProducerConfig::new(&self.address))?;
+        for (key, value) in jobs {
+            let key = Some(key.into());
+            let record = ProducerRecord { key, ..ProducerRecord::new(self.name.as_str(), value) };
+            producer.send(record).await?.await?;
+        }
+        Ok(producer.close(CLOSE).await?)
+    }
+
+    /// A member of the group that takes one job at a time, and acknowledges it by itself.
+    pub async fn worker(&self) -> Outcome<ShareConsumer> {
+        let mut consumer = ShareConsumer::new(ShareConsumerConfig::from_pairs([
+            ("bootstrap.servers", self.address.as_str()),
+            ("group.id", self.name.as_str()),
+            ("share.acknowledgement.mode", "explicit"),
+            ("share.acquire.mode", "record_limit"),
+            ("max.poll.records", "1"),
+        ])?)?;
+        consumer.subscribe([&self.name]).await?;
+        Ok(consumer)
+    }
+}
