@@ -8,7 +8,7 @@ use ottla_command_line::options::{Stop, end};
 use crate::verbs;
 
 /// Classes, without the packages that they have moved between, and their verbs.
-const CLASSES: [(&str, &str); 31] = [
+const CLASSES: [(&str, &str); 34] = [
     ("AclCommand", "acls"),
     ("BrokerApiVersionsCommand", "broker-api-versions"),
     ("ClientMetricsCommand", "client-metrics"),
@@ -16,6 +16,7 @@ const CLASSES: [(&str, &str); 31] = [
     ("ConfigCommand", "configs"),
     ("ConsoleConsumer", "console-consumer"),
     ("ConsoleProducer", "console-producer"),
+    ("ConsoleShareConsumer", "console-share-consumer"),
     ("ConsumerGroupCommand", "consumer-groups"),
     ("ConsumerPerformance", "consumer-perf-test"),
     ("DelegationTokenCommand", "delegation-tokens"),
@@ -31,6 +32,7 @@ const CLASSES: [(&str, &str); 31] = [
     ("ProducerPerformance", "producer-perf-test"),
     ("ReassignPartitionsCommand", "reassign-partitions"),
     ("ReplicaVerificationTool", "replica-verification"),
+    ("ShareConsumerPerformance", "share-consumer-perf-test"),
     ("ShareGroupCommand", "share-groups"),
     ("StorageTool", "storage"),
     ("StreamsGroupCommand", "streams-groups"),
@@ -39,6 +41,7 @@ const CLASSES: [(&str, &str); 31] = [
     ("TransactionsCommand", "transactions"),
     ("VerifiableConsumer", "verifiable-consumer"),
     ("VerifiableProducer", "verifiable-producer"),
+    ("VerifiableShareConsumer", "verifiable-share-consumer"),
     ("PreferredReplicaLeaderElectionCommand", "leader-election"),
 ];
 

@@ -103,6 +103,21 @@ const GROUPS: &[(&str, &[Verb])] = &[
                 "read as a member of a group, report each event",
                 verifiable_consumer::run,
             ),
+            verb(
+                "console-share-consumer",
+                "print and acknowledge records as a member of a share group",
+                console_consumer::share::run,
+            ),
+            verb(
+                "share-consumer-perf-test",
+                "measure how fast a share group reads",
+                consumer_perf_test::share::run,
+            ),
+            verb(
+                "verifiable-share-consumer",
+                "read as a member of a share group, report each event",
+                verifiable_consumer::share::run,
+            ),
         ],
     ),
     (

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use ottla_command_line::options::Stop;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Exit code of a program that Ctrl-C ended.
@@ -37,5 +38,13 @@ impl Interrupt {
             done = farewell => Some(done),
             _ = self.heard() => None,
         }
+    }
+}
+
+/// Ends a tool with this exit code, and no further word.
+pub(crate) fn exit_with(code: u8) -> Result<(), Stop> {
+    match code {
+        0 => Ok(()),
+        code => Err(Stop { out: String::new(), err: String::new(), code }),
     }
 }

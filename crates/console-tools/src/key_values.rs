@@ -1,7 +1,9 @@
 //! Properties on the command line: `--command-property acks=1`, and the files beside them.
 
+use ottla_client::config::{ConfigError, Configured};
 use ottla_command_line::connect::{self, Properties};
 use ottla_command_line::options::{Options, Stop};
+use ottla_command_line::output;
 
 /// Properties of the file that option `file` names, with those of the options `single` over them.
 pub(crate) fn collect(options: &Options<'_>, file: &str, single: &str) -> Result<Properties, Stop> {
@@ -38,4 +40,12 @@ pub(crate) fn merge(
         };
     }
     Ok(())
+}
+
+/// The configuration of a client, whose warnings are printed; or Java's exception for its refusal.
+pub(crate) fn configured<T>(read: Result<Configured<T>, ConfigError>) -> Result<T, String> {
+    let Configured { config, warnings } =
+        read.map_err(|error| format!("org.apache.kafka.common.config.ConfigException: {error}"))?;
+    warnings.iter().for_each(output::warn);
+    Ok(config)
 }

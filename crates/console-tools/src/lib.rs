@@ -1,6 +1,7 @@
 //! Tools that write and read records: the console's, those that measure, and those that other programs verify.
 //!
-//! One folder a verb; each has a `run` that takes its arguments.
+//! One folder a verb; each has a `run` that takes its arguments. The verbs for share groups are `share` in the folders of
+//! the three consumers.
 //!
 //! # Layout
 //! - [`console_producer`], [`console_consumer`]: lines into topics, records onto the terminal

@@ -10,15 +10,21 @@ use ottla_world::{OsRandom, Random as _};
 use super::formatter::{DEFAULT_FORMATTER, Formatter};
 use crate::key_values;
 
-const FORMATTER_PROPERTIES: &str = " Default properties include: \n print.timestamp=true|false\n \
-    print.key=true|false\n print.offset=true|false\n print.epoch=true|false\n \
-    print.partition=true|false\n print.headers=true|false\n print.value=true|false\n \
-    key.separator=<key.separator>\n line.separator=<line.separator>\n \
-    headers.separator=<headers.separator>\n null.literal=<null.literal>\n \
-    key.deserializer=<key.deserializer>\n value.deserializer=<value.deserializer>\n \
-    header.deserializer=<header.deserializer>\nUsers can also pass in customized properties for their \
-    formatter; more specifically, users can pass in properties keyed with 'key.deserializer.', \
-    'value.deserializer.' and 'headers.deserializer.' prefixes to configure their deserializers.";
+/// The help on the formatter's properties, before and after `print.delivery`, which only share consumers name.
+const FORMATTER_PROPERTIES: [&str; 2] = [
+    " Default properties include: \n print.timestamp=true|false\n print.key=true|false\n \
+     print.offset=true|false\n",
+    " print.epoch=true|false\n print.partition=true|false\n print.headers=true|false\n \
+     print.value=true|false\n key.separator=<key.separator>\n line.separator=<line.separator>\n \
+     headers.separator=<headers.separator>\n null.literal=<null.literal>\n \
+     key.deserializer=<key.deserializer>\n value.deserializer=<value.deserializer>\n \
+     header.deserializer=<header.deserializer>\nUsers can also pass in customized properties for their \
+     formatter; more specifically, users can pass in properties keyed with 'key.deserializer.', \
+     'value.deserializer.' and 'headers.deserializer.' prefixes to configure their deserializers.",
+];
+
+/// The former name of `--command-config`.
+const OLD_FILE: &str = "consumer.config";
 
 /// First position to read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +48,12 @@ pub(super) enum Source {
 pub(super) struct Declared {
     pub(super) source: Source,
     pub(super) consumer: Properties,
+    pub(super) printing: Printing,
+}
+
+/// The options that say what is printed, and for how long.
+#[derive(Debug)]
+pub(super) struct Printing {
     pub(super) formatter: Formatter,
     /// No more records than these.
     pub(super) messages_max: Option<u64>,
@@ -105,13 +117,33 @@ pub(super) fn parser() -> Parser {
         )
         .described_as("consume offset")
         .defaults_to("latest");
-    configuring(&mut parser);
-    formatting(&mut parser);
-    ending(&mut parser);
+    parser
+        .value(
+            "isolation-level",
+            "Set to read_committed in order to filter out transactional messages which are not committed. \
+             Set to read_uncommitted to read all messages.",
+        )
+        .defaults_to("read_uncommitted");
+    parser
+        .value("group", "The consumer group id of the consumer.")
+        .described_as("consumer group id");
+    parser.flag(
+        "from-beginning",
+        "If the consumer does not already have an established offset to consume from, start with the \
+         earliest message present in the log rather than the latest message.",
+    );
+    parser.flag(
+        "skip-message-on-error",
+        "If there is an error when processing a message, skip it instead of halt.",
+    );
+    configuring(&mut parser, OLD_FILE);
+    formatting(&mut parser, "kafka", "");
+    ending(&mut parser, "consumer", "Long");
     parser
 }
 
-fn configuring(parser: &mut Parser) {
+/// Declares the options for the consumer's properties; `old_file` is the former name of `--command-config`.
+pub(super) fn configuring(parser: &mut Parser, old_file: &'static str) {
     let future = "This option will be removed in a future version. Use";
     let single = "Consumer config properties in the form key=value.";
     let file = "Consumer config properties file. Note that [command-property] takes precedence over \
@@ -124,42 +156,35 @@ fn configuring(parser: &mut Parser) {
         .described_as("consumer_prop");
     parser.value("command-property", single).described_as("consumer_prop");
     parser
-        .value("consumer.config", format!("(DEPRECATED) {file} {future} --command-config instead."))
+        .value(old_file, format!("(DEPRECATED) {file} {future} --command-config instead."))
         .described_as("config file");
     parser.value("command-config", file).described_as("config file");
     parser
         .value("bootstrap-server", "REQUIRED: The server(s) to connect to.")
         .described_as("server to connect to");
-    parser
-        .value(
-            "isolation-level",
-            "Set to read_committed in order to filter out transactional messages which are not committed. \
-             Set to read_uncommitted to read all messages.",
-        )
-        .defaults_to("read_uncommitted");
-    parser
-        .value("group", "The consumer group id of the consumer.")
-        .described_as("consumer group id");
 }
 
-fn formatting(parser: &mut Parser) {
+/// Declares the formatter's options, with the tool's spelling of `kafka` and its `further` properties.
+pub(super) fn formatting(parser: &mut Parser, kafka: &str, further: &str) {
     parser
-        .value("formatter", "The name of a class to use for formatting kafka messages for display.")
+        .value(
+            "formatter",
+            format!("The name of a class to use for formatting {kafka} messages for display."),
+        )
         .described_as("class")
         .defaults_to(DEFAULT_FORMATTER);
+    let properties = FORMATTER_PROPERTIES.join(further);
     let about = "The properties to initialize the message formatter.";
     parser
         .value(
             "property",
             format!(
-                "(DEPRECATED) {about}{FORMATTER_PROPERTIES}\nThis option will be removed in a future \
+                "(DEPRECATED) {about}{properties}\nThis option will be removed in a future \
                  version. Use --formatter-property instead."
             ),
         )
         .described_as("prop");
-    parser
-        .value("formatter-property", format!("{about}{FORMATTER_PROPERTIES}"))
-        .described_as("prop");
+    parser.value("formatter-property", format!("{about}{properties}")).described_as("prop");
     parser
         .value(
             "formatter-config",
@@ -177,12 +202,8 @@ fn formatting(parser: &mut Parser) {
     }
 }
 
-fn ending(parser: &mut Parser) {
-    parser.flag(
-        "from-beginning",
-        "If the consumer does not already have an established offset to consume from, start with the \
-         earliest message present in the log rather than the latest message.",
-    );
+/// Declares the options that end a tool; `timeout_type` is the Java class of `--timeout-ms`.
+pub(super) fn ending(parser: &mut Parser, consumer: &str, timeout_type: &'static str) {
     parser
         .value(
             "max-messages",
@@ -197,38 +218,41 @@ fn ending(parser: &mut Parser) {
             "If specified, exit if no message is available for consumption for the specified interval.",
         )
         .described_as("timeout_ms")
-        .of_type("Long");
-    parser.flag(
-        "skip-message-on-error",
-        "If there is an error when processing a message, skip it instead of halt.",
-    );
+        .of_type(timeout_type);
     parser.flag(
         "enable-systest-events",
-        "Log lifecycle events of the consumer in addition to logging consumed messages. (This is \
-         specific for system tests.)",
+        format!(
+            "Log lifecycle events of the {consumer} in addition to logging consumed messages. (This is \
+             specific for system tests.)"
+        ),
     );
 }
 
 impl Declared {
     pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
         check(options)?;
-        let is_old = options.has("consumer-property");
-        let single = if is_old { "consumer-property" } else { "command-property" };
-        let is_old = options.has("consumer.config");
-        let file = if is_old { "consumer.config" } else { "command-config" };
-        let group = group(options, file, single)?;
+        let (file, single) = property_options(options, OLD_FILE)?;
+        let group = group(options, (file, single), OLD_FILE)?;
+        if group.is_some() && options.has("partition") {
+            return Err(options.usage("Options group and partition cannot be specified together."));
+        }
         let consumer = consumer_properties(options, file, single, group)?;
         let source = source(options)?;
+        Ok(Self { source, consumer, printing: Printing::read(options, "skip-message-on-error")? })
+    }
+}
+
+impl Printing {
+    /// Reads the options; `on_error` is the flag with which a tool goes on after a record that it can't write.
+    pub(super) fn read(options: &Options<'_>, on_error: &str) -> Result<Self, Stop> {
         let timeout = options.number::<i64>("timeout-ms")?.unwrap_or(-1);
         let messages_max = options.number::<i32>("max-messages")?.unwrap_or(-1);
         Ok(Self {
-            source,
-            consumer,
             formatter: formatter(options)?,
             // -1 alone is no limit; other negative numbers read none.
             messages_max: (messages_max != -1).then_some(u64::try_from(messages_max).unwrap_or(0)),
             timeout: u64::try_from(timeout).ok().map(Duration::from_millis),
-            skip_on_error: options.has("skip-message-on-error"),
+            skip_on_error: options.has(on_error),
             tells_events: options.has("enable-systest-events"),
         })
     }
@@ -255,21 +279,26 @@ fn check(options: &Options<'_>) -> Result<(), Stop> {
     } else if options.has("offset") {
         return Err(options.usage("The partition is required when offset is specified."));
     }
-    options.require(&["bootstrap-server"])?;
-    for (old, new) in
-        [("consumer-property", "command-property"), ("consumer.config", "command-config")]
-    {
+    options.require(&["bootstrap-server"])
+}
+
+/// The options that name a file of properties and single ones, each by its old or its new name.
+pub(super) fn property_options(
+    options: &Options<'_>,
+    old_file: &'static str,
+) -> Result<(&'static str, &'static str), Stop> {
+    let renamed = [("consumer-property", "command-property"), (old_file, "command-config")];
+    for (old, new) in renamed {
         if options.has(old) && options.has(new) {
             let message = format!("Options --{old} and --{new} cannot be specified together.");
             return Err(options.usage(&message));
         }
     }
-    for (old, new) in
-        [("consumer-property", "command-property"), ("consumer.config", "command-config")]
-    {
+    for (old, new) in renamed {
         deprecated(options, old, new)?;
     }
-    Ok(())
+    let [single, file] = renamed.map(|(old, new)| if options.has(old) { old } else { new });
+    Ok((file, single))
 }
 
 fn deprecated(options: &Options<'_>, old: &str, new: &str) -> Result<(), Stop> {
@@ -282,7 +311,11 @@ fn deprecated(options: &Options<'_>, old: &str, new: &str) -> Result<(), Stop> {
 }
 
 /// The group, which may be named in several places, but only by one name.
-fn group(options: &Options<'_>, file: &str, single: &str) -> Result<Option<String>, Stop> {
+pub(super) fn group(
+    options: &Options<'_>,
+    (file, single): (&str, &str),
+    old_file: &str,
+) -> Result<Option<String>, Stop> {
     let mut groups: Vec<String> = Vec::new();
     if options.has("group") {
         groups.extend(options.text("group")?.map(str::to_owned));
@@ -297,12 +330,9 @@ fn group(options: &Options<'_>, file: &str, single: &str) -> Result<Option<Strin
         let detected: Vec<String> = groups.iter().map(|group| format!("'{group}'")).collect();
         return Err(options.usage(&format!(
             "The group ids provided in different places (directly using '--group', via \
-             '--consumer-property', or via '--consumer.config') do not match. Detected group ids: {}",
+             '--consumer-property', or via '--{old_file}') do not match. Detected group ids: {}",
             detected.join(", ")
         )));
-    }
-    if !groups.is_empty() && options.has("partition") {
-        return Err(options.usage("Options group and partition cannot be specified together."));
     }
     Ok(groups.into_iter().next())
 }

@@ -5,18 +5,25 @@
 //!
 //! # Layout
 //! - `declared`: the options, and the properties that follow from them
-//! - `reading`: records out of the cluster, onto standard output
+//! - `reading`: records out of the cluster
+//! - `printer`: records onto standard output, and the end of the tool
 //! - `formatter`: a record into bytes
+//! - [`share`]: the same tool for share groups
 
 mod declared;
 mod formatter;
+mod printer;
 mod reading;
+pub mod share;
 
 use std::process::ExitCode;
 
 use ottla_client::consumer::ConsumerConfig;
 use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, local_broker, old_options, output};
+use ottla_command_line::{connect, java_options, local_broker, old_options};
+
+use crate::interrupt::exit_with;
+use crate::key_values;
 
 const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
@@ -31,26 +38,9 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     let options = parser.parse(arguments).map_err(refused)?;
     let mut declared = declared::Declared::read(&options)?;
     java_options::add_to_client(&mut declared.consumer);
-    let configured = ConsumerConfig::from_properties(&declared.consumer).map_err(|error| {
-        unknown_error(&format!("org.apache.kafka.common.config.ConfigException: {error}"))
-    })?;
-    for warning in &configured.warnings {
-        output::warn(warning);
-    }
-    local_broker::warn_if_refused(&configured.config.client.bootstrap_servers);
-    match connect::block_on(reading::read_records(configured.config, declared))? {
-        0 => Ok(()),
-        code => Err(silent(code)),
-    }
-}
-
-/// Logs what Apache's tool calls an unknown error, and ends with exit code 1.
-fn unknown_error(exception: &str) -> Stop {
-    output::log_error("Unknown error when running consumer: ", LOGGER);
-    output::plain_error(exception);
-    silent(1)
-}
-
-fn silent(code: u8) -> Stop {
-    Stop { out: String::new(), err: String::new(), code }
+    let configured = ConsumerConfig::from_properties(&declared.consumer);
+    let config = key_values::configured(configured)
+        .map_err(|exception| printer::unknown_error(&exception, LOGGER))?;
+    local_broker::warn_if_refused(&config.client.bootstrap_servers);
+    exit_with(connect::block_on(reading::read_records(config, declared))?)
 }

@@ -1,77 +1,28 @@
-//! Records out of the cluster, onto standard output.
+//! Records out of the cluster, to the printer.
 
 use std::collections::HashSet;
-use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord};
 use ottla_client::{Error, TopicPartition};
 use ottla_command_line::failure::Failure;
 use ottla_command_line::options::Stop;
-use ottla_command_line::output;
 use regex::Regex;
 
+use super::LOGGER;
 use super::declared::{Declared, Source, Start};
-use super::formatter::Unwritable;
-use super::{LOGGER, unknown_error};
+use super::printer::{CLOSE, End, Printer, unknown_error};
 use crate::interrupt::Interrupt;
-
-/// Formatted bytes that are written at once; fewer are written when no record is at hand.
-const OUTPUT_BYTES: usize = 64 * 1024;
-/// A poll ends after this long, only to begin another.
-const POLL: Duration = Duration::from_secs(60);
-/// As Java's `close()`.
-const CLOSE: Duration = Duration::from_secs(30);
-
-/// Reason to end reading.
-enum End {
-    Enough,
-    Failed(Error),
-    TimedOut,
-    Asked(u8),
-    Unwritable(String),
-    /// Standard output was closed.
-    Unheard,
-}
 
 /// Reads until it is enough; gives the exit code.
 pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> Result<u8, Stop> {
-    let told = |error: Error| unknown_error(&Failure::from(error).exception);
+    let told = |error: Error| unknown_error(&Failure::from(error).exception, LOGGER);
     let mut interrupt = Interrupt::new()?;
     let mut consumer = Consumer::new(config).map_err(told)?;
     begin(&mut consumer, &declared.source).await?;
-    let mut reading = Reading { declared, count: 0, out: Vec::with_capacity(OUTPUT_BYTES) };
-    let end = reading.run(&mut consumer, &mut interrupt).await;
-    let end = match reading.flush() {
-        Ok(()) => end,
-        Err(unheard) => unheard,
-    };
-    match &end {
-        End::Failed(error) => terminating(&Failure::from(error.clone()).exception),
-        End::TimedOut => terminating("org.apache.kafka.common.errors.TimeoutException"),
-        End::Unheard => {
-            output::plain_error("Unable to write to standard out, closing consumer.");
-        }
-        End::Enough | End::Asked(_) | End::Unwritable(_) => {}
-    }
-    let closed = interrupt.or_at_once(consumer.close(CLOSE)).await;
-    output::plain_error(format_args!("Processed a total of {} messages", reading.count));
-    if reading.declared.tells_events {
-        output::line("shutdown_complete")?;
-    }
-    if let Some(Err(error)) = closed {
-        tracing::warn!(%error, "cannot close the consumer");
-    }
-    match end {
-        End::Unwritable(exception) => Err(unknown_error(&exception)),
-        End::Asked(code) => Ok(code),
-        _ => Ok(0),
-    }
-}
-
-fn terminating(exception: &str) {
-    output::log_error("Error processing message, terminating consumer process: ", LOGGER);
-    output::plain_error(exception);
+    let mut printer = Printer::new(declared.printing, LOGGER, "skipping");
+    let end = run(&mut printer, &mut consumer, &mut interrupt).await;
+    printer.finish(end, interrupt.or_at_once(consumer.close(CLOSE))).await
 }
 
 async fn begin(consumer: &mut Consumer, source: &Source) -> Result<(), Stop> {
@@ -88,96 +39,60 @@ async fn begin(consumer: &mut Consumer, source: &Source) -> Result<(), Stop> {
         }
         Source::Matching(expression) => {
             let whole = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
-                unknown_error(&format!("java.util.regex.PatternSyntaxException: {error}"))
+                unknown_error(&format!("java.util.regex.PatternSyntaxException: {error}"), LOGGER)
             })?;
             consumer.subscribe_matching(move |topic| whole.is_match(topic))
         }
     };
-    outcome.map_err(|error| unknown_error(&Failure::from(error).exception))
+    outcome.map_err(|error| unknown_error(&Failure::from(error).exception, LOGGER))
 }
 
-struct Reading {
-    declared: Declared,
-    count: u64,
-    out: Vec<u8>,
+async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Interrupt) -> End {
+    let mut heard_at = Instant::now();
+    while !printer.is_enough() {
+        let patience = printer.patience(heard_at);
+        let records = tokio::select! {
+            records = poll(printer, consumer, patience) => records,
+            code = interrupt.heard() => return End::Asked(code),
+        };
+        let records = match records {
+            Ok(records) => records,
+            Err(end) => return end,
+        };
+        if records.is_empty() {
+            if printer.patience(heard_at).is_zero() {
+                return End::TimedOut;
+            }
+            continue;
+        }
+        let mut records = records.iter();
+        while let Some(record) = records.next() {
+            if let Err(end) = printer.print(record, None).await {
+                give_back(consumer, records.as_slice());
+                return end;
+            }
+            if printer.is_enough() {
+                give_back(consumer, records.as_slice());
+                break;
+            }
+        }
+        heard_at = Instant::now();
+    }
+    End::Enough
 }
 
-impl Reading {
-    async fn run(&mut self, consumer: &mut Consumer, interrupt: &mut Interrupt) -> End {
-        let mut heard_at = Instant::now();
-        while !self.is_enough() {
-            let patience = self.declared.timeout.map(|all| all.saturating_sub(heard_at.elapsed()));
-            let records = tokio::select! {
-                records = self.poll(consumer, patience.unwrap_or(POLL)) => records,
-                code = interrupt.heard() => return End::Asked(code),
-            };
-            let records = match records {
-                Ok(records) => records,
-                Err(end) => return end,
-            };
-            if records.is_empty() {
-                if self.declared.timeout.is_some_and(|all| heard_at.elapsed() >= all) {
-                    return End::TimedOut;
-                }
-                continue;
-            }
-            let mut records = records.iter();
-            while let Some(record) = records.next() {
-                if let Err(end) = self.take(record).await {
-                    give_back(consumer, records.as_slice());
-                    return end;
-                }
-                if self.is_enough() {
-                    give_back(consumer, records.as_slice());
-                    break;
-                }
-            }
-            heard_at = Instant::now();
-        }
-        End::Enough
+/// Records that are at hand, or those that come while what was formatted is shown.
+async fn poll(
+    printer: &mut Printer,
+    consumer: &mut Consumer,
+    patience: Duration,
+) -> Result<Vec<ConsumerRecord>, End> {
+    let records = consumer.poll(Duration::ZERO).await.map_err(End::Failed)?;
+    if !records.is_empty() {
+        return Ok(records);
     }
-
-    /// Records that are at hand, or those that come while what was formatted is shown.
-    async fn poll(
-        &mut self,
-        consumer: &mut Consumer,
-        patience: Duration,
-    ) -> Result<Vec<ConsumerRecord>, End> {
-        let records = consumer.poll(Duration::ZERO).await.map_err(End::Failed)?;
-        if !records.is_empty() {
-            return Ok(records);
-        }
-        self.flush()?;
-        consumer.poll(patience).await.map_err(End::Failed)
-    }
-
-    async fn take(&mut self, record: &ConsumerRecord) -> Result<(), End> {
-        self.count += 1;
-        if let Err(Unwritable(exception)) =
-            self.declared.formatter.write(record, &mut self.out).await
-        {
-            if !self.declared.skip_on_error {
-                return Err(End::Unwritable(exception));
-            }
-            output::log_error("Error processing message, skipping this message: ", LOGGER);
-            output::plain_error(exception);
-        }
-        if self.out.len() >= OUTPUT_BYTES { self.flush() } else { Ok(()) }
-    }
-
-    fn is_enough(&self) -> bool {
-        self.declared.messages_max.is_some_and(|most| self.count >= most)
-    }
-
-    fn flush(&mut self) -> Result<(), End> {
-        if self.out.is_empty() {
-            return Ok(());
-        }
-        let mut out = io::stdout().lock();
-        let written = out.write_all(&self.out).and_then(|()| out.flush());
-        self.out.clear();
-        written.map_err(|_| End::Unheard)
-    }
+    printer.flush()?;
+    consumer.poll(patience).await.map_err(End::Failed)
 }
 
 /// Moves back to the first of these records in each partition, so that none is committed unread.

@@ -22,13 +22,19 @@ pub(super) enum Topics {
 #[derive(Debug)]
 pub(super) struct Declared {
     pub(super) topics: Topics,
+    pub(super) reporting: Reporting,
+    pub(super) consumer: Properties,
+}
+
+/// The options that say how long a measurement lasts, and how it is shown.
+#[derive(Debug)]
+pub(super) struct Reporting {
     pub(super) record_count: u64,
     pub(super) timeout: Duration,
     pub(super) reporting_interval: Duration,
     pub(super) shows_details: bool,
     pub(super) hides_header: bool,
     pub(super) date_format: Pattern,
-    pub(super) consumer: Properties,
 }
 
 pub(super) fn parser() -> Parser {
@@ -55,18 +61,27 @@ pub(super) fn parser() -> Parser {
         .described_as("size")
         .of_type("Integer")
         .defaults_to(1024 * 1024);
-    parser
-        .value(
-            "command-property",
-            "Kafka consumer related configuration properties like client.id. These configs take \
-             precedence over those passed via --command-config or --consumer.config.",
-        )
-        .described_as("prop1=val1");
     parser.flag(
         "from-latest",
         "If the consumer does not already have an established offset to consume from, start with the \
          latest record present in the log rather than the earliest record.",
     );
+    configuring(&mut parser, "consumer", "Consumer");
+    reporting(&mut parser);
+    parser
+}
+
+/// Declares the options for the client's properties, whose help names it within and at the start of a sentence.
+pub(super) fn configuring(parser: &mut Parser, client: &str, capitalized: &str) {
+    parser
+        .value(
+            "command-property",
+            format!(
+                "Kafka {client} related configuration properties like client.id. These configs take \
+                 precedence over those passed via --command-config or --consumer.config."
+            ),
+        )
+        .described_as("prop1=val1");
     parser
         .value("socket-buffer-size", "The size of the tcp RECV size.")
         .described_as("size")
@@ -75,16 +90,16 @@ pub(super) fn parser() -> Parser {
     parser
         .value(
             "consumer.config",
-            "(DEPRECATED) Consumer config properties file. This option will be removed in a future \
-             version. Use --command-config instead.",
+            format!(
+                "(DEPRECATED) {capitalized} config properties file. This option will be removed in a \
+                 future version. Use --command-config instead."
+            ),
         )
         .described_as("config file");
     parser.value("command-config", "Config properties file.").described_as("config file");
-    reporting(&mut parser);
-    parser
 }
 
-fn reporting(parser: &mut Parser) {
+pub(super) fn reporting(parser: &mut Parser) {
     parser.flag("print-metrics", "Print out the metrics.");
     parser.flag(
         "show-detailed-stats",
@@ -126,33 +141,53 @@ fn reporting(parser: &mut Parser) {
     parser.flag("hide-header", "If set, skips printing the header for the stats.");
 }
 
-fn check(options: &Options<'_>) -> Result<(), Stop> {
-    options.help_or_version("This tool is used to verify the consumer performance.")?;
-    options.require(&["bootstrap-server"])?;
-    for [first, second] in [["topic", "include"], ["messages", "num-records"]] {
-        if options.has(first) == options.has(second) {
-            return Err(options.usage(&format!(
-                "Exactly one of the following arguments is required: [{first}], [{second}]"
-            )));
-        }
+fn exactly_one(options: &Options<'_>, first: &str, second: &str) -> Result<(), Stop> {
+    if options.has(first) != options.has(second) {
+        return Ok(());
     }
-    options.forbid_with("consumer.config", &["command-config"])?;
-    for (old, new) in [("messages", "num-records"), ("consumer.config", "command-config")] {
-        if options.has(old) {
-            output::deprecation(format_args!(
-                "Warning: --{old} is deprecated. Use --{new} instead."
-            ))?;
-        }
-    }
-    if options.has("print-metrics") {
-        return Err(options.usage("--print-metrics: this consumer keeps no metrics."));
-    }
-    Ok(())
+    Err(options.usage(&format!(
+        "Exactly one of the following arguments is required: [{first}], [{second}]"
+    )))
 }
 
 impl Declared {
     pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
-        check(options)?;
+        options.help_or_version("This tool is used to verify the consumer performance.")?;
+        options.require(&["bootstrap-server"])?;
+        exactly_one(options, "topic", "include")?;
+        let reporting = Reporting::read(options)?;
+        let topics = match options.text("topic")? {
+            Some(topic) => Topics::Named(topic.to_owned()),
+            None => {
+                let expression = options.text("include")?.unwrap_or_default();
+                let whole = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
+                    Stop::refused(format!("java.util.regex.PatternSyntaxException: {error}"))
+                })?;
+                Topics::Matching(whole)
+            }
+        };
+        let mut consumer =
+            properties(options, "max.partition.fetch.bytes", "perf-consumer-client")?;
+        let reset = if options.has("from-latest") { "latest" } else { "earliest" };
+        consumer.insert("auto.offset.reset".to_owned(), reset.to_owned());
+        Ok(Self { topics, reporting, consumer })
+    }
+}
+
+impl Reporting {
+    pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
+        exactly_one(options, "messages", "num-records")?;
+        options.forbid_with("consumer.config", &["command-config"])?;
+        for (old, new) in [("messages", "num-records"), ("consumer.config", "command-config")] {
+            if options.has(old) {
+                output::deprecation(format_args!(
+                    "Warning: --{old} is deprecated. Use --{new} instead."
+                ))?;
+            }
+        }
+        if options.has("print-metrics") {
+            return Err(options.usage("--print-metrics: this consumer keeps no metrics."));
+        }
         let count = if options.has("messages") { "messages" } else { "num-records" };
         let millis = |name: &str| {
             let number = options.number::<i64>(name)?.unwrap_or_default();
@@ -164,19 +199,8 @@ impl Declared {
                 "java.lang.IllegalArgumentException: Reporting interval must be greater than 0.",
             ));
         }
-        let topics = match options.text("topic")? {
-            Some(topic) => Topics::Named(topic.to_owned()),
-            None => {
-                let expression = options.text("include")?.unwrap_or_default();
-                let whole = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
-                    Stop::refused(format!("java.util.regex.PatternSyntaxException: {error}"))
-                })?;
-                Topics::Matching(whole)
-            }
-        };
         let format = options.text("date-format")?.unwrap_or_default();
         Ok(Self {
-            topics,
             record_count: options.number::<u64>(count)?.unwrap_or_default(),
             timeout: millis("timeout")?,
             reporting_interval,
@@ -185,12 +209,28 @@ impl Declared {
             date_format: Pattern::simple(format).map_err(|error| {
                 Stop::refused(format!("java.lang.IllegalArgumentException: {error}"))
             })?,
-            consumer: properties(options)?,
         })
+    }
+
+    /// Warns if fewer records were read than were asked for.
+    pub(super) fn warn_if_short(&self, record_count: u64) -> Result<(), Stop> {
+        if record_count >= self.record_count {
+            return Ok(());
+        }
+        output::line(format_args!(
+            "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. \
+             You can use the --timeout option to increase the timeout.",
+            self.timeout.as_millis()
+        ))
     }
 }
 
-fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
+/// The client's properties; `--fetch-size` sets `fetch_size_key`.
+pub(super) fn properties(
+    options: &Options<'_>,
+    fetch_size_key: &str,
+    default_client_id: &str,
+) -> Result<Properties, Stop> {
     let is_old = options.has("consumer.config");
     let file = if is_old { "consumer.config" } else { "command-config" };
     let mut properties = key_values::collect(options, file, "command-property")?;
@@ -198,16 +238,13 @@ fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
         ("bootstrap.servers", "bootstrap-server"),
         ("group.id", "group"),
         ("receive.buffer.bytes", "socket-buffer-size"),
-        ("max.partition.fetch.bytes", "fetch-size"),
+        (fetch_size_key, "fetch-size"),
     ] {
         if let Some(value) = options.text(option)? {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }
-    let reset = if options.has("from-latest") { "latest" } else { "earliest" };
-    properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
     properties.insert("check.crcs".to_owned(), "false".to_owned());
-    let client_id = properties.entry("client.id".to_owned());
-    client_id.or_insert_with(|| "perf-consumer-client".to_owned());
+    properties.entry("client.id".to_owned()).or_insert_with(|| default_client_id.to_owned());
     Ok(properties)
 }

@@ -14,7 +14,7 @@ use super::declared::{Declared, Topics};
 use super::report::Report;
 
 /// As Kafka's tool polls.
-const POLL: Duration = Duration::from_millis(100);
+pub(super) const POLL: Duration = Duration::from_millis(100);
 
 /// Time that the group took to share out partitions.
 struct Joining {
@@ -56,6 +56,7 @@ pub(super) async fn measure(consumer: &mut Consumer, declared: &Declared) -> Res
         }
     }
     consumer.listen(Listener(Arc::clone(&joining))).map_err(told)?;
+    let declared = &declared.reporting;
     let mut report = Report::new(declared.date_format.clone(), declared.shows_details);
     if !declared.hides_header {
         output::line(report.header())?;
@@ -66,22 +67,13 @@ pub(super) async fn measure(consumer: &mut Consumer, declared: &Declared) -> Res
         if !records.is_empty() {
             heard_at = Instant::now();
         }
-        for record in &records {
-            let size = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, |bytes| bytes.len());
-            report.count(size(&record.key) + size(&record.value));
-        }
+        records.iter().for_each(|record| report.count(record));
         if declared.shows_details && report.period_age() >= declared.reporting_interval {
             let joined = std::mem::take(&mut joining.lock().of_period);
             output::line(report.period(joined))?;
         }
     }
-    if report.whole.records < declared.record_count {
-        output::line(format_args!(
-            "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. \
-             You can use the --timeout option to increase the timeout.",
-            declared.timeout.as_millis()
-        ))?;
-    }
+    declared.warn_if_short(report.whole.records)?;
     if !declared.shows_details {
         output::line(report.total(joining.lock().total))?;
     }

@@ -4,10 +4,12 @@
 //! - `declared`: the options, and what follows from them
 //! - `measuring`: reading, and saying how fast
 //! - `report`: numbers into lines
+//! - [`share`]: the same tool for share groups
 
 mod declared;
 mod measuring;
 mod report;
+pub mod share;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,7 +21,9 @@ use declared::Declared;
 use measuring::measure;
 use ottla_command_line::failure::Failure;
 use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, old_options, output};
+use ottla_command_line::{connect, java_options, old_options};
+
+use crate::key_values;
 
 /// As Java's `close()`.
 const CLOSE: Duration = Duration::from_secs(30);
@@ -34,15 +38,11 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     let options = parser.parse(arguments)?;
     let mut declared = Declared::read(&options)?;
     java_options::add_to_client(&mut declared.consumer);
-    let configured = ConsumerConfig::from_properties(&declared.consumer).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.config.ConfigException: {error}"))
-    })?;
-    for warning in &configured.warnings {
-        output::warn(warning);
-    }
+    let configured = ConsumerConfig::from_properties(&declared.consumer);
+    let config = key_values::configured(configured).map_err(Stop::refused)?;
     let work = async {
         let told = |error: Error| Stop::refused(Failure::from(error).exception);
-        let mut consumer = Consumer::new(configured.config).map_err(told)?;
+        let mut consumer = Consumer::new(config).map_err(told)?;
         let outcome = measure(&mut consumer, &declared).await;
         let closed = consumer.close(CLOSE).await.map_err(told);
         outcome.and(closed)

@@ -2,21 +2,28 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use ottla_client::ConsumerRecord;
 use ottla_java::date_pattern::{Pattern, ZonedTime};
 
-const MEGABYTE: f64 = 1024.0 * 1024.0;
+pub(super) const MEGABYTE: f64 = 1024.0 * 1024.0;
 
 /// Records and bytes read since some moment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
-    started: Instant,
+    pub(super) started: Instant,
     pub(super) records: u64,
-    bytes: u64,
+    pub(super) bytes: u64,
 }
 
 impl Progress {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self { started: Instant::now(), records: 0, bytes: 0 }
+    }
+
+    pub(super) fn count(&mut self, record: &ConsumerRecord) {
+        let size = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, |bytes| bytes.len());
+        self.records += 1;
+        self.bytes += (size(&record.key) + size(&record.value)) as u64;
     }
 }
 
@@ -46,11 +53,9 @@ impl Report {
         }
     }
 
-    pub(super) fn count(&mut self, bytes: usize) {
-        for progress in [&mut self.whole, &mut self.recent] {
-            progress.records += 1;
-            progress.bytes += bytes as u64;
-        }
+    pub(super) fn count(&mut self, record: &ConsumerRecord) {
+        self.whole.count(record);
+        self.recent.count(record);
     }
 
     /// Time since the last line of progress.
@@ -108,9 +113,6 @@ fn rates(progress: &Progress, elapsed: Duration, joining: Duration) -> Rates {
     let fetching = elapsed.saturating_sub(joining);
     let megabytes = progress.bytes as f64 / MEGABYTE;
     let records = progress.records as f64;
-    let per = |amount: f64, time: Duration| {
-        if time.is_zero() { 0.0 } else { amount / time.as_secs_f64() }
-    };
     Rates {
         megabytes: per(megabytes, elapsed),
         records: per(records, elapsed),
@@ -120,8 +122,13 @@ fn rates(progress: &Progress, elapsed: Duration, joining: Duration) -> Rates {
     }
 }
 
+/// The amount a second.
+pub(super) fn per(amount: f64, time: Duration) -> f64 {
+    if time.is_zero() { 0.0 } else { amount / time.as_secs_f64() }
+}
+
 /// Text of a time, which is UTC.
-fn shown(format: &Pattern, at: SystemTime) -> String {
+pub(super) fn shown(format: &Pattern, at: SystemTime) -> String {
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
     format.format(&ZonedTime::utc(i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))
 }

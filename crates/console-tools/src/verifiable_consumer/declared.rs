@@ -122,6 +122,11 @@ fn behaviour_and_servers(command: Command) -> Command {
             )
             .placeholder("CONFIG-FILE"),
         );
+    connecting(command)
+}
+
+/// Adds what reaches the brokers.
+pub(super) fn connecting(command: Command) -> Command {
     let servers = "The server(s) to connect to. Comma-separated list of Kafka brokers in the form \
                    HOST1:PORT1,HOST2:PORT2,...";
     let server = verifiable_options::bootstrap_server(servers).required();

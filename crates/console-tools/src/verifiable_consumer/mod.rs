@@ -5,9 +5,11 @@
 //! # Layout
 //! - `declared`: the options, and the properties that follow from them
 //! - `reading`: records out of the cluster, and all that happens on the way
+//! - [`share`]: the same tool for share groups
 
 mod declared;
 mod reading;
+pub mod share;
 
 use std::process::ExitCode;
 
@@ -15,8 +17,11 @@ use ottla_client::consumer::ConsumerConfig;
 
 use declared::Declared;
 use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, java_options, output};
+use ottla_command_line::{connect, java_options};
 use reading::read_records;
+
+use crate::interrupt::exit_with;
+use crate::key_values;
 
 /// Runs the verb.
 pub fn run(arguments: &[String]) -> ExitCode {
@@ -26,14 +31,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
 fn execute(arguments: &[String]) -> Result<(), Stop> {
     let mut declared = Declared::read(arguments)?;
     java_options::add_to_client(&mut declared.consumer);
-    let configured = ConsumerConfig::from_properties(&declared.consumer).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.config.ConfigException: {error}"))
-    })?;
-    for warning in &configured.warnings {
-        output::warn(warning);
-    }
-    match connect::block_on(read_records(configured.config, declared))? {
-        0 => Ok(()),
-        code => Err(Stop { out: String::new(), err: String::new(), code }),
-    }
+    let configured = ConsumerConfig::from_properties(&declared.consumer);
+    let config = key_values::configured(configured).map_err(Stop::refused)?;
+    exit_with(connect::block_on(read_records(config, declared))?)
 }

@@ -69,10 +69,18 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
             take(&mut consumer, &records, &declared).await?;
         }
     }
+    shut_down(code, interrupt.or_at_once(consumer.close(declared.close_timeout))).await
+}
+
+/// Closes a consumer and reports it as Apache's tools do; `code` is 0 unless a signal ends the tool.
+pub(super) async fn shut_down(
+    code: u8,
+    closing: impl Future<Output = Option<Result<(), Error>>>,
+) -> Result<u8, Stop> {
     if code != 0 {
         event("shutdown_requested", "")?;
     }
-    if let Some(Err(error)) = interrupt.or_at_once(consumer.close(declared.close_timeout)).await {
+    if let Some(Err(error)) = closing.await {
         tracing::warn!(%error, "cannot close the consumer");
     }
     event("shutdown_complete", "")?;
@@ -80,6 +88,16 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
         event("shutdown_requested", "")?;
     }
     Ok(code)
+}
+
+/// Reports one record.
+pub(super) fn tell_record(record: &ConsumerRecord) -> Result<(), Stop> {
+    let (key, value) = (text(record.key.as_deref()), text(record.value.as_deref()));
+    let (partition, offset) = (fields(&record.topic_partition()), record.offset);
+    event(
+        "record_data",
+        &format!(",\"key\":{key},\"value\":{value},{partition},\"offset\":{offset}"),
+    )
 }
 
 /// Offsets read from one partition.
@@ -98,15 +116,7 @@ async fn take(
     for record in records {
         let key = TopicPartition::new(record.topic.clone(), record.partition);
         if declared.is_verbose {
-            let (record_key, value) = (text(record.key.as_deref()), text(record.value.as_deref()));
-            event(
-                "record_data",
-                &format!(
-                    ",\"key\":{record_key},\"value\":{value},{},\"offset\":{}",
-                    fields(&key),
-                    record.offset
-                ),
-            )?;
+            tell_record(record)?;
         }
         let nothing = Taken { count: 0, first: record.offset, last: record.offset };
         let taken = by_partition.entry(key).or_insert(nothing);

@@ -52,16 +52,18 @@ impl Formatter {
         })
     }
 
-    /// Appends a record to `out`; what was appended before a failure stays there, as in Java.
+    /// Appends a record to `out`; what was appended before a failure stays there, as in Java. Only share groups count
+    /// deliveries.
     pub(in crate::console_consumer) async fn write(
         &self,
         record: &ConsumerRecord,
+        delivery_count: Option<i16>,
         out: &mut Vec<u8>,
     ) -> Result<(), Unwritable> {
         match self {
-            Self::Plain(plain) => plain.write(record, out),
+            Self::Plain(plain) => plain.write(record, delivery_count, out),
             Self::Logging(plain) => {
-                plain.write(record, out)?;
+                plain.write(record, delivery_count, out)?;
                 log(record);
                 Ok(())
             }

@@ -71,10 +71,11 @@ impl Plain {
     pub(super) fn write(
         &self,
         record: &ConsumerRecord,
+        delivery_count: Option<i16>,
         out: &mut Vec<u8>,
     ) -> Result<(), Unwritable> {
         for (index, part) in self.parts.iter().enumerate() {
-            self.part(*part, record, out)?;
+            self.part(*part, record, delivery_count, out)?;
             let is_last = index + 1 == self.parts.len();
             out.extend_from_slice(if is_last { &self.line_separator } else { &self.separator });
         }
@@ -85,6 +86,7 @@ impl Plain {
         &self,
         part: Part,
         record: &ConsumerRecord,
+        delivery_count: Option<i16>,
         out: &mut Vec<u8>,
     ) -> Result<(), Unwritable> {
         // Writing to memory does not fail.
@@ -95,8 +97,11 @@ impl Plain {
             },
             Part::Partition => write!(out, "Partition:{}", record.partition),
             Part::Offset => write!(out, "Offset:{}", record.offset),
-            // Only share groups count deliveries, and Kafka's tool does not pass the epoch on.
-            Part::Delivery => write!(out, "Delivery:NOT_PRESENT"),
+            Part::Delivery => match delivery_count {
+                Some(count) => write!(out, "Delivery:{count}"),
+                None => write!(out, "Delivery:NOT_PRESENT"),
+            },
+            // Kafka's tools do not pass the epoch on.
             Part::Epoch => write!(out, "Epoch:NOT_PRESENT"),
             Part::Headers => return self.all_headers(record, out),
             Part::Key => return self.key.write(self.or_null(record.key.as_deref()), out),
@@ -172,12 +177,13 @@ mod tests {
         ];
         for (settings, expected) in cases {
             let mut out = Vec::new();
-            Plain::new(&properties(settings)).write(&record(), &mut out).expect("plain");
+            Plain::new(&properties(settings)).write(&record(), None, &mut out).expect("plain");
             assert_eq!(String::from_utf8_lossy(&out), expected, "{settings}");
         }
         let mut out = Vec::new();
         let bare = ConsumerRecord { headers: Vec::new(), ..record() };
-        Plain::new(&properties("print.headers=true")).write(&bare, &mut out).expect("plain");
-        assert_eq!(out, b"NO_HEADERS\tnull\n");
+        let plain = Plain::new(&properties("print.headers=true print.delivery=true"));
+        plain.write(&bare, Some(2), &mut out).expect("plain");
+        assert_eq!(out, b"Delivery:2\tNO_HEADERS\tnull\n");
     }
 }

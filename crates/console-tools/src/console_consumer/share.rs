@@ -1,0 +1,150 @@
+//! `ottla console-share-consumer`: what `kafka-console-share-consumer.sh` does.
+//!
+//! A record is acknowledged only once it has left for standard output. Closing releases those that have not.
+
+use std::process::ExitCode;
+use std::time::Instant;
+
+use ottla_client::{AcknowledgeType, Error, ShareConsumer, ShareConsumerConfig, ShareRecord};
+use ottla_command_line::connect::{self, Properties};
+use ottla_command_line::failure::Failure;
+use ottla_command_line::options::{Options, Parser, Stop, end};
+use ottla_command_line::{java_options, local_broker};
+
+use super::declared::{self, Printing};
+use super::printer::{CLOSE, End, Printer, unknown_error};
+use crate::interrupt::{Interrupt, exit_with};
+use crate::key_values;
+
+const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
+/// The default of both `group.id` and `client.id`.
+const NAME: &str = "console-share-consumer";
+/// The former name of `--command-config`.
+const OLD_FILE: &str = "consumer-config";
+
+/// Runs the verb.
+pub fn run(arguments: &[String]) -> ExitCode {
+    end(execute(arguments))
+}
+
+fn execute(arguments: &[String]) -> Result<(), Stop> {
+    let parser = parser();
+    let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
+    let kind = check(&options)?;
+    let properties = properties(&options)?;
+    let printing = Printing::read(&options, "reject-message-on-error")?;
+    let topic = options.text("topic")?.unwrap_or_default();
+    let config = key_values::configured(ShareConsumerConfig::from_properties(&properties))
+        .map_err(|exception| unknown_error(&exception, LOGGER))?;
+    local_broker::warn_if_refused(&config.client.bootstrap_servers);
+    exit_with(connect::block_on(async {
+        let told = |error: Error| unknown_error(&Failure::from(error).exception, LOGGER);
+        let mut interrupt = Interrupt::new()?;
+        let mut consumer = ShareConsumer::new(config).map_err(told)?;
+        consumer.subscribe([topic]).await.map_err(told)?;
+        let mut printer = Printer::new(printing, LOGGER, "rejecting");
+        let read = read_records(&mut consumer, &mut printer, kind, &mut interrupt).await;
+        let end = read.err().unwrap_or(End::Enough);
+        printer.finish(end, interrupt.or_at_once(consumer.close(CLOSE))).await
+    })?)
+}
+
+fn parser() -> Parser {
+    let mut parser = Parser::new();
+    parser.value("topic", "The topic to consume from.").described_as("topic");
+    parser.value("group", "The share group id of the consumer.").described_as("share group id");
+    parser.flag("reject", "If specified, messages are rejected as they are consumed.");
+    parser.flag("release", "If specified, messages are released as they are consumed.");
+    parser.flag(
+        "reject-message-on-error",
+        "If there is an error when processing a message, reject it instead of halting.",
+    );
+    declared::configuring(&mut parser, OLD_FILE);
+    declared::formatting(&mut parser, "Kafka", " print.delivery=true|false\n");
+    declared::ending(&mut parser, "share consumer", "Integer");
+    parser
+}
+
+/// Checks the command line; gives the decision on printed records.
+fn check(options: &Options<'_>) -> Result<AcknowledgeType, Stop> {
+    options.help_or_version(
+        "This tool helps to read data from Kafka topics using share groups and outputs it to standard \
+         output.",
+    )?;
+    if !options.has("topic") {
+        return Err(options.usage("--topic is a required argument"));
+    }
+    options.require(&["bootstrap-server"])?;
+    match (options.has("reject"), options.has("release")) {
+        (true, true) => {
+            Err(options.usage("At most one of --reject and --release may be specified."))
+        }
+        (true, false) => Ok(AcknowledgeType::Reject),
+        (false, true) => Ok(AcknowledgeType::Release),
+        (false, false) => Ok(AcknowledgeType::Accept),
+    }
+}
+
+fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
+    let (file, single) = declared::property_options(options, OLD_FILE)?;
+    let group = declared::group(options, (file, single), OLD_FILE)?;
+    let mut properties = key_values::collect(options, file, single)?;
+    for (key, value) in [
+        ("bootstrap.servers", options.text("bootstrap-server")?.unwrap_or_default()),
+        ("group.id", group.as_deref().unwrap_or(NAME)),
+        ("share.acknowledgement.mode", "explicit"),
+    ] {
+        properties.insert(key.to_owned(), value.to_owned());
+    }
+    properties.entry("client.id".to_owned()).or_insert_with(|| NAME.to_owned());
+    java_options::add_to_client(&mut properties);
+    Ok(properties)
+}
+
+async fn read_records(
+    consumer: &mut ShareConsumer,
+    printer: &mut Printer,
+    kind: AcknowledgeType,
+    interrupt: &mut Interrupt,
+) -> Result<(), End> {
+    let mut heard_at = Instant::now();
+    while !printer.is_enough() {
+        let records = tokio::select! {
+            records = consumer.poll(printer.patience(heard_at)) => records.map_err(End::Failed)?,
+            code = interrupt.heard() => return Err(End::Asked(code)),
+        };
+        if !records.is_empty() {
+            print(consumer, printer, &records, kind).await?;
+            heard_at = Instant::now();
+        } else if printer.patience(heard_at).is_zero() {
+            return Err(End::TimedOut);
+        }
+    }
+    Ok(())
+}
+
+/// Prints records until it is enough, and acknowledges those.
+async fn print(
+    consumer: &mut ShareConsumer,
+    printer: &mut Printer,
+    records: &[ShareRecord],
+    kind: AcknowledgeType,
+) -> Result<(), End> {
+    let (mut kinds, mut outcome) = (Vec::new(), Ok(()));
+    for record in records {
+        match printer.print(record, Some(record.delivery_count)).await {
+            Ok(true) => kinds.push(kind),
+            Ok(false) => kinds.push(AcknowledgeType::Reject),
+            Err(End::Unheard) => return Err(End::Unheard),
+            Err(end) => outcome = Err(end),
+        }
+        if outcome.is_err() || printer.is_enough() {
+            break;
+        }
+    }
+    printer.flush()?;
+    for (record, kind) in records.iter().zip(kinds) {
+        consumer.acknowledge(record, kind).map_err(End::Failed)?;
+    }
+    outcome
+}

@@ -1,0 +1,182 @@
+//! `ottla share-consumer-perf-test`: what `kafka-share-consumer-perf-test.sh` does.
+
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::{Instant, SystemTime};
+
+use ottla_client::{Error, ShareConsumer, ShareConsumerConfig};
+use ottla_command_line::failure::Failure;
+use ottla_command_line::options::{Parser, Stop, end};
+use ottla_command_line::{connect, java_options, output};
+
+use super::CLOSE;
+use super::declared::{self, Reporting};
+use super::measuring::POLL;
+use super::report::{MEGABYTE, Progress, per, shown};
+use crate::key_values;
+
+const HEADER: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, \
+                      data.consumed.in.nMsg, fetch.time.ms";
+
+/// One run, which all its share consumers add to.
+struct Measurement<'a> {
+    topic: &'a str,
+    reporting: Reporting,
+    started: (Instant, SystemTime),
+    record_count: AtomicU64,
+}
+
+/// Runs the verb.
+pub fn run(arguments: &[String]) -> ExitCode {
+    end(execute(arguments))
+}
+
+fn execute(arguments: &[String]) -> Result<(), Stop> {
+    let parser = parser();
+    let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
+    options.help_or_version("This tool is used to verify the share consumer performance.")?;
+    options.require(&["topic", "bootstrap-server"])?;
+    let reporting = Reporting::read(&options)?;
+    let threads = options.number::<i32>("threads")?.filter(|count| *count > 0);
+    let threads = threads.ok_or_else(|| options.usage("--threads must be at least 1."))?;
+    let mut properties =
+        declared::properties(&options, "fetch.max.bytes", "perf-share-consumer-client")?;
+    java_options::add_to_client(&mut properties);
+    let config = key_values::configured(ShareConsumerConfig::from_properties(&properties))
+        .map_err(Stop::refused)?;
+    let configs = (1..=threads).map(|number| {
+        let mut config = config.clone();
+        if threads > 1 {
+            config.client.client_id.push_str(&format!("-{number}"));
+        }
+        config
+    });
+    if !reporting.hides_header {
+        output::line(HEADER)?;
+    }
+    let measurement = Measurement {
+        topic: options.text("topic")?.unwrap_or_default(),
+        reporting,
+        started: (Instant::now(), SystemTime::now()),
+        record_count: AtomicU64::new(0),
+    };
+    measurement.run(&configs.collect::<Vec<_>>(), options.has("show-consumer-stats"))
+}
+
+fn parser() -> Parser {
+    let mut parser = Parser::new();
+    parser
+        .value("bootstrap-server", "REQUIRED. The server(s) to connect to.")
+        .described_as("server to connect to");
+    parser.value("topic", "REQUIRED: The topic to consume from.").described_as("topic");
+    parser
+        .value("group", "The group id to consume on.")
+        .described_as("gid")
+        .defaults_to("perf-share-consumer");
+    parser
+        .value("fetch-size", "The amount of data to fetch in a single request.")
+        .described_as("size")
+        .of_type("Integer")
+        .defaults_to(1024 * 1024);
+    parser
+        .value("threads", "The number of share consumers to use for sharing the load.")
+        .described_as("count")
+        .of_type("Integer")
+        .defaults_to(1);
+    parser.flag(
+        "show-consumer-stats",
+        "If set, stats are reported for each share consumer depending on the no. of threads.",
+    );
+    declared::configuring(&mut parser, "share consumer", "Share consumer");
+    declared::reporting(&mut parser);
+    parser
+}
+
+impl Measurement<'_> {
+    /// Reads with a thread for each configuration, and prints the totals.
+    fn run(&self, configs: &[ShareConsumerConfig], shows_consumers: bool) -> Result<(), Stop> {
+        let read: Vec<(Progress, Instant)> = thread::scope(|scope| {
+            let threads = (1..).zip(configs).map(|(number, config)| {
+                let read = move || connect::block_on(self.read(number, config.clone()));
+                let spawned = thread::Builder::new().spawn_scoped(scope, read);
+                spawned.map_err(|error| Stop::refused(format!("cannot start a thread: {error}")))
+            });
+            let threads: Vec<_> = threads.collect::<Result<_, _>>()?;
+            let ended = threads.into_iter().map(|thread| thread.join().expect("no thread panics"));
+            ended.collect::<Result<_, Stop>>()
+        })?;
+        let started = self.started.0;
+        let ended = read.iter().map(|(_, ended)| *ended).max().unwrap_or(started);
+        let mut all = Progress { started, records: 0, bytes: 0 };
+        for (number, ((own, _), config)) in (1..).zip(read.iter().zip(configs)) {
+            all.records += own.records;
+            all.bytes += own.bytes;
+            if shows_consumers {
+                let (client_id, line) = (&config.client.client_id, self.line(own, own, ended));
+                output::line(format_args!(
+                    "Share consumer {number} having client id {client_id} consumption metrics- {line}"
+                ))?;
+            }
+        }
+        self.reporting.warn_if_short(all.records)?;
+        output::line(self.line(&all, &all, ended))
+    }
+
+    /// Reads until all consumers together have enough; gives what this one has read, and when it stopped.
+    async fn read(
+        &self,
+        number: usize,
+        config: ShareConsumerConfig,
+    ) -> Result<(Progress, Instant), Stop> {
+        let told = |error: Error| Stop::refused(Failure::from(error).exception);
+        let Reporting { record_count, timeout, reporting_interval, shows_details, .. } =
+            self.reporting;
+        let mut consumer = ShareConsumer::new(config).map_err(told)?;
+        consumer.subscribe([self.topic]).await.map_err(told)?;
+        let mut whole = Progress { started: self.started.0, ..Progress::new() };
+        let (mut recent, mut heard_at) = (Progress::new(), Instant::now());
+        while self.record_count.load(Ordering::Relaxed) < record_count
+            && heard_at.elapsed() <= timeout
+        {
+            let records = consumer.poll(POLL).await.map_err(told)?;
+            if records.is_empty() {
+                continue;
+            }
+            heard_at = Instant::now();
+            self.record_count.fetch_add(records.len() as u64, Ordering::Relaxed);
+            for record in &records {
+                whole.count(record);
+                recent.count(record);
+            }
+            if shows_details && recent.started.elapsed() >= reporting_interval {
+                let line = self.line(&whole, &recent, heard_at);
+                output::line(format_args!("{line} for share consumer {number}"))?;
+                recent = Progress::new();
+            }
+        }
+        let ended = Instant::now();
+        // The consumer logs the partitions that fail.
+        consumer.commit_sync().await;
+        consumer.close(CLOSE).await.map_err(told)?;
+        Ok((whole, ended))
+    }
+
+    /// The columns of the header: amounts of `whole`, times and rates of `period`.
+    fn line(&self, whole: &Progress, period: &Progress, ended: Instant) -> String {
+        let time = |at: Instant| {
+            shown(&self.reporting.date_format, self.started.1 + at.duration_since(self.started.0))
+        };
+        let elapsed = ended.duration_since(period.started);
+        format!(
+            "{}, {}, {:.4}, {:.4}, {:.4}, {}, {}",
+            time(period.started),
+            time(ended),
+            whole.bytes as f64 / MEGABYTE,
+            per(period.bytes as f64 / MEGABYTE, elapsed),
+            per(period.records as f64, elapsed),
+            whole.records,
+            elapsed.as_millis(),
+        )
+    }
+}

@@ -1,0 +1,32 @@
+//! `ottla verifiable-share-consumer`: what `kafka-verifiable-share-consumer.sh` does.
+//!
+//! Reads a topic as a member of a share group, and reports records and acknowledgements.
+//!
+//! # Layout
+//! - `declared`: the options, and the properties that follow from them
+//! - `reading`: records out of the cluster, and the decisions on them
+
+mod declared;
+mod reading;
+
+use std::process::ExitCode;
+
+use ottla_client::ShareConsumerConfig;
+use ottla_command_line::options::{Stop, end};
+use ottla_command_line::{connect, java_options};
+
+use crate::interrupt::exit_with;
+use crate::key_values;
+
+/// Runs the verb.
+pub fn run(arguments: &[String]) -> ExitCode {
+    end(execute(arguments))
+}
+
+fn execute(arguments: &[String]) -> Result<(), Stop> {
+    let mut declared = declared::Declared::read(arguments)?;
+    java_options::add_to_client(&mut declared.consumer);
+    let configured = ShareConsumerConfig::from_properties(&declared.consumer);
+    let config = key_values::configured(configured).map_err(Stop::refused)?;
+    exit_with(connect::block_on(reading::read_records(config, declared))?)
+}

@@ -1,0 +1,181 @@
+//! Records out of the cluster, and the decisions on them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use ottla_client::admin::{AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind};
+use ottla_client::consumer::AcknowledgementCommit;
+use ottla_client::{
+    AcknowledgeType, Admin, Error, ShareConsumer, ShareConsumerConfig, ShareRecord, TopicPartition,
+};
+use ottla_command_line::failure::Failure;
+use ottla_command_line::message_json::json_string;
+use ottla_command_line::options::Stop;
+use ottla_command_line::output;
+use ottla_java::order::sort_as_hash_map;
+
+use super::declared::{Commit, Declared, TYPES};
+use crate::interrupt::Interrupt;
+use crate::verifiable_consumer::reading::{shut_down, tell_record};
+use crate::verifiable_events::{event, fields};
+
+const LOGGER: &str = "org.apache.kafka.tools.VerifiableShareConsumer";
+/// A poll ends after this long, to see whether enough records are acknowledged.
+const POLL: Duration = Duration::from_millis(100);
+/// As Java's `close()`.
+const CLOSE: Duration = Duration::from_secs(30);
+
+/// Reason to end early.
+enum End {
+    Failed(Error),
+    /// Standard output was closed.
+    Unheard(Stop),
+}
+
+struct Reading {
+    consumer: ShareConsumer,
+    declared: Declared,
+    /// Place in the pattern of each record that was renewed.
+    renewed: HashMap<(TopicPartition, i64), usize>,
+}
+
+/// Reads what is declared; gives the exit code.
+pub(super) async fn read_records(
+    config: ShareConsumerConfig,
+    declared: Declared,
+) -> Result<u8, Stop> {
+    let mut interrupt = Interrupt::new()?;
+    let group = config.group_id.clone();
+    let consumer = ShareConsumer::new(config)
+        .map_err(|error| Stop::refused(Failure::from(error).exception))?;
+    event("startup_complete", "")?;
+    let mut reading = Reading { consumer, declared, renewed: HashMap::new() };
+    let outcome = tokio::select! {
+        outcome = reading.run(group) => outcome.map(|()| 0),
+        code = interrupt.heard() => Ok(code),
+    };
+    let code = match outcome {
+        Ok(code) => code,
+        Err(End::Unheard(stop)) => return Err(stop),
+        Err(End::Failed(error)) => {
+            let text = "Error during processing, terminating share consumer process: ";
+            output::log_error(text, LOGGER);
+            output::plain_error(Failure::from(error).exception);
+            0
+        }
+    };
+    shut_down(code, interrupt.or_at_once(reading.consumer.close(CLOSE))).await
+}
+
+impl Reading {
+    async fn run(&mut self, group: String) -> Result<(), End> {
+        if let Some(reset) = &self.declared.offset_reset {
+            let admin = Admin::new(self.consumer.cluster().clone());
+            set_offset_reset(&admin, group, reset).await.map_err(End::Failed)?;
+            let told = format!(",\"offsetResetStrategy\":{}", json_string(reset));
+            event("offset_reset_strategy_set", &told).map_err(End::Unheard)?;
+        }
+        self.consumer.subscribe([&self.declared.topic]).await.map_err(End::Failed)?;
+        let acknowledged = Arc::new(AtomicU64::new(0));
+        let (counter, counts_types) =
+            (Arc::clone(&acknowledged), !self.declared.pattern.is_empty());
+        self.consumer.set_acknowledgement_commit_callback(move |commit| {
+            if commit.result.is_ok() {
+                counter.fetch_add(commit.offsets.len() as u64, Ordering::Relaxed);
+            }
+            // The next event finds that the output is closed.
+            let _ = tell_acknowledged(commit, counts_types);
+        });
+        let wanted = self.declared.message_count;
+        while wanted.is_none_or(|most| acknowledged.load(Ordering::Relaxed) < most) {
+            let records = self.consumer.poll(POLL).await.map_err(End::Failed)?;
+            if records.is_empty() {
+                continue;
+            }
+            tell_consumed(&records, self.declared.is_verbose).map_err(End::Unheard)?;
+            self.decide(&records).map_err(End::Failed)?;
+            self.commit().await;
+        }
+        Ok(())
+    }
+
+    /// Acknowledges records by the pattern, if there is one. A renewed record takes the next entry when it comes back.
+    fn decide(&mut self, records: &[ShareRecord]) -> Result<(), Error> {
+        let pattern = &self.declared.pattern;
+        for record in records.iter().filter(|_| !pattern.is_empty()) {
+            let key = (record.topic_partition(), record.offset);
+            let first = (record.offset.unsigned_abs() % pattern.len() as u64) as usize;
+            let place = self.renewed.remove(&key).unwrap_or(first);
+            if pattern[place] == AcknowledgeType::Renew {
+                self.renewed.insert(key, (place + 1) % pattern.len());
+            }
+            self.consumer.acknowledge(record, pattern[place])?;
+        }
+        Ok(())
+    }
+
+    async fn commit(&mut self) {
+        match self.declared.commit {
+            Commit::Auto => {}
+            Commit::Async => self.consumer.commit_async(),
+            Commit::Sync => {
+                let results = self.consumer.commit_sync().await;
+                for (partition, _) in results.iter().filter(|(_, result)| result.is_err()) {
+                    let text = "Failed to commit offset synchronously for topic partition";
+                    output::log_error(format_args!("{text}: {partition}"), LOGGER);
+                }
+            }
+        }
+    }
+}
+
+async fn set_offset_reset(admin: &Admin, group: String, reset: &str) -> Result<(), Error> {
+    let resource = ConfigResource { kind: ConfigResourceKind::Group, name: group };
+    let changes =
+        vec![("share.auto.offset.reset".to_owned(), AlterConfigOp::Set(reset.to_owned()))];
+    let altered = admin.alter_configs(&[ConfigAlteration { resource, changes }], false).await?;
+    altered.into_iter().try_for_each(|(_, outcome)| Ok(outcome?))
+}
+
+fn tell_consumed(records: &[ShareRecord], is_verbose: bool) -> Result<(), Stop> {
+    let mut by_partition: BTreeMap<TopicPartition, Vec<i64>> = BTreeMap::new();
+    for record in records {
+        by_partition.entry(record.topic_partition()).or_default().push(record.offset);
+        if is_verbose {
+            tell_record(record)?;
+        }
+    }
+    let shown: Vec<String> =
+        by_partition.iter().map(|(key, offsets)| summary(key, offsets)).collect();
+    let (count, shown) = (records.len(), shown.join(","));
+    event("records_consumed", &format!(",\"count\":{count},\"partitions\":[{shown}]"))
+}
+
+fn tell_acknowledged(commit: AcknowledgementCommit, counts_types: bool) -> Result<(), Stop> {
+    let (offsets, kinds): (Vec<i64>, Vec<AcknowledgeType>) = commit.offsets.into_iter().unzip();
+    let outcome = match commit.result {
+        Ok(()) if counts_types => format!("true,\"ackTypeCounts\":{}", type_counts(&kinds)),
+        Ok(()) => "true".to_owned(),
+        Err(error) => format!("false,\"error\":{}", json_string(&Failure::from(error).message)),
+    };
+    let (count, shown) = (offsets.len(), summary(&commit.partition, &offsets));
+    let rest = format!(",\"count\":{count},\"partitions\":[{shown}],\"success\":{outcome}");
+    event("offsets_acknowledged", &rest)
+}
+
+fn summary(partition: &TopicPartition, offsets: &[i64]) -> String {
+    let listed: Vec<String> = offsets.iter().map(i64::to_string).collect();
+    let (partition, count, listed) = (fields(partition), offsets.len(), listed.join(","));
+    format!("{{{partition},\"count\":{count},\"offsets\":[{listed}]}}")
+}
+
+fn type_counts(kinds: &[AcknowledgeType]) -> String {
+    let count = |wanted| kinds.iter().filter(|kind| **kind == wanted).count();
+    let mut counts = TYPES.map(|(name, kind)| (name, count(kind)));
+    sort_as_hash_map(&mut counts, |(name, _)| name);
+    let used = counts.iter().filter(|(_, count)| *count > 0);
+    let shown: Vec<String> = used.map(|(name, count)| format!("\"{name}\":{count}")).collect();
+    format!("{{{}}}", shown.join(","))
+}
