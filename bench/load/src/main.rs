@@ -11,6 +11,7 @@
 //! - `pace`: requests at a fixed rate
 //! - `produce`: as fast as answers come, or at a fixed rate
 //! - `consume`: fetches behind a producer, and how old the records are when they arrive
+//! - `share_join`, `share_consume`: members of a share group; they acquire and accept records
 //! - `topics`: creating topics, and waiting until every partition acknowledges
 //! - `leaders`, `silence`: a cluster whose nodes go away
 //! - `diskless`: brokers whose partitions only the metadata has
@@ -28,6 +29,8 @@ mod offsets;
 mod pace;
 mod peer;
 mod produce;
+mod share_consume;
+mod share_join;
 mod silence;
 mod template;
 mod topics;
@@ -66,6 +69,10 @@ enum Verb {
     Produce(produce::Options),
     /// Fetch behind a producer
     Consume(consume::Options),
+    /// Join a share group with several members, until they have all partitions
+    ShareJoin(share_join::Options),
+    /// Acquire and accept records as the members of a share group
+    ShareConsume(share_consume::Options),
     /// Join groups, one member each
     Join(heartbeat::Joining),
     /// Send the heartbeats of members that have joined
@@ -103,6 +110,8 @@ fn run(verb: Verb) -> Result<serde_json::Value> {
         Verb::Silence(options) => silence::run(&options),
         Verb::Produce(options) => produce::run(&options),
         Verb::Consume(options) => consume::run(&options),
+        Verb::ShareJoin(options) => share_join::run(&options),
+        Verb::ShareConsume(options) => share_consume::run(&options),
         Verb::Join(options) => heartbeat::join_all(&options),
         Verb::Beat(options) => heartbeat::beat(&options),
         Verb::Gather(options) => gather::run(&options),

@@ -13,6 +13,7 @@ mod fetch;
 mod groups;
 mod many;
 mod produce;
+mod queues;
 mod registry;
 mod results;
 mod secure;
@@ -112,6 +113,8 @@ enum Workload {
     G1,
     /// A million offsets are loaded
     G2,
+    /// Share groups: a backlog, and right behind a producer
+    Q1,
     /// Kafka Connect: a file through a topic into another file
     K1,
     /// Applications on ottla-streams beside Kafka Streams
@@ -176,6 +179,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::H1 => coordinators::heartbeats(&mut suite)?,
             Workload::G1 => coordinators::memory(&mut suite)?,
             Workload::G2 => coordinators::loading(&mut suite)?,
+            Workload::Q1 => queues::share_groups(&mut suite)?,
             Workload::K1 => connect::files(&mut suite)?,
             Workload::X1 => streams::applications(&mut suite)?,
             Workload::X2 => sql::queries(&mut suite)?,

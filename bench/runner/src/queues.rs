@@ -1,0 +1,108 @@
+//! Q1: a share group works off a backlog, and keeps up with a producer.
+
+use super::produce::{Own, delete_topic, fresh_topic, warm_duo};
+use super::server::{Process, Side};
+use super::suite::{Figures, Suite, number};
+use super::tools::Running;
+use anyhow::Result;
+
+const PARTITIONS: u64 = 4;
+const MEMBERS: &str = "8";
+const RECORD_BYTES: u64 = 100;
+const SECONDS: u64 = 10;
+
+/// Records of a batch, batches that are written in a second, and records of a fetch.
+#[derive(Clone, Copy)]
+struct Backlog(u64, u64, u64);
+
+/// Q1.
+pub fn share_groups(suite: &mut Suite) -> Result<()> {
+    let duo = warm_duo(suite)?;
+    let backlogs = [Backlog(100, 10_000, 500), Backlog(10, 10_000, 10)];
+    // Producing alone has warmed it.
+    for backlog in backlogs {
+        work_off(suite, duo.of(Side::Kafka), backlog)?;
+    }
+    keep_up(suite, duo.of(Side::Kafka))?;
+    for backlog in backlogs {
+        let case = format!("backlog, {} records a fetch", backlog.2);
+        suite.pairs(&case, |suite, side| work_off(suite, duo.of(side), backlog))?;
+    }
+    suite.pairs("behind 5000 records a second", |suite, side| keep_up(suite, duo.of(side)))
+}
+
+/// Members accept records that are there, until none is left or the time is over.
+fn work_off(suite: &Suite, process: &Process, backlog: Backlog) -> Result<Figures> {
+    let Backlog(batch_records, rate, fetch_records) = backlog;
+    let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
+    let records = produce(suite, process, &topic, batch_records, suite.scaled(rate))?.to_string();
+    let joined = join(suite, process, &topic)?;
+    let before = process.cpu_seconds()?;
+    let limits = ["--records", &records, "--fetch-records", &fetch_records.to_string()];
+    let report = consume(suite, process, &topic, &joined, &limits)?.report()?;
+    let cpu = process.cpu_seconds()? - before;
+    delete_topic(suite, process, &topic)?;
+    let records = number(&report, "records")?;
+    Ok(vec![
+        ("records_per_s", records / number(&report, "seconds")?),
+        ("cpu_us_per_record", cpu * 1e6 / records),
+    ])
+}
+
+/// Members right behind a producer of single records at a fixed rate.
+fn keep_up(suite: &Suite, process: &Process) -> Result<Figures> {
+    let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
+    let joined = join(suite, process, &topic)?;
+    let before = process.cpu_seconds()?;
+    let consuming = consume(suite, process, &topic, &joined, &["--commit", "--warm-up", "1"])?;
+    produce(suite, process, &topic, 1, suite.scaled(5000))?;
+    let report = consuming.report()?;
+    let cpu = process.cpu_seconds()? - before;
+    delete_topic(suite, process, &topic)?;
+    Ok(vec![
+        ("cpu_us_per_record", cpu * 1e6 / number(&report, "records")?),
+        ("p50_us", number(&report, "p50_us")?),
+        ("p99_us", number(&report, "p99_us")?),
+    ])
+}
+
+/// Writes batches at a fixed rate, so that both servers get the same; returns the number of records.
+fn produce(
+    suite: &Suite,
+    process: &Process,
+    topic: &str,
+    batch_records: u64,
+    rate: u64,
+) -> Result<u64> {
+    let own = Own {
+        partitions: PARTITIONS,
+        connections: 4,
+        record_bytes: RECORD_BYTES,
+        batch_records,
+        rate,
+        seconds: suite.seconds(SECONDS),
+        ..Own::default()
+    };
+    let arguments = own.arguments(process, topic);
+    let report = suite.tools.load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())?;
+    Ok(number(&report, "records")? as u64)
+}
+
+/// Has the members join a group with the topic's name; returns their partitions.
+fn join(suite: &Suite, process: &Process, topic: &str) -> Result<String> {
+    let group = ["share-join", "--bootstrap", process.bootstrap(), "--group", topic];
+    let sizes = ["--topic", topic, "--partitions", &PARTITIONS.to_string(), "--members", MEMBERS];
+    Ok(suite.tools.load(&[&group[..], &sizes].concat())?.to_string())
+}
+
+fn consume(
+    suite: &Suite,
+    process: &Process,
+    topic: &str,
+    joined: &str,
+    more: &[&str],
+) -> Result<Running> {
+    let group = ["share-consume", "--bootstrap", process.bootstrap(), "--group", topic];
+    let run = ["--joined", joined, "--seconds", &suite.seconds(SECONDS).to_string()];
+    suite.tools.spawn_load(&[&group[..], &run, more].concat())
+}
