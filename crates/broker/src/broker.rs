@@ -31,6 +31,7 @@ use crate::forward::ControllerChannel;
 use crate::internal_topics::{COORDINATED, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator};
 use crate::log_levels::Logging;
 use crate::metrics;
+use crate::metrics::clients::ClientMetrics;
 use crate::metrics::requests::RequestMetrics;
 use crate::quotas::Quotas;
 use crate::settings::Settings;
@@ -89,6 +90,8 @@ pub struct Broker {
     pub copiers: Copiers,
     /// Counters and times of requests.
     pub requests: RequestMetrics,
+    /// Metrics that clients push.
+    pub client_metrics: ClientMetrics,
     pub(crate) quotas: Quotas,
     pub(crate) permissions: Permissions,
     pub(crate) topics: TopicCreator,
@@ -111,6 +114,7 @@ impl Broker {
         let cleaner = Cleaner::new(Arc::clone(&parts.replicas), Arc::clone(&parts.clock));
         let copiers = Copiers::new(Arc::clone(&parts.replicas), Arc::clone(&parts.clock));
         let quotas = Quotas::new(&parts.settings.values);
+        let client_metrics = ClientMetrics::new(&parts.settings.values);
         let permissions = Permissions::new(parts.settings.values.file());
         let fetch_sessions = Arc::new(FetchSessions::new(parts.settings.fetch_sessions_max));
         let topics = TopicCreator {
@@ -147,6 +151,7 @@ impl Broker {
             cleaner,
             copiers,
             requests: RequestMetrics::default(),
+            client_metrics,
             quotas,
             permissions,
             settings: Arc::clone(&topics.settings),
@@ -171,6 +176,9 @@ impl Broker {
         }
         if changes.client_quotas {
             self.quotas.publish(image);
+        }
+        if changes.configs.iter().any(|resource| resource.kind == ResourceType::ClientMetrics) {
+            self.client_metrics.publish(image);
         }
         self.permissions.publish(&image.security);
         self.replicas.reconcile(changes, image, self.clock.now_ms());
@@ -343,6 +351,7 @@ impl Broker {
         metrics::partitions::write(metrics, &self.replicas, &self.fetch_sessions)?;
         self.requests.write(metrics)?;
         metrics::quotas::write(metrics, &self.quotas, self.monotonic())?;
+        self.client_metrics.write(metrics, self.monotonic())?;
         metrics::text::cleaner(metrics, &self.cleaner.report())?;
         metrics::text::journals(metrics, &self.replicas)?;
         metrics::text::loading(metrics, &self.replicas)?;

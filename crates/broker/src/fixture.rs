@@ -138,6 +138,7 @@ pub(crate) fn context(version: i16) -> RequestContext {
         is_delegated: false,
         is_controller_listener: false,
         mute: Mute::default(),
+        software: Default::default(),
     };
     RequestContext {
         connection: Arc::new(connection),

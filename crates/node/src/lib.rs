@@ -12,7 +12,7 @@
 //! - `known_topics`: names of topics, for the services beside the broker
 //! - `waits`, `starting_logs`: a start that takes long, or ends early
 //! - `scheduler`: periodic work: retention, flushes, checkpoints
-//! - [`http`]: metrics and health checks
+//! - [`http`]: metrics and health checks; `otlp`: metrics of clients, forwarded to a collector
 //! - [`error`]: the error of a failed start; `fatal_error`: failures that stop a running node
 pub mod authentication;
 pub mod controller;
@@ -27,6 +27,7 @@ pub mod metadata_log;
 mod metadata_source;
 pub mod network;
 pub mod node;
+mod otlp;
 mod properties;
 pub mod quorum;
 mod relay;

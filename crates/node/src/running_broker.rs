@@ -35,6 +35,7 @@ use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
 use crate::network::{Bound, Endpoint, Network, NetworkOptions, NodeLimits};
 use crate::node::{NodeContext, millis};
+use crate::otlp::{Collector, Forwarding};
 use crate::running_controller::RunningController;
 use crate::scheduler::Scheduler;
 use crate::starting_logs::{StartingLogs, UntouchedStorage};
@@ -84,6 +85,7 @@ pub(crate) struct RunningBroker {
     replication: Option<(InSyncChanges, LogStarts)>,
     controlled_shutdown: bool,
     is_by_itself: bool,
+    _forwarding: Option<Forwarding>,
     logs: RunningLogs,
 }
 
@@ -110,6 +112,7 @@ impl RunningBroker {
         let BrokerStart { node, metadata, limits, authentication, .. } = *start;
         let NodeContext { config, environment, node_id, membership } = node;
         let BrokerListeners { bound, advertised, inter_broker } = listeners;
+        let collector = Collector::of(config)?;
         let wait_max = millis(config.whole("initial.broker.registration.timeout.ms"));
         let image = announced(|| metadata.missing(), metadata.first_image(wait_max)).await?;
         if !membership.is_by_itself {
@@ -191,6 +194,7 @@ impl RunningBroker {
             Scheduler::start(Arc::clone(&broker), Arc::clone(&environment.clock), config)?;
         let heartbeats = heartbeats(config, membership, &registration)?;
         let clock = Arc::clone(&environment.clock);
+        let forwarding = collector.zip(broker.client_metrics.queue());
         logs.serve();
         Ok(Self {
             network,
@@ -198,6 +202,7 @@ impl RunningBroker {
             replication,
             controlled_shutdown: config.flag("controlled.shutdown.enable"),
             is_by_itself: membership.is_by_itself,
+            _forwarding: forwarding.map(|(collector, queue)| collector.forward(queue)),
             logs: RunningLogs { broker, partitions, registration, scheduler, watch, clock },
         })
     }

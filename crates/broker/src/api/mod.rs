@@ -1,8 +1,8 @@
 //! The APIs, one file each, named for the API.
 //!
 //! # Layout
-//! - [`records`], [`groups`], [`transactions`], [`configs`], [`cluster`], [`access`], [`shares`]: the APIs by
-//!   subject
+//! - [`records`], [`groups`], [`transactions`], [`configs`], [`cluster`], [`access`], [`shares`], [`telemetry`]: the
+//!   APIs by subject
 //! - [`forwarded`]: requests for the controller; `forwarded_errors`: responses when it can't be asked, or its client
 //!   may not ask; `node_errors`: those to nodes
 //! - `served`: the APIs of each kind of listener
@@ -18,6 +18,7 @@ pub(crate) mod records;
 pub(crate) mod response_limits;
 mod served;
 pub(crate) mod shares;
+pub(crate) mod telemetry;
 pub(crate) mod transactions;
 
 #[cfg(test)]
@@ -28,4 +29,4 @@ mod lookup_tests;
 pub(crate) use forwarded::in_place;
 pub(crate) use forwarded_errors::{has_no_time, refuse};
 pub use node_errors::node_error;
-pub(crate) use served::{FORWARDED, SERVED, SERVED_BY_CONTROLLER};
+pub(crate) use served::{FORWARDED, SERVED, SERVED_BY_CONTROLLER, is_served};

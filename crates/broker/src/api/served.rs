@@ -2,6 +2,14 @@
 
 use ottla_wire::ApiKey;
 
+use crate::broker::Broker;
+
+/// False for those of [`SERVED`] that this broker has no use for: clients push metrics only where there is an exporter.
+pub(crate) fn is_served(broker: &Broker, api: ApiKey) -> bool {
+    !matches!(api, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry)
+        || broker.client_metrics.has_exporter()
+}
+
 /// The APIs that the broker forwards: their versions are those that the controller supports, too.
 pub(crate) const FORWARDED: &[ApiKey] = &[
     ApiKey::CreateTopics,
@@ -86,6 +94,8 @@ pub(crate) const SERVED: &[ApiKey] = &[
     ApiKey::ListTransactions,
     ApiKey::ConsumerGroupHeartbeat,
     ApiKey::ConsumerGroupDescribe,
+    ApiKey::GetTelemetrySubscriptions,
+    ApiKey::PushTelemetry,
     ApiKey::ListConfigResources,
     ApiKey::DescribeTopicPartitions,
     ApiKey::ShareGroupHeartbeat,

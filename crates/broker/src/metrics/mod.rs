@@ -8,7 +8,9 @@
 //! - `partitions`: counters of partitions and fetch sessions
 //! - [`requests`]: requests of each API, and the time of their phases
 //! - `coordinators`: groups and transactions; `shares`: share groups; `quotas`: clients that have one
+//! - [`clients`]: metrics that clients push
 //! - `text`: metrics that are gathered for a scrape; `per_thread`: counters that all requests share
+pub mod clients;
 pub(crate) mod coordinators;
 pub(crate) mod partitions;
 pub(crate) mod per_thread;

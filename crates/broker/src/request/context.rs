@@ -1,8 +1,8 @@
 //! The context of a request: its connection, and what its header says.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_group_coordinator::{Body, Caller, Request, Response, VisibleTopics};
@@ -13,6 +13,9 @@ use ottla_wire::{ApiKey, ErrorCode};
 use crate::broker::Broker;
 use crate::forward::Requester;
 use crate::metrics::requests::WorkTime;
+
+/// Longest name of a client that is kept beyond its request.
+const NAME_BYTES_MAX: usize = 512;
 
 /// One connection's identity, shared by all its requests.
 #[derive(Clone, Debug)]
@@ -34,6 +37,8 @@ pub struct Connection {
     pub is_controller_listener: bool,
     /// Set while the client is over a quota.
     pub mute: Mute,
+    /// Set by ApiVersions, on a broker that takes the metrics of clients.
+    pub software: OnceLock<ClientSoftware>,
 }
 
 impl Connection {
@@ -48,6 +53,24 @@ impl Connection {
             is_node: false,
         }
     }
+}
+
+/// The library that a client names in ApiVersions (KIP-511).
+#[derive(Clone, Debug)]
+pub struct ClientSoftware {
+    pub(crate) name: String,
+    pub(crate) version: String,
+}
+
+impl ClientSoftware {
+    pub(crate) fn new(name: &str, version: &str) -> Self {
+        Self { name: shortened(name), version: shortened(version) }
+    }
+}
+
+/// The start of a name that a client has chosen, as far as it is kept.
+pub(crate) fn shortened(name: &str) -> String {
+    name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned()
 }
 
 /// Time until which no request is read from a connection. Clones share it.

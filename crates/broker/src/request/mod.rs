@@ -9,6 +9,7 @@ pub mod delayed_produce;
 pub mod reply;
 pub(crate) mod router;
 
-pub use context::{Connection, Mute, RequestContext};
+pub(crate) use context::shortened;
+pub use context::{ClientSoftware, Connection, Mute, RequestContext};
 pub use delayed_produce::DelayedProduce;
 pub use reply::{Answer, Outcome, Piece};

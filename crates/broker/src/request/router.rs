@@ -26,8 +26,8 @@ use crate::api::records::fetch::FetchAnswer;
 use crate::api::records::share::ShareFetchAnswer;
 use crate::api::response_limits::check_duplicates;
 use crate::api::{
-    SERVED, SERVED_BY_CONTROLLER, access, cluster, configs, forwarded, groups, records, shares,
-    transactions,
+    SERVED, SERVED_BY_CONTROLLER, access, cluster, configs, forwarded, groups, is_served, records,
+    shares, telemetry, transactions,
 };
 use crate::broker::Broker;
 use crate::metrics::requests::WorkTime;
@@ -55,7 +55,7 @@ impl Broker {
         };
         let address = Address { api, version: context.version, correlation_id };
         let served = if connection.is_controller_listener { SERVED_BY_CONTROLLER } else { SERVED };
-        if !served.contains(&api) {
+        if !served.contains(&api) || !is_served(self, api) {
             return Answer::close(format!("{api} is not served on {}", connection.listener));
         }
         if !cluster::api_versions::versions(self, api).contains(&context.version) {
@@ -293,6 +293,14 @@ impl Call<'_> {
             }
             ApiKey::ListConfigResources => {
                 self.reply(&configs::list_config_resources(broker, context, &self.read(reader)?))
+            }
+
+            ApiKey::GetTelemetrySubscriptions => {
+                let request = self.read(reader)?;
+                self.reply(&telemetry::get_telemetry_subscriptions(broker, context, &request))
+            }
+            ApiKey::PushTelemetry => {
+                self.reply(&telemetry::push_telemetry(broker, context, &self.read(reader)?))
             }
 
             ApiKey::SaslHandshake => {

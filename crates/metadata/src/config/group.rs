@@ -250,9 +250,7 @@ const fn offload(name: &'static str) -> GroupKey {
 }
 
 const fn metrics(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
-    Key::new(name, kind, doc)
-        .or(default)
-        .effect(Effect::None("clients are not asked for metrics yet"))
+    Key::new(name, kind, doc).or(default)
 }
 
 /// The keys of a subscription to client metrics, by name.

@@ -75,13 +75,13 @@ mod tests {
             (ResourceType::Group, "consumer.session.timeout.ms", "50000"),
             (ResourceType::Group, "share.isolation.level", "read_committed"),
             (ResourceType::Broker, "num.io.threads", "16"),
+            (ResourceType::ClientMetrics, "interval.ms", "1000"),
         ] {
             assert!(set(kind, key, value).is_empty(), "{key}");
         }
         for (kind, key, value) in [
             (ResourceType::Group, "errors.deadletterqueue.topic.name", "dlq.a"),
             (ResourceType::Group, "streams.num.warmup.replicas", "1"),
-            (ResourceType::ClientMetrics, "interval.ms", "1000"),
         ] {
             assert_eq!(set(kind, key, value).len(), 1, "{key}");
         }

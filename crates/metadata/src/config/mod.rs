@@ -3,6 +3,7 @@
 //! # Layout
 //! - [`alterations`]: requests that a broker refuses before the controller sees them
 //! - [`broker`]: the keys of a broker; [`BrokerValues`]: the values of one broker at one moment
+//! - [`client_metrics`]: subscriptions to client metrics, and their sum for one client
 //! - [`cordoned`]: directories that take no new logs
 //! - [`group`]: the keys of groups and of subscriptions to client metrics
 //! - [`idle_values`]: values that are set without effect
@@ -16,6 +17,7 @@
 pub mod alterations;
 pub mod broker;
 mod broker_values;
+pub mod client_metrics;
 pub mod cordoned;
 pub mod group;
 pub mod idle_values;

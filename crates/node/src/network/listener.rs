@@ -165,6 +165,7 @@ impl Service for Arc<Broker> {
         let (broker, id) = (Arc::clone(&self), connection.id);
         let end = connection::serve(stream, self, connection, limits).await;
         broker.disconnected(id);
+        broker.client_metrics.disconnected(id);
         end
     }
 
@@ -172,6 +173,7 @@ impl Service for Arc<Broker> {
         let (broker, id) = (Arc::clone(&self), opened.connection.id);
         let end = connection::serve_secured(opened, self, limits).await;
         broker.disconnected(id);
+        broker.client_metrics.disconnected(id);
         end
     }
 
@@ -345,6 +347,7 @@ async fn accept<S: Service>(
             is_delegated: false,
             is_controller_listener: is_controller,
             mute: Mute::default(),
+            software: Default::default(),
         });
         let service = service.clone();
         let connection_limits = connection_limits.clone();

@@ -40,6 +40,7 @@ fn logged_in(user: &str, version: i16, is_delegated: bool) -> RequestContext {
         is_delegated,
         is_controller_listener: false,
         mute: Mute::default(),
+        software: Default::default(),
     };
     RequestContext { connection: Arc::new(connection), ..context(version) }
 }

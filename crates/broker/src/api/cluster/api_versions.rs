@@ -13,9 +13,9 @@ use ottla_wire::messages::api_versions_response::{
 use ottla_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use ottla_wire::{ApiKey, ErrorCode};
 
-use crate::api::{FORWARDED, SERVED, SERVED_BY_CONTROLLER};
+use crate::api::{FORWARDED, SERVED, SERVED_BY_CONTROLLER, is_served};
 use crate::broker::Broker;
-use crate::request::RequestContext;
+use crate::request::{ClientSoftware, RequestContext};
 
 /// The node id of a client that names none.
 const NO_NODE: i32 = -1;
@@ -31,7 +31,12 @@ pub(crate) fn api_versions(
     if is_misrouted(broker, request) {
         return refusal(ErrorCode::RebootstrapRequired);
     }
-    let mut served = served(SERVED, |api| versions(broker, api));
+    if context.version >= 3 && broker.client_metrics.has_exporter() {
+        let (name, version) = (&request.client_software_name, &request.client_software_version);
+        context.connection.software.get_or_init(|| ClientSoftware::new(name, version));
+    }
+    let apis: Vec<ApiKey> = SERVED.iter().copied().filter(|api| is_served(broker, *api)).collect();
+    let mut served = served(&apis, |api| versions(broker, api));
     if let Some(controller) = broker.controller.remote_versions() {
         served.retain_mut(|api| keep_common(api, &controller.api_keys));
     }

@@ -72,7 +72,6 @@ static READ_ONLY: &[&str] = &[
     "share.fetch.purgatory.purge.interval.requests",
     "socket.connection.setup.timeout.max.ms",
     "socket.connection.setup.timeout.ms",
-    "telemetry.max.bytes",
     "unstable.feature.versions.enable",
 ];
 

@@ -3,8 +3,9 @@
 use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::{
-    absent, access, authorizer, consumer_groups, delegation_tokens, groups, log, network, quotas,
-    replication, sasl, server, share_coordinators, share_groups, streams_groups, tls, transactions,
+    absent, access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log,
+    network, quotas, replication, sasl, server, share_coordinators, share_groups, streams_groups,
+    tls, transactions,
 };
 use crate::config::topic::{Synonym, Unit};
 
@@ -47,7 +48,7 @@ pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
     let groups = groups::KEYS.iter().chain(consumer_groups::KEYS).chain(transactions::KEYS);
     let groups = groups.chain(share_groups::KEYS).chain(share_coordinators::KEYS);
     let groups = groups.chain(streams_groups::KEYS);
-    let cluster = replication::KEYS.iter().chain(server::KEYS);
+    let cluster = replication::KEYS.iter().chain(server::KEYS).chain(client_metrics::KEYS);
     let access = access::KEYS.iter().chain(authorizer::KEYS);
     let access = access.chain(quotas::KEYS).chain(delegation_tokens::KEYS);
     let security = tls::KEYS.iter().chain(sasl::KEYS).chain(access);

@@ -4,12 +4,13 @@
 //! - [`network`], [`log`], [`groups`], [`consumer_groups`], [`share_groups`], [`streams_groups`],
 //!   [`transactions`], [`replication`],
 //!   [`server`], [`tls`], [`sasl`], [`access`], [`quotas`], [`delegation_tokens`],
-//!   [`authorizer`], [`share_coordinators`]: the tables, by subject
+//!   [`authorizer`], [`share_coordinators`], [`client_metrics`]: the tables, by subject
 //! - `keys`: the type of an entry, and the look-ups in all tables
 //! - [`absent`]: keys of Apache Kafka that nothing here reads
 pub mod absent;
 mod access;
 pub mod authorizer;
+mod client_metrics;
 mod consumer_groups;
 mod delegation_tokens;
 mod groups;

@@ -1,0 +1,73 @@
+//! The sender of a request for client metrics, as subscriptions and exporters know it.
+
+use std::net::IpAddr;
+
+use ottla_wire::Uuid;
+
+use crate::request::{ClientSoftware, RequestContext, shortened};
+
+/// Kafka's word for the software of a client that has named none.
+const UNKNOWN: &str = "unknown";
+
+/// One instance of a client, on one connection.
+#[derive(Clone, Debug)]
+pub(crate) struct Client {
+    pub(super) instance_id: Uuid,
+    pub(super) connection: u64,
+    /// `client.id`.
+    pub(super) id: Option<String>,
+    software: ClientSoftware,
+    address: IpAddr,
+    port: u16,
+    principal: String,
+}
+
+impl Client {
+    pub(crate) fn new(instance_id: Uuid, context: &RequestContext) -> Self {
+        let connection = &context.connection;
+        let software = connection.software.get().cloned();
+        Self {
+            instance_id,
+            connection: connection.id,
+            id: context.client_id.as_deref().map(shortened),
+            software: software.unwrap_or_else(|| ClientSoftware::new(UNKNOWN, UNKNOWN)),
+            address: connection.peer,
+            port: connection.peer_port,
+            principal: shortened(connection.principal.as_str()),
+        }
+    }
+
+    /// The text that the pattern of a selector has to match.
+    pub(super) fn selected(&self, selector: &str) -> Option<String> {
+        match selector {
+            "client_instance_id" => Some(self.instance_id.to_string()),
+            "client_id" => self.id.clone(),
+            "client_software_name" => Some(self.software.name.clone()),
+            "client_software_version" => Some(self.software.version.clone()),
+            "client_source_address" => Some(host_address(self.address)),
+            "client_source_port" => Some(self.port.to_string()),
+            _ => None,
+        }
+    }
+
+    /// The labels that a broker adds to the metrics of a client, by their names in KIP-714.
+    pub(super) fn attributes(&self) -> Vec<(&'static str, String)> {
+        let selectors = [
+            "client_id",
+            "client_instance_id",
+            "client_software_name",
+            "client_software_version",
+            "client_source_address",
+        ];
+        let selected = selectors.map(|name| (name, self.selected(name).unwrap_or_default()));
+        selected.into_iter().chain([("principal", self.principal.clone())]).collect()
+    }
+}
+
+/// An address as Java writes it: that of IPv6 has all its groups.
+fn host_address(address: IpAddr) -> String {
+    match address {
+        IpAddr::V4(address) => address.to_string(),
+        IpAddr::V6(address) => address.segments().map(|group| format!("{group:x}")).join(":"),
+    }
+}

@@ -1,0 +1,246 @@
+//! Pure. The client instances that a broker remembers, and its decisions about their requests, in Kafka's order.
+//!
+//! An instance is forgotten with its connection, after three intervals without a request, or when it is the least recently
+//! used of too many. Time is an input, and there is no timer: instances whose time is up leave with the next call.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_metadata::config::client_metrics::RequestedMetrics;
+use ottla_wire::messages::PushTelemetryRequest;
+use ottla_wire::records::CompressionType;
+use ottla_wire::{ErrorCode, Uuid};
+
+use super::client::Client;
+use super::series::{ClientSeries, PAGE_BYTES_MAX, Update};
+use super::subscriptions::Subscriptions;
+
+/// Instances that are remembered, as in Kafka.
+pub(super) const INSTANCES_MAX: usize = 16_384;
+
+/// Least time for which a silent instance is remembered.
+const SILENCE_MS_MIN: i64 = 60_000;
+
+/// The instances of one broker.
+#[derive(Default)]
+pub(super) struct Instances {
+    push_bytes_max: usize,
+    subscriptions: Subscriptions,
+    /// Rises with each change of the subscriptions.
+    version: u64,
+    by_id: BTreeMap<Uuid, Instance>,
+    by_last_request: BTreeSet<(i64, Uuid)>,
+    by_expiry: BTreeSet<(i64, Uuid)>,
+    /// The instance that was last set up over each connection.
+    by_connection: BTreeMap<u64, Uuid>,
+    /// Room that the series of all instances take.
+    page_bytes: usize,
+}
+
+struct Instance {
+    /// Its first sender, which subscriptions are matched with.
+    client: Client,
+    /// Version of the subscriptions that `requested` comes from.
+    version: u64,
+    requested: Arc<RequestedMetrics>,
+    last_request_at: i64,
+    pace: Pace,
+    series: Option<Arc<ClientSeries>>,
+}
+
+/// The state by which requests of an instance are throttled.
+#[derive(Default)]
+struct Pace {
+    subscribed_at: Option<i64>,
+    pushed_at: Option<i64>,
+    /// The first push after a subscription may come at any time, since clients spread it.
+    is_first_push: bool,
+    /// The last push was refused for a reason that a new subscription mends.
+    may_subscribe: bool,
+    is_terminating: bool,
+}
+
+/// A push that may be read.
+pub(super) struct Admitted {
+    pub(super) codec: CompressionType,
+    pub(super) requested: Arc<RequestedMetrics>,
+}
+
+impl Instances {
+    pub(super) fn new(push_bytes_max: usize) -> Self {
+        Self { push_bytes_max, ..Self::default() }
+    }
+
+    /// Has every instance matched anew with its next request.
+    pub(super) fn set_subscriptions(&mut self, subscriptions: Subscriptions) {
+        self.subscriptions = subscriptions;
+        self.version += 1;
+    }
+
+    /// Decides GetTelemetrySubscriptions.
+    pub(super) fn subscribe(
+        &mut self,
+        client: &Client,
+        now: i64,
+    ) -> Result<Arc<RequestedMetrics>, ErrorCode> {
+        let Instance { requested, pace, .. } = self.instance(client, now);
+        if has_passed(pace.subscribed_at.max(pace.pushed_at), requested, now) {
+            (pace.subscribed_at, pace.is_first_push) = (Some(now), true);
+        } else if !pace.may_subscribe {
+            return Err(ErrorCode::ThrottlingQuotaExceeded);
+        }
+        pace.may_subscribe = false;
+        Ok(Arc::clone(requested))
+    }
+
+    /// Decides PushTelemetry, as far as that is possible without reading the metrics.
+    pub(super) fn admit(
+        &mut self,
+        client: &Client,
+        request: &PushTelemetryRequest,
+        now: i64,
+    ) -> Result<Admitted, ErrorCode> {
+        if [Uuid::ZERO, Uuid::ONE].contains(&client.instance_id) {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        let bytes_max = self.push_bytes_max;
+        let instance = self.instance(client, now);
+        let checked = instance.check_push(request, bytes_max, now);
+        // As in Kafka, a push that is refused sets this too.
+        instance.pace.is_terminating = request.terminating;
+        instance.pace.may_subscribe = matches!(
+            checked,
+            Err(ErrorCode::UnknownSubscriptionId | ErrorCode::UnsupportedCompressionType)
+        );
+        Ok(Admitted { codec: checked?, requested: Arc::clone(&instance.requested) })
+    }
+
+    /// Replaces the series of a client by those of its push; the last push of a client removes them. Returns the number of
+    /// values without room.
+    pub(super) fn show(&mut self, client: Client, update: Update) -> u64 {
+        let Some(mut instance) = self.remove(client.instance_id) else { return 0 };
+        let before = instance.series.take();
+        let mut left_out = 0;
+        if !instance.pace.is_terminating {
+            let room = PAGE_BYTES_MAX.saturating_sub(self.page_bytes);
+            let series;
+            (series, left_out) = update.apply(client, before.as_deref(), room);
+            instance.series = series.map(Arc::new);
+        }
+        self.insert(instance);
+        left_out
+    }
+
+    pub(super) fn disconnected(&mut self, connection: u64) {
+        if let Some(id) = self.by_connection.remove(&connection) {
+            self.remove(id);
+        }
+    }
+
+    /// The number of instances, and the series of those that have some.
+    pub(super) fn snapshot(&mut self, now: i64) -> (usize, Vec<Arc<ClientSeries>>) {
+        self.expire(now);
+        let series = self.by_id.values().filter_map(|instance| instance.series.clone());
+        (self.by_id.len(), series.collect())
+    }
+
+    /// The instance of a request, by the subscriptions of now.
+    fn instance(&mut self, client: &Client, now: i64) -> &mut Instance {
+        self.expire(now);
+        let mut instance = match self.remove(client.instance_id) {
+            Some(known) if known.version == self.version => known,
+            outdated => {
+                self.by_connection.insert(client.connection, client.instance_id);
+                self.matched(client, outdated)
+            }
+        };
+        instance.last_request_at = now;
+        if self.by_id.len() >= INSTANCES_MAX
+            && let Some(&(_, oldest)) = self.by_last_request.first()
+        {
+            self.remove(oldest);
+        }
+        self.insert(instance)
+    }
+
+    /// An instance that may ask and push at once. It keeps its series while it is asked for the same metrics.
+    fn matched(&self, client: &Client, outdated: Option<Instance>) -> Instance {
+        let client = outdated.as_ref().map_or(client, |known| &known.client).clone();
+        let requested = self.subscriptions.requested_of(&client);
+        let same = outdated.filter(|known| known.requested.prefixes == requested.prefixes);
+        Instance {
+            client,
+            version: self.version,
+            requested: Arc::new(requested),
+            last_request_at: 0,
+            pace: Pace::default(),
+            series: same.and_then(|known| known.series),
+        }
+    }
+
+    fn expire(&mut self, now: i64) {
+        while let Some(&(expires_at, id)) = self.by_expiry.first()
+            && expires_at <= now
+        {
+            self.remove(id).expect("the indexes have only instances that are remembered");
+        }
+    }
+
+    fn insert(&mut self, instance: Instance) -> &mut Instance {
+        let id = instance.client.instance_id;
+        self.by_last_request.insert((instance.last_request_at, id));
+        self.by_expiry.insert((instance.expires_at(), id));
+        self.page_bytes += instance.page_bytes();
+        self.by_id.entry(id).or_insert(instance)
+    }
+
+    fn remove(&mut self, id: Uuid) -> Option<Instance> {
+        let instance = self.by_id.remove(&id)?;
+        self.by_last_request.remove(&(instance.last_request_at, id));
+        self.by_expiry.remove(&(instance.expires_at(), id));
+        self.page_bytes -= instance.page_bytes();
+        Some(instance)
+    }
+}
+
+impl Instance {
+    fn check_push(
+        &mut self,
+        request: &PushTelemetryRequest,
+        bytes_max: usize,
+        now: i64,
+    ) -> Result<CompressionType, ErrorCode> {
+        let pace = &mut self.pace;
+        if pace.is_terminating {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        if pace.is_first_push || has_passed(pace.pushed_at, &self.requested, now) {
+            (pace.pushed_at, pace.is_first_push) = (Some(now), false);
+        } else if !request.terminating {
+            return Err(ErrorCode::ThrottlingQuotaExceeded);
+        }
+        if request.subscription_id != self.requested.subscription_id(self.client.instance_id) {
+            return Err(ErrorCode::UnknownSubscriptionId);
+        }
+        let codec = CompressionType::from_id(request.compression_type.cast_unsigned());
+        let codec = codec.ok_or(ErrorCode::UnsupportedCompressionType)?;
+        if request.metrics.len() > bytes_max {
+            return Err(ErrorCode::TelemetryTooLarge);
+        }
+        Ok(codec)
+    }
+
+    fn expires_at(&self) -> i64 {
+        let silence_ms = SILENCE_MS_MIN.max(3 * i64::from(self.requested.interval_ms));
+        self.last_request_at.saturating_add(silence_ms)
+    }
+
+    fn page_bytes(&self) -> usize {
+        self.series.as_ref().map_or(0, |series| series.bytes)
+    }
+}
+
+/// True if an interval has passed since a request, or there was none.
+fn has_passed(since: Option<i64>, requested: &RequestedMetrics, now: i64) -> bool {
+    since.is_none_or(|since| now - since >= i64::from(requested.interval_ms))
+}

@@ -1,0 +1,195 @@
+//! Pure. OpenTelemetry's `MetricsData`, the format of a push and of a request to a collector.
+//!
+//! It nests resources, scopes, metrics and points. Gauges and sums are read; histograms and summaries are only passed on.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+
+use super::protobuf::{Malformed, Value, fields, repeated, single, text, write};
+
+// Numbers of fields, named by their message.
+const DATA_RESOURCES: u64 = 1;
+const RESOURCE_DESCRIPTION: u64 = 1;
+const RESOURCE_SCOPES: u64 = 2;
+const RESOURCE_SCHEMA: u64 = 3;
+const DESCRIPTION_ATTRIBUTES: u64 = 1;
+const SCOPE_METRICS: u64 = 2;
+const METRIC_NAME: u64 = 1;
+const METRIC_GAUGE: u64 = 5;
+const METRIC_SUM: u64 = 7;
+/// Of a gauge and of a sum.
+const POINTS: u64 = 1;
+const SUM_TEMPORALITY: u64 = 2;
+const SUM_IS_MONOTONIC: u64 = 3;
+const POINT_DOUBLE: u64 = 4;
+const POINT_INTEGER: u64 = 6;
+const POINT_ATTRIBUTES: u64 = 7;
+const ATTRIBUTE_KEY: u64 = 1;
+const ATTRIBUTE_VALUE: u64 = 2;
+const VALUE_TEXT: u64 = 1;
+const VALUE_BOOLEAN: u64 = 2;
+const VALUE_INTEGER: u64 = 3;
+const VALUE_DOUBLE: u64 = 4;
+
+/// The temporality of a sum whose points are changes.
+const DELTA: u64 = 1;
+
+/// Attributes of a point that are read. One with more has just one more, which shows it.
+pub(super) const ATTRIBUTES_MAX: usize = 32;
+
+/// The meaning of a metric's values; the default is a gauge.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Kind {
+    /// It only rises.
+    pub(super) is_counter: bool,
+    /// A value is the change since the last push.
+    pub(super) is_delta: bool,
+}
+
+/// One value of a metric.
+#[derive(Debug)]
+pub(super) struct Point<'a> {
+    pub(super) name: &'a str,
+    pub(super) kind: Kind,
+    pub(super) attributes: Vec<(&'a str, Cow<'a, str>)>,
+    /// Not a number if there is none.
+    pub(super) value: f64,
+}
+
+/// Visits the points of all gauges and sums.
+pub(super) fn read_points(data: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), Malformed> {
+    for resource in repeated(data, DATA_RESOURCES) {
+        for scope in repeated(resource?, RESOURCE_SCOPES) {
+            for metric in repeated(scope?, SCOPE_METRICS) {
+                read_metric(metric?, visit)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn read_metric(metric: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), Malformed> {
+    let name = text(single(metric, METRIC_NAME)?)?;
+    let (gauge, sum) = (single(metric, METRIC_GAUGE)?, single(metric, METRIC_SUM)?);
+    let mut of_sum = Kind::default();
+    for field in fields(sum) {
+        match field? {
+            (SUM_TEMPORALITY, Value::Varint(temporality)) => of_sum.is_delta = temporality == DELTA,
+            (SUM_IS_MONOTONIC, Value::Varint(flag)) => of_sum.is_counter = flag != 0,
+            _ => {}
+        }
+    }
+    for (points, kind) in [(gauge, Kind::default()), (sum, of_sum)] {
+        for point in repeated(points, POINTS) {
+            visit(&read_point(name, kind, point?)?);
+        }
+    }
+    Ok(())
+}
+
+fn read_point<'a>(name: &'a str, kind: Kind, bytes: &'a [u8]) -> Result<Point<'a>, Malformed> {
+    let mut point = Point { name, kind, attributes: Vec::new(), value: f64::NAN };
+    for field in fields(bytes) {
+        match field? {
+            (POINT_DOUBLE, Value::Fixed64(bits)) => point.value = f64::from_le_bytes(bits),
+            (POINT_INTEGER, Value::Fixed64(bits)) => point.value = i64::from_le_bytes(bits) as f64,
+            (POINT_ATTRIBUTES, Value::Bytes(pair)) if point.attributes.len() <= ATTRIBUTES_MAX => {
+                let value = attribute_value(single(pair, ATTRIBUTE_VALUE)?)?;
+                point.attributes.push((text(single(pair, ATTRIBUTE_KEY)?)?, value));
+            }
+            _ => {}
+        }
+    }
+    Ok(point)
+}
+
+/// A value as a text; lists, maps and bytes are an empty one.
+fn attribute_value(value: &[u8]) -> Result<Cow<'_, str>, Malformed> {
+    Ok(match fields(value).last().transpose()? {
+        Some((VALUE_TEXT, Value::Bytes(bytes))) => text(bytes)?.into(),
+        Some((VALUE_BOOLEAN, Value::Varint(flag))) => (flag != 0).to_string().into(),
+        Some((VALUE_INTEGER, Value::Varint(number))) => number.cast_signed().to_string().into(),
+        Some((VALUE_DOUBLE, Value::Fixed64(bits))) => f64::from_le_bytes(bits).to_string().into(),
+        _ => "".into(),
+    })
+}
+
+/// The same metrics, with `added` among the attributes of each resource, in the place of any with the same keys. `None` if
+/// that is longer than `bytes_max`.
+///
+/// Java's clients repeat their resource for each metric, so neighbours that are alike become one.
+pub(super) fn with_attributes(
+    data: &[u8],
+    added: &[(&str, String)],
+    bytes_max: usize,
+) -> Result<Option<Bytes>, Malformed> {
+    let mut encoded = Vec::new();
+    for (key, value) in added {
+        write(&mut encoded, DESCRIPTION_ATTRIBUTES, &attribute(key, value));
+    }
+    let mut out = Vec::new();
+    let mut open = Resource::default();
+    for resource in repeated(data, DATA_RESOURCES) {
+        let mut next = Resource::read(resource?, added)?;
+        if (&next.attributes, next.schema) == (&open.attributes, open.schema) {
+            open.scopes.append(&mut next.scopes);
+            continue;
+        }
+        std::mem::replace(&mut open, next).write(&mut out, &encoded);
+        if out.len() > bytes_max {
+            return Ok(None);
+        }
+    }
+    open.write(&mut out, &encoded);
+    Ok((out.len() <= bytes_max).then(|| Bytes::from(out.into_boxed_slice())))
+}
+
+/// An attribute whose value is a text.
+pub(super) fn attribute(key: &str, value: &str) -> Vec<u8> {
+    let (mut pair, mut any) = (Vec::new(), Vec::new());
+    write(&mut any, VALUE_TEXT, value.as_bytes());
+    write(&mut pair, ATTRIBUTE_KEY, key.as_bytes());
+    write(&mut pair, ATTRIBUTE_VALUE, &any);
+    pair
+}
+
+/// The metrics of one resource, with its repeated fields as they are encoded.
+#[derive(Default)]
+struct Resource<'a> {
+    attributes: Vec<u8>,
+    schema: &'a [u8],
+    scopes: Vec<u8>,
+}
+
+impl<'a> Resource<'a> {
+    /// Reads a resource without the attributes that have a key of `replaced`.
+    fn read(bytes: &'a [u8], replaced: &[(&str, String)]) -> Result<Self, Malformed> {
+        let mut resource = Self { schema: single(bytes, RESOURCE_SCHEMA)?, ..Self::default() };
+        for pair in repeated(single(bytes, RESOURCE_DESCRIPTION)?, DESCRIPTION_ATTRIBUTES) {
+            let pair = pair?;
+            let key = text(single(pair, ATTRIBUTE_KEY)?)?;
+            if replaced.iter().all(|(name, _)| *name != key) {
+                write(&mut resource.attributes, DESCRIPTION_ATTRIBUTES, pair);
+            }
+        }
+        for scope in repeated(bytes, RESOURCE_SCOPES) {
+            write(&mut resource.scopes, RESOURCE_SCOPES, scope?);
+        }
+        Ok(resource)
+    }
+
+    /// Appends it with further attributes, unless it has no metrics.
+    fn write(self, data: &mut Vec<u8>, added: &[u8]) {
+        if self.scopes.is_empty() {
+            return;
+        }
+        let mut resource = Vec::new();
+        write(&mut resource, RESOURCE_DESCRIPTION, &[&self.attributes[..], added].concat());
+        resource.extend_from_slice(&self.scopes);
+        if !self.schema.is_empty() {
+            write(&mut resource, RESOURCE_SCHEMA, self.schema);
+        }
+        write(data, DATA_RESOURCES, &resource);
+    }
+}

@@ -1,0 +1,62 @@
+//! The series of all clients as families of the metrics page.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use ottla_coordinator_runtime::metrics::Families;
+
+use super::series::{CLIENT_LABELS, ClientSeries, Key, printable};
+
+/// Begins every name, so that no client can speak for the broker.
+const PREFIX: &str = "kafka_client_";
+
+const HELP: &str = "Pushed by clients";
+
+type Labels = Vec<(&'static str, String)>;
+
+/// Series by the name of their family, each with the attributes of its client.
+type ByName<'a> = BTreeMap<&'a str, Vec<(&'a Labels, &'a Key, f64)>>;
+
+/// Writes one series for each client that says which it is, and those that it has pushed.
+pub(super) fn write(metrics: &mut Families<'_>, clients: &[Arc<ClientSeries>]) -> fmt::Result {
+    if clients.is_empty() {
+        return Ok(());
+    }
+    let attributes = |series: &Arc<ClientSeries>| {
+        let attributes = series.client.attributes().into_iter();
+        attributes.map(|(name, value)| (name, printable(&value))).collect()
+    };
+    let attributes: Vec<Labels> = clients.iter().map(attributes).collect();
+    let described = attributes.iter().map(|labels| (labels.as_slice(), 1_i64));
+    metrics.gauges("ottla_client_info", "Clients that push their metrics", described)?;
+
+    let (mut counters, mut gauges) = (ByName::new(), ByName::new());
+    for (series, labels) in clients.iter().zip(&attributes) {
+        for (key, sample) in &series.samples {
+            let families = if sample.kind.is_counter { &mut counters } else { &mut gauges };
+            families.entry(key.name()).or_default().push((labels, key, sample.value));
+        }
+    }
+    // A name that two families claim would have a scraper refuse the whole page.
+    gauges.retain(|name, _| {
+        let mut stems = ["", "_total", "_created"].iter().filter_map(|end| name.strip_suffix(end));
+        !stems.any(|stem| counters.contains_key(stem))
+    });
+    for (name, series) in counters {
+        metrics.counters(&format!("{PREFIX}{name}"), HELP, series.into_iter().map(labelled))?;
+    }
+    for (name, series) in gauges {
+        metrics.gauges(&format!("{PREFIX}{name}"), HELP, series.into_iter().map(labelled))?;
+    }
+    Ok(())
+}
+
+fn labelled<'a>(
+    (client, key, value): (&'a Labels, &'a Key, f64),
+) -> (Vec<(&'a str, &'a str)>, f64) {
+    let own = client.iter().filter(|(name, _)| CLIENT_LABELS.contains(name));
+    let mut labels: Vec<(&str, &str)> = own.map(|(name, value)| (*name, value.as_str())).collect();
+    labels.extend(key.labels());
+    (labels, value)
+}

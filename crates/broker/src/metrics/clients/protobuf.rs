@@ -1,0 +1,96 @@
+//! Pure. The wire format of Protobuf, one level at a time and in place: no input allocates or recurses.
+
+use ottla_wire::Writer;
+
+/// Bytes that are no message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Malformed;
+
+/// The value of a field, by its wire type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Value<'a> {
+    Varint(u64),
+    Fixed64([u8; 8]),
+    /// A text or a message.
+    Bytes(&'a [u8]),
+    Fixed32,
+}
+
+/// The fields of a message with their numbers. They end after the first error.
+pub(super) fn fields(mut rest: &[u8]) -> impl Iterator<Item = Result<(u64, Value<'_>), Malformed>> {
+    std::iter::from_fn(move || {
+        let field = (!rest.is_empty()).then(|| field(&mut rest))?;
+        if field.is_err() {
+            rest = &[];
+        }
+        Some(field)
+    })
+}
+
+/// The texts or messages in the fields of one number.
+pub(super) fn repeated(
+    message: &[u8],
+    number: u64,
+) -> impl Iterator<Item = Result<&[u8], Malformed>> {
+    fields(message).filter_map(move |field| match field {
+        Ok((found, Value::Bytes(bytes))) if found == number => Some(Ok(bytes)),
+        Ok(_) => None,
+        Err(error) => Some(Err(error)),
+    })
+}
+
+/// The text or message in a field that is not repeated: the last one counts, and none is an empty one.
+pub(super) fn single(message: &[u8], number: u64) -> Result<&[u8], Malformed> {
+    repeated(message, number).try_fold(&[][..], |_, bytes| bytes)
+}
+
+/// Bytes that have to be a text.
+pub(super) fn text(bytes: &[u8]) -> Result<&str, Malformed> {
+    std::str::from_utf8(bytes).map_err(|_| Malformed)
+}
+
+/// Appends a field with a text or a message.
+pub(super) fn write(message: &mut Vec<u8>, number: u64, bytes: &[u8]) {
+    let mut head = Writer::contiguous(10);
+    for varint in [(number << 3) | 2, bytes.len() as u64] {
+        head.unsigned_varint(u32::try_from(varint).expect("a push is smaller than 4 GiB"));
+    }
+    message.extend_from_slice(&head.into_bytes());
+    message.extend_from_slice(bytes);
+}
+
+fn field<'a>(rest: &mut &'a [u8]) -> Result<(u64, Value<'a>), Malformed> {
+    let tag = varint(rest)?;
+    let value = match tag & 7 {
+        0 => Value::Varint(varint(rest)?),
+        1 => Value::Fixed64(take(rest, 8)?.try_into().map_err(|_| Malformed)?),
+        2 => {
+            let length = varint(rest)?;
+            Value::Bytes(take(rest, length)?)
+        }
+        5 => take(rest, 4).map(|_| Value::Fixed32)?,
+        // Groups, which OpenTelemetry has none of, and types that do not exist.
+        _ => return Err(Malformed),
+    };
+    match tag >> 3 {
+        0 => Err(Malformed),
+        number => Ok((number, value)),
+    }
+}
+
+fn varint(rest: &mut &[u8]) -> Result<u64, Malformed> {
+    let mut value = 0;
+    for shift in (0..u64::BITS).step_by(7) {
+        let byte = *rest.split_off_first().ok_or(Malformed)?;
+        value |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Ok(value);
+        }
+    }
+    Err(Malformed)
+}
+
+fn take<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a [u8], Malformed> {
+    let length = usize::try_from(length).map_err(|_| Malformed)?;
+    rest.split_off(..length).ok_or(Malformed)
+}

@@ -1,0 +1,90 @@
+//! Pushes that wait for a collector. Adding never waits: a push without room is dropped, and counted.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use ottla_coordinator_runtime::metrics::Families;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// Size of all pushes that wait.
+pub(super) const QUEUE_BYTES_MAX: usize = 16 << 20;
+
+/// A queue with one reader. Each push is a request of OTLP, and so are several in a row.
+#[derive(Debug, Default)]
+pub struct ExportQueue {
+    waiting: Mutex<Waiting>,
+    added: Notify,
+    forwarded: AtomicU64,
+    dropped: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    pushes: VecDeque<Bytes>,
+    bytes: usize,
+}
+
+impl ExportQueue {
+    /// Adds a push if there is room.
+    pub fn add(&self, push: Bytes) {
+        let mut waiting = self.waiting.lock();
+        if waiting.bytes + push.len() > QUEUE_BYTES_MAX {
+            self.count_dropped(1);
+        } else if !push.is_empty() {
+            waiting.bytes += push.len();
+            waiting.pushes.push_back(push);
+            self.added.notify_one();
+        }
+    }
+
+    /// Waits for a push, and takes those behind it too, up to `bytes_max` in all.
+    pub async fn take(&self, bytes_max: usize) -> Vec<Bytes> {
+        loop {
+            let taken = self.waiting.lock().take(bytes_max);
+            if !taken.is_empty() {
+                return taken;
+            }
+            self.added.notified().await;
+        }
+    }
+
+    /// Counts pushes that the collector has accepted.
+    pub fn count_forwarded(&self, pushes: usize) {
+        self.forwarded.fetch_add(pushes as u64, Ordering::Relaxed);
+    }
+
+    /// Counts pushes that the collector will never get.
+    pub fn count_dropped(&self, pushes: usize) {
+        self.dropped.fetch_add(pushes as u64, Ordering::Relaxed);
+    }
+
+    pub(super) fn write(&self, metrics: &mut Families<'_>) -> fmt::Result {
+        let outcomes = [("forwarded", &self.forwarded), ("dropped", &self.dropped)];
+        let outcomes =
+            outcomes.map(|(name, count)| ([("outcome", name)], count.load(Ordering::Relaxed)));
+        metrics.counters(
+            "ottla_client_metrics_otlp_pushes",
+            "Pushes for the collector",
+            outcomes,
+        )?;
+        let bytes = self.waiting.lock().bytes;
+        metrics.gauge("ottla_client_metrics_otlp_queue_bytes", "Pushes that wait for it", bytes)
+    }
+}
+
+impl Waiting {
+    fn take(&mut self, bytes_max: usize) -> Vec<Bytes> {
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        while let Some(next) = self.pushes.front()
+            && (taken.is_empty() || bytes + next.len() <= bytes_max)
+        {
+            bytes += next.len();
+            taken.extend(self.pushes.pop_front());
+        }
+        self.bytes -= bytes;
+        taken
+    }
+}

@@ -1,0 +1,162 @@
+//! Pure. The series of one client on the metrics page, under names and labels that Prometheus takes.
+//!
+//! A push replaces the series before it. Sums that come as changes are added up, and stay when a push leaves them out.
+
+use std::collections::BTreeMap;
+
+use super::client::Client;
+use super::otlp::{ATTRIBUTES_MAX, Kind, Point};
+
+/// Room for the series of all clients, about the size of their lines on the page.
+pub(super) const PAGE_BYTES_MAX: usize = 16 << 20;
+
+/// The same for one client: some 2,500 series.
+pub(super) const CLIENT_BYTES_MAX: usize = 512 << 10;
+
+/// Room that a series takes beside its key and its client's id. It bounds their number.
+const SERIES_BYTES: usize = 96;
+
+/// Longest name of a metric with its attributes.
+const KEY_BYTES_MAX: usize = 1_024;
+
+/// The labels that tell clients apart.
+pub(super) const CLIENT_LABELS: [&str; 2] = ["client_id", "client_instance_id"];
+
+/// Stands between the parts of a key, none of which has a control character.
+const SEPARATOR: char = '\0';
+
+/// A name, and the names and values of its labels in their order.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key(Box<str>);
+
+/// The value of a series.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample {
+    pub(super) kind: Kind,
+    pub(super) value: f64,
+}
+
+/// The series of one client.
+pub(super) struct ClientSeries {
+    /// The sender of the last push.
+    pub(super) client: Client,
+    pub(super) samples: BTreeMap<Key, Sample>,
+    /// Room that they take.
+    pub(super) bytes: usize,
+}
+
+/// The points of one push, as far as a client has room for them.
+#[derive(Default)]
+pub(super) struct Update {
+    samples: Vec<(Key, Sample)>,
+    bytes: usize,
+    left_out: u64,
+}
+
+impl Update {
+    pub(super) fn add(&mut self, point: &Point<'_>) {
+        // Java's clients push an average of nothing as not a number.
+        if !point.value.is_finite() || point.kind.is_counter && point.value < 0.0 {
+            return;
+        }
+        match (self.bytes < CLIENT_BYTES_MAX).then(|| Key::of(point)).flatten() {
+            Some(key) => {
+                self.bytes += key.0.len() + SERIES_BYTES;
+                self.samples.push((key, Sample { kind: point.kind, value: point.value }));
+            }
+            None => self.left_out += 1,
+        }
+    }
+
+    /// The series after this push, within `room`, and the number of points that are left out.
+    pub(super) fn apply(
+        self,
+        client: Client,
+        before: Option<&ClientSeries>,
+        room: usize,
+    ) -> (Option<ClientSeries>, u64) {
+        let Self { samples, mut left_out, .. } = self;
+        let room = room.min(CLIENT_BYTES_MAX);
+        let mut series = ClientSeries { client, samples: BTreeMap::new(), bytes: 0 };
+        for (key, mut sample) in samples {
+            let last = series.samples.get(&key).or_else(|| before?.samples.get(&key));
+            if let Some(last) = last.filter(|last| sample.kind.is_delta && last.kind == sample.kind)
+            {
+                sample.value = (sample.value + last.value).clamp(f64::MIN, f64::MAX);
+            }
+            left_out += u64::from(!series.insert(key, sample, room));
+        }
+        for (key, sample) in before.iter().flat_map(|before| &before.samples) {
+            if sample.kind.is_delta && !series.samples.contains_key(key) {
+                series.insert(key.clone(), *sample, room);
+            }
+        }
+        (Some(series).filter(|series| !series.samples.is_empty()), left_out)
+    }
+}
+
+impl ClientSeries {
+    /// Returns false if there is no room.
+    fn insert(&mut self, key: Key, sample: Sample, room: usize) -> bool {
+        if !self.samples.contains_key(&key) {
+            let bytes = key.0.len() + SERIES_BYTES + self.client.id.as_ref().map_or(0, String::len);
+            if self.bytes + bytes > room {
+                return false;
+            }
+            self.bytes += bytes;
+        }
+        self.samples.insert(key, sample);
+        true
+    }
+}
+
+impl Key {
+    /// The key of a point; `None` if it is too long.
+    fn of(point: &Point<'_>) -> Option<Self> {
+        let attributes = point.attributes.iter().map(|(name, value)| name.len() + value.len());
+        if point.name.len() + attributes.sum::<usize>() > KEY_BYTES_MAX
+            || point.attributes.len() > ATTRIBUTES_MAX
+        {
+            return None;
+        }
+        let mut key =
+            identifier(point.name.strip_prefix("org.apache.kafka.").unwrap_or(point.name));
+        if point.kind.is_counter {
+            // The page ends the name of every counter like this.
+            key.truncate(key.trim_end_matches("_total").len());
+        }
+        // To Prometheus an empty label is none, and names that begin otherwise are invalid or its own.
+        let labels: BTreeMap<String, &str> = point
+            .attributes
+            .iter()
+            .map(|(name, value)| (identifier(name), &**value))
+            .filter(|(name, value)| {
+                name.starts_with(|first: char| first.is_ascii_alphabetic())
+                    && !CLIENT_LABELS.contains(&name.as_str())
+                    && !value.is_empty()
+            })
+            .collect();
+        for (name, value) in labels {
+            key = format!("{key}{SEPARATOR}{name}{SEPARATOR}{}", printable(value));
+        }
+        Some(Self(key.into()))
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.0.split(SEPARATOR).next().unwrap_or_default()
+    }
+
+    pub(super) fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut parts = self.0.split(SEPARATOR).skip(1);
+        std::iter::from_fn(move || parts.next().zip(parts.next()))
+    }
+}
+
+/// A text without control characters.
+pub(super) fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+fn identifier(name: &str) -> String {
+    name.replace(|character: char| !character.is_ascii_alphanumeric(), "_")
+}

@@ -1,0 +1,201 @@
+//! Forwards the metrics that clients push to an OpenTelemetry collector, by OTLP over HTTP.
+//!
+//! One task takes pushes from the broker's queue and sends one request at a time. While the collector is away that queue
+//! fills, and drops what has no room; no request of a client waits for any of it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::Uri;
+use bytes::Bytes;
+use ottla_broker::metrics::clients::ExportQueue;
+use ottla_http_client::{HttpClient, Request, StatusCode, header};
+use ottla_metadata::config::ServerConfig;
+use tokio::task::JoinSet;
+
+use crate::error::StartError;
+
+const ENDPOINT: &str = "ottla.client.metrics.otlp.endpoint";
+
+/// Size up to which pushes share a request.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Attempts for one request; with their pauses they last five minutes at least.
+const ATTEMPTS_MAX: u32 = 66;
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// The statuses after which OTLP has a request sent again.
+const PASSING: [StatusCode; 4] = [
+    StatusCode::TOO_MANY_REQUESTS,
+    StatusCode::BAD_GATEWAY,
+    StatusCode::SERVICE_UNAVAILABLE,
+    StatusCode::GATEWAY_TIMEOUT,
+];
+
+/// The statuses that a single push may be the reason for.
+const OF_CONTENT: [StatusCode; 2] = [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE];
+
+/// A collector, and the way to it.
+pub(crate) struct Collector {
+    url: Uri,
+    client: HttpClient,
+    /// The last attempt has failed, and the log has said so.
+    is_failing: bool,
+}
+
+/// The task that forwards; it ends when this is dropped.
+pub(crate) struct Forwarding {
+    _task: JoinSet<()>,
+}
+
+impl Collector {
+    /// The collector that the configuration names, if any.
+    ///
+    /// # Errors
+    /// Its URL is invalid.
+    pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
+        let url = config.text(ENDPOINT).map(str::trim).filter(|url| !url.is_empty());
+        url.map(Self::at).transpose().map_err(|reason| {
+            StartError::config(ENDPOINT, reason).hint("an example: http://127.0.0.1:4318")
+        })
+    }
+
+    fn at(url: &str) -> Result<Self, String> {
+        let parse = |url: &str| url.parse::<Uri>().map_err(|error| error.to_string());
+        let mut url = parse(url)?;
+        let (Some(scheme @ ("http" | "https")), Some(authority)) =
+            (url.scheme_str(), url.authority())
+        else {
+            return Err("the URL must begin with http:// or https://".to_owned());
+        };
+        if authority.host().is_empty() || authority.as_str().contains('@') {
+            return Err("the URL must have a host, and no name and password".to_owned());
+        }
+        if url.path() == "/" && url.query().is_none() {
+            url = parse(&format!("{scheme}://{authority}/v1/metrics"))?;
+        }
+        Ok(Self { url, client: HttpClient::default(), is_failing: false })
+    }
+
+    /// Begins to forward the pushes of a queue.
+    pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>) -> Forwarding {
+        let (mut task, queue) = (JoinSet::new(), Arc::clone(queue));
+        task.spawn(async move {
+            loop {
+                let pushes = queue.take(REQUEST_BYTES_MAX).await;
+                let accepted = self.deliver(&pushes).await;
+                queue.count_forwarded(accepted);
+                queue.count_dropped(pushes.len() - accepted);
+            }
+        });
+        Forwarding { _task: task }
+    }
+
+    /// Sends pushes together, and returns how many the collector has accepted.
+    async fn deliver(&mut self, pushes: &[Bytes]) -> usize {
+        match self.send(pushes.concat().into()).await {
+            Some(status) if status.is_success() => pushes.len(),
+            // One client must not cost the others their metrics.
+            Some(status) if OF_CONTENT.contains(&status) && pushes.len() > 1 => {
+                let mut accepted = 0;
+                for push in pushes {
+                    let status = self.send(push.clone()).await;
+                    accepted += usize::from(status.is_some_and(|status| status.is_success()));
+                }
+                accepted
+            }
+            _ => 0,
+        }
+    }
+
+    /// Sends a request until the collector accepts or refuses it; `None` if it does neither in time.
+    async fn send(&mut self, body: Bytes) -> Option<StatusCode> {
+        let mut pause = PAUSE_FIRST;
+        for _ in 0..ATTEMPTS_MAX {
+            let request = Request::post(&self.url)
+                .header(header::CONTENT_TYPE, "application/x-protobuf")
+                .body(body.clone())
+                .expect("the URL and the header are valid");
+            let answer = self.client.exchange(request, REQUEST_TIMEOUT).await;
+            match answer.map(|response| response.status()) {
+                Ok(status) if !PASSING.contains(&status) => {
+                    self.report((!status.is_success()).then(|| format!("it answers {status}")));
+                    return Some(status);
+                }
+                Ok(status) => self.report(Some(format!("it answers {status}"))),
+                Err(error) => self.report(Some(error.to_string())),
+            }
+            tokio::time::sleep(pause).await;
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+        None
+    }
+
+    /// Logs the first failure in a row, and their end.
+    fn report(&mut self, failure: Option<String>) {
+        match (std::mem::replace(&mut self.is_failing, failure.is_some()), failure) {
+            (false, Some(reason)) => {
+                tracing::warn!(reason, "the collector at {ENDPOINT} does not take client metrics");
+            }
+            (true, None) => {
+                tracing::info!("the collector at {ENDPOINT} takes client metrics again")
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::routing::post;
+    use parking_lot::Mutex;
+    use tokio::net::TcpListener;
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn urls_without_a_path_get_that_of_otlp() {
+        let url = |text| Collector::at(text).map(|collector| collector.url.to_string()).ok();
+        assert_eq!(
+            url("http://127.0.0.1:4318").as_deref(),
+            Some("http://127.0.0.1:4318/v1/metrics")
+        );
+        assert_eq!(url("https://localhost/otlp").as_deref(), Some("https://localhost/otlp"));
+        for invalid in
+            ["localhost:4318", "grpc://localhost", "http://a:b@localhost", "http://:1", "a b"]
+        {
+            assert_eq!(url(invalid), None, "{invalid}");
+        }
+    }
+
+    #[tokio::test]
+    async fn pushes_outlast_a_busy_collector_and_a_neighbour_that_it_refuses() {
+        let statuses = Arc::new(Mutex::new([503, 400, 200, 400, 200, 404, 200].into_iter()));
+        let (bodies, mut received) = mpsc::channel(8);
+        let answer = move |body: Bytes| async move {
+            bodies.send(body).await.expect("the test waits");
+            StatusCode::from_u16(statuses.lock().next().expect("no more requests")).expect("valid")
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("http://{}", listener.local_addr().expect("bound"));
+        let routes = Router::new().route("/v1/metrics", post(answer));
+        tokio::spawn(async move { axum::serve(listener, routes).await });
+
+        let queue = Arc::new(ExportQueue::default());
+        ["a", "b", "c"].into_iter().for_each(|push| queue.add(push.into()));
+        let _forwarding = Collector::at(&url).expect("valid").forward(&queue);
+        for expected in ["abc", "abc", "a", "b", "c"] {
+            assert_eq!(received.recv().await.expect("a request"), expected);
+        }
+        // A request that is refused for good does not come again.
+        for push in ["d", "e"] {
+            queue.add(push.into());
+            assert_eq!(received.recv().await.expect("a request"), push);
+        }
+    }
+}
