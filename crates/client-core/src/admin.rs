@@ -76,7 +76,13 @@ pub use ottla_security::acl::{
 };
 pub use ottla_security::scram::ScramMechanism;
 
+use std::time::Duration;
+
+use ottla_wire::Uuid;
+
 use crate::cluster::Cluster;
+use crate::error::Error;
+use crate::metrics::ClientKind;
 
 /// Kafka's Admin: operations on a [`Cluster`]. Cheap to clone; closing is dropping the cluster.
 #[derive(Clone, Debug)]
@@ -87,11 +93,17 @@ pub struct Admin {
 impl Admin {
     /// Operations over `cluster`.
     pub fn new(cluster: Cluster) -> Self {
+        cluster.push_metrics(ClientKind::Admin, cluster.config(), &[]);
         Self { cluster }
     }
 
     /// The cluster that the operations go to.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// The id under which brokers know the metrics of this client: see [`Cluster::client_instance_id`].
+    pub async fn client_instance_id(&self, timeout: Duration) -> Result<Uuid, Error> {
+        self.cluster.client_instance_id(timeout).await
     }
 }

@@ -11,6 +11,7 @@
 //! - `pool`: connections by broker, and backoff between attempts to connect
 //! - `retry`: number and pace of attempts
 //! - `target`: the broker that a request is for, and bootstrap addresses
+//! - `telemetry`: pushes the client's metrics
 
 mod coordinators;
 mod metadata;
@@ -18,6 +19,7 @@ mod pool;
 mod refresh;
 mod retry;
 mod target;
+mod telemetry;
 
 pub use metadata::{MetadataImage, Node, PartitionMetadata, TopicMetadata};
 pub(crate) use refresh::CONTROLLERS;
@@ -285,8 +287,10 @@ impl Cluster {
         error.is_retriable() || is_refusal && self.inner.pool.is_admitted()
     }
 
-    /// Ends all connections; requests without a response fail with [`Error::Closed`].
+    /// Ends all connections; requests without a response fail with [`Error::Closed`]. A client that a broker asks for its
+    /// metrics pushes them once more before, which takes 100 ms at most.
     pub async fn close(&self) {
+        self.inner.pool.telemetry.close().await;
         self.inner.pool.close();
     }
 

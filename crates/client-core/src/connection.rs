@@ -14,10 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connection::{ConnectionOptions, Dialer, PendingResponse};
+use ottla_wire::ApiKey;
 use ottla_wire::api::Request;
 
 use crate::config::ClientConfig;
 use crate::error::Error;
+use crate::metrics::{RequestMeter, Timing};
 
 /// The way to brokers: TCP, or a simulation.
 pub trait Network: Send + Sync {
@@ -79,6 +81,8 @@ pub(crate) fn options(config: &ClientConfig) -> ConnectionOptions {
 pub struct Connection {
     inner: ottla_connection::Connection,
     versions: Arc<BrokerVersions>,
+    /// Set for a client that pushes its metrics.
+    meter: Option<Arc<RequestMeter>>,
 }
 
 impl Connection {
@@ -102,6 +106,10 @@ impl Connection {
     ) -> Result<Connection, Error> {
         let network = ConfiguredNetwork { network, config };
         Ok(dialer.open(&network, options).await?.into())
+    }
+
+    pub(crate) fn measured_by(self, meter: RequestMeter) -> Self {
+        Self { meter: Some(Arc::new(meter)), ..self }
     }
 
     /// `host:port` of the broker.
@@ -141,7 +149,10 @@ impl Connection {
         version: i16,
         timeout: Duration,
     ) -> Result<R::Response, Error> {
-        Ok(self.inner.call(request, version, timeout).await?)
+        let timing = self.timing(R::API_KEY);
+        let response = self.inner.call(request, version, timeout).await?;
+        timing.into_iter().for_each(Timing::answered);
+        Ok(response)
     }
 
     /// Queues a request in `version`; requests are written in the order in which these calls return.
@@ -150,7 +161,8 @@ impl Connection {
         request: &R,
         version: i16,
     ) -> Result<Pending<R::Response>, Error> {
-        Ok(Pending(self.inner.start(request, version).await?))
+        let response = self.inner.start(request, version).await?;
+        Ok(Pending { response, timing: self.timing(R::API_KEY) })
     }
 
     /// Writes a request that gets no response (Produce with `acks=0`); returns once it was written.
@@ -159,24 +171,35 @@ impl Connection {
         request: &R,
         version: i16,
     ) -> Result<(), Error> {
+        self.timing(R::API_KEY);
         Ok(self.inner.start_unanswered(request, version).await?)
+    }
+
+    /// Counts a request, and begins to time it, while a broker asks for metrics.
+    fn timing(&self, api: ApiKey) -> Option<Timing> {
+        self.meter.as_ref()?.begin(api)
     }
 }
 
 impl From<ottla_connection::Connection> for Connection {
     fn from(inner: ottla_connection::Connection) -> Self {
         let versions = Arc::new(BrokerVersions::from(inner.api_versions()));
-        Self { inner, versions }
+        Self { inner, versions, meter: None }
     }
 }
 
 /// The response to a request that was queued.
 #[derive(Debug)]
-pub struct Pending<T>(PendingResponse<T>);
+pub struct Pending<T> {
+    response: PendingResponse<T>,
+    timing: Option<Timing>,
+}
 
 impl<T> Pending<T> {
     /// Awaits the response. If it does not come in time, the connection ends.
     pub async fn answer(self, timeout: Duration) -> Result<T, Error> {
-        Ok(self.0.response(timeout).await?)
+        let response = self.response.response(timeout).await?;
+        self.timing.into_iter().for_each(Timing::answered);
+        Ok(response)
     }
 }

@@ -6,6 +6,7 @@
 //! - `cluster`: bootstrap, metadata, routing, retries
 //! - `admin`: typed operations on the cluster
 //! - `members`: subscriptions and assignments of group members, for consumers and for describing groups
+//! - `metrics`: measurements for brokers that ask for them
 
 pub mod admin;
 pub mod cluster;
@@ -13,6 +14,8 @@ pub mod config;
 pub mod connection;
 mod error;
 pub mod members;
+#[doc(hidden)]
+pub mod metrics;
 mod topic_partition;
 
 pub use cluster::{Cluster, Target};

@@ -7,7 +7,7 @@
 //! - `producer`: the public type
 //! - `accumulator`, `batch`: records by partition, and the order in which batches go (pure)
 //! - `partitioner`, `availability`, `sequences`, `judge`: choosing partitions, sequence numbers, error handling (pure)
-//! - `sender`, `link`: the sender task, and a task for each broker
+//! - `sender`, `link`: the sender task, and a task for each broker; `metrics`: its measurements
 //! - `transactions`: the state machine of transactions, and its requests; `transactional`: the methods for them
 //! - `config`, `record`, `delivery`: settings, records, and results to await
 
@@ -18,6 +18,7 @@ mod config;
 mod delivery;
 mod judge;
 mod link;
+mod metrics;
 mod partitioner;
 mod producer;
 mod record;

@@ -5,7 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_client_core::cluster::{MetadataImage, TopicMetadata, Topics};
+use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{Cluster, Error, ErrorKind, TopicPartition};
+use ottla_wire::Uuid;
 use ottla_wire::records::{HeaderView, record_bytes_max};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -66,6 +68,8 @@ impl Producer {
 
     /// A producer over connections that are there already.
     pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer {
+        let attributes = [("transactional_id", config.transactional_id.as_deref())];
+        cluster.push_metrics(ClientKind::Producer, &config.client, &attributes);
         let rules = Rules {
             batch_size: config.batch_size,
             linger: millis(config.linger),
@@ -105,6 +109,11 @@ impl Producer {
     /// The cluster that the records go to.
     pub fn cluster(&self) -> &Cluster {
         &self.shared.cluster
+    }
+
+    /// The id under which brokers know the metrics of this producer: see [`Cluster::client_instance_id`].
+    pub async fn client_instance_id(&self, timeout: Duration) -> Result<Uuid, Error> {
+        self.shared.cluster.client_instance_id(timeout).await
     }
 
     /// Adds a record to a batch, waiting at most `max.block.ms` for metadata and memory. Await the returned

@@ -23,6 +23,7 @@ use super::config::ProducerConfig;
 use super::delivery::BatchResult;
 use super::judge::{Facts, Verdict, is_unwritten, judge};
 use super::link::{self, Failure, Report, Shipment, TransactionOfBatches};
+use super::metrics;
 use super::sequences::Identity;
 use super::transactions::{Answered, TransactionManager, exchange};
 
@@ -242,6 +243,7 @@ impl Sender {
         transaction: Option<&TransactionOfBatches>,
     ) {
         for (node, batches) in by_leader {
+            metrics::shipped(&self.shared, &batches);
             let ids = batches.iter().map(|batch| {
                 let topic = &batch.partition.topic;
                 let id = image.topic(topic).map(|known| known.topic_id).unwrap_or_default();
@@ -308,6 +310,7 @@ impl Sender {
             }
             Ok(mut answers) => {
                 self.shared.availability.lock().responded(report.node);
+                metrics::throttled(&self.shared, answers.throttle);
                 if !answers.throttle.is_zero() {
                     link.paused_until = Some(Instant::now() + answers.throttle);
                 }

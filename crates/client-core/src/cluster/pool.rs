@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::retry::Backoff;
+use super::telemetry::{Telemetry, takes_metrics};
 use crate::config::ClientConfig;
 use crate::connection::{Connection, Network, options};
 use crate::error::{Error, ErrorKind};
@@ -48,6 +49,13 @@ pub(super) struct Pool {
     closed: AtomicBool,
     /// A broker has let this client in.
     admitted: AtomicBool,
+    pub(super) telemetry: Arc<Telemetry>,
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        self.telemetry.abort();
+    }
 }
 
 /// The connection to one broker for one purpose.
@@ -87,7 +95,8 @@ impl Pool {
         network: Arc<dyn Network>,
     ) -> Self {
         let (closed, admitted) = (AtomicBool::new(false), AtomicBool::new(false));
-        Self { config, random, network, slots: Mutex::default(), closed, admitted }
+        let (slots, telemetry) = (Mutex::default(), Arc::default());
+        Self { config, random, network, slots, closed, admitted, telemetry }
     }
 
     /// The connection to `peer`, opened if need be, not sooner than `reconnect.backoff.ms` allows.
@@ -116,7 +125,9 @@ impl Pool {
             Ok(connection) => {
                 (dialing.failures, dialing.not_before) = (0, None);
                 self.admitted.store(true, Ordering::Release);
+                let connection = self.telemetry.measured(connection);
                 *slot.open.lock() = Some(connection.clone());
+                self.telemetry.opened(&connection);
                 // `close` may have run meanwhile, without seeing this connection.
                 if self.closed.load(Ordering::Acquire) {
                     connection.close(Error::Closed);
@@ -158,6 +169,14 @@ impl Pool {
         let groups = peers.iter().filter_map(|peer| open(peer, Purpose::Coordination));
         data.chain(groups.filter(|connection| connection.in_flight() == 0))
             .min_by_key(|connection| (connection.is_throttled(), connection.in_flight()))
+    }
+
+    /// An open connection for data to a broker that takes metrics; to the one at `preferred`, if there is one.
+    pub(super) fn taking_metrics(&self, preferred: Option<&str>) -> Option<Connection> {
+        let slots = self.slots.lock();
+        let for_data = slots.iter().filter(|((_, purpose), _)| *purpose == Purpose::Data);
+        let open = for_data.filter_map(|(_, slot)| slot.usable()).filter(takes_metrics);
+        open.max_by_key(|connection| Some(connection.address()) == preferred)
     }
 
     /// Tries `peers` in random order; `None` if there are none.

@@ -134,8 +134,9 @@ impl ClientConfig {
                 bootstrap_controllers: controllers,
                 ..Self::read_shared(&mut properties, ClientConfig::new(""))?
             },
-            (_, true) => Self::read(&mut properties, ClientConfig::new(""))?,
+            (_, true) => Self::read_for_brokers(&mut properties, ClientConfig::new(""))?,
         };
+        let config = config.with_metrics_push(&mut properties, false)?;
         Ok(properties.finish(config))
     }
 
@@ -151,6 +152,13 @@ impl ClientConfig {
 
     /// Reads the common keys; `defaults` differ between producer, consumer and admin.
     pub fn read(
+        properties: &mut Properties<'_>,
+        defaults: ClientConfig,
+    ) -> Result<ClientConfig, ConfigError> {
+        Self::read_for_brokers(properties, defaults)?.with_metrics_push(properties, true)
+    }
+
+    fn read_for_brokers(
         properties: &mut Properties<'_>,
         defaults: ClientConfig,
     ) -> Result<ClientConfig, ConfigError> {

@@ -67,9 +67,7 @@ const RECEIVE_BUFFER: Key = Key::new(
 const RETRIES: Key =
     Key::new("retries", Int, "Attempts after the first.").or("2147483647").rule(AtLeast(0));
 const PUSH: Key =
-    Key::new("enable.metrics.push", Boolean, "Sends metrics to brokers that ask for them.")
-        .effect(Effect::None("client metrics are not pushed to brokers"))
-        .idle(&["true", "false"]);
+    Key::new("enable.metrics.push", Boolean, "Sends metrics to brokers that ask for them.");
 
 /// Keys that are the same for all clients, beside those of TLS and logins.
 #[rustfmt::skip]

@@ -1,0 +1,231 @@
+//! The task that asks for a subscription and pushes its metrics, over a connection that the client has anyway.
+//!
+//! It keeps to one broker while it can, because that one adds the pushes up. A client that is asked for nothing asks again
+//! after the interval, and opens no connection for that.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_wire::api::Request;
+use ottla_wire::messages::{
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest,
+};
+use ottla_wire::records::compression::{Compression, CompressionType, compress};
+use ottla_wire::{ErrorCode, Message};
+use tokio::time::Instant;
+
+use super::{Owner, Telemetry};
+use crate::cluster::Cluster;
+use crate::cluster::pool::{Peer, Purpose};
+use crate::connection::Connection;
+use crate::error::Error;
+use crate::metrics::otlp::{Period, metrics_data};
+use crate::metrics::{Point, Totals};
+
+/// The interval until a broker names one, as in Kafka.
+const INTERVAL_DEFAULT: Duration = Duration::from_mins(5);
+
+/// The shortest interval that a subscription can have.
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// Longest pause after a request that got no response.
+const FAILURE_PAUSE: Duration = Duration::from_secs(5);
+
+pub(super) struct Pusher {
+    telemetry: Arc<Telemetry>,
+    owner: Arc<Owner>,
+    /// The broker that was asked last.
+    address: Option<String>,
+    interval: Duration,
+    /// Set while it has metrics to push.
+    subscription: Option<GetTelemetrySubscriptionsResponse>,
+    began_ms: i64,
+    pushed: Pushed,
+}
+
+/// The counts that brokers may have been told.
+#[derive(Clone)]
+struct Pushed {
+    totals: Totals,
+    at: Instant,
+    at_ms: i64,
+}
+
+impl Pusher {
+    /// `None` if the cluster is gone.
+    pub(super) fn new(telemetry: Arc<Telemetry>, owner: Arc<Owner>) -> Option<Self> {
+        let began_ms = owner.cluster.upgrade()?.clock.now_ms();
+        let pushed = Pushed { totals: Totals::new(), at: Instant::now(), at_ms: began_ms };
+        let (address, interval, subscription) = (None, INTERVAL_DEFAULT, None);
+        Some(Self { telemetry, owner, address, interval, subscription, began_ms, pushed })
+    }
+
+    /// Pushes until the client closes, or a broker refuses its metrics for good.
+    pub(super) async fn run(mut self) {
+        let telemetry = Arc::clone(&self.telemetry);
+        tokio::select! {
+            biased;
+            () = telemetry.closing.notified() => {
+                if let Err(error) = self.terminate().await {
+                    tracing::debug!(%error, "the last push of metrics failed");
+                }
+            }
+            code = self.repeat() => {
+                tracing::warn!(error = code.name(), "a broker refuses this client's metrics: no more are pushed");
+            }
+        }
+        telemetry.recorder.switch(false);
+    }
+
+    /// Returns the error that ends the pushes.
+    async fn repeat(&mut self) -> ErrorCode {
+        use ErrorCode::*;
+        loop {
+            let pause = match self.step().await {
+                Ok(pause) => pause,
+                Err(Error::Api(refusal)) => {
+                    let was_push = self.subscription.take().is_some();
+                    match refusal.code {
+                        InvalidRequest | InvalidRecord | UnsupportedVersion => return refusal.code,
+                        UnknownSubscriptionId | UnsupportedCompressionType if was_push => continue,
+                        _ => self.interval,
+                    }
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "a request for client metrics failed");
+                    self.interval.min(FAILURE_PAUSE)
+                }
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Sends the request that is due; returns the pause before the next one.
+    async fn step(&mut self) -> Result<Duration, Error> {
+        let connection = self.connection().await?;
+        self.address = Some(connection.address().to_owned());
+        if self.subscription.is_none() {
+            return self.subscribe(&connection).await;
+        }
+        self.push(&connection, false).await?;
+        Ok(self.interval)
+    }
+
+    async fn connection(&self) -> Result<Connection, Error> {
+        loop {
+            let cluster = self.cluster()?;
+            if let Some(open) = cluster.inner.pool.taking_metrics(self.address.as_deref()) {
+                return Ok(open);
+            }
+            if self.telemetry.recorder.is_on() {
+                return cluster.any_connection().await;
+            }
+            drop(cluster);
+            self.telemetry.connected.notified().await;
+        }
+    }
+
+    async fn subscribe(&mut self, connection: &Connection) -> Result<Duration, Error> {
+        let client_instance_id = *self.telemetry.instance_id.borrow();
+        let request = GetTelemetrySubscriptionsRequest { client_instance_id, ..Default::default() };
+        let response = self.call(connection, &request).await?;
+        check(response.error_code)?;
+        if client_instance_id.is_zero() {
+            self.telemetry.instance_id.send_replace(response.client_instance_id);
+        }
+        self.interval = match u64::try_from(response.push_interval_ms) {
+            Ok(0) | Err(_) => INTERVAL_DEFAULT,
+            Ok(milliseconds) => Duration::from_millis(milliseconds).max(INTERVAL_MIN),
+        };
+        self.subscription = Some(response).filter(|it| !it.requested_metrics.is_empty());
+        self.telemetry.recorder.switch(self.subscription.is_some());
+        if self.subscription.is_none() {
+            return Ok(self.interval);
+        }
+        // Clients that start together push at different times.
+        let percent = 50 + self.cluster()?.random().below(101) as u32;
+        Ok(self.interval * percent / 100)
+    }
+
+    /// Sends the last push. It does not wait behind a long poll, but takes the other connection to that broker.
+    async fn terminate(&mut self) -> Result<(), Error> {
+        let cluster = self.cluster()?;
+        let open = cluster.inner.pool.taking_metrics(self.address.as_deref());
+        let Some(mut connection) = open.filter(|_| self.subscription.is_some()) else {
+            return Ok(());
+        };
+        if connection.in_flight() > 0 {
+            let peer = Peer::bootstrap(connection.address().to_owned());
+            connection = cluster.inner.pool.get(&peer, Purpose::Coordination).await?;
+        }
+        self.push(&connection, true).await
+    }
+
+    async fn push(&mut self, connection: &Connection, terminating: bool) -> Result<(), Error> {
+        let Some(subscription) = self.subscription.clone() else { return Ok(()) };
+        let before = self.pushed.clone();
+        let data = self.read(&subscription)?;
+        let (codec, metrics) = compressed(data, &subscription.accepted_compression_types);
+        let request = PushTelemetryRequest {
+            client_instance_id: *self.telemetry.instance_id.borrow(),
+            subscription_id: subscription.subscription_id,
+            terminating,
+            compression_type: codec.id().cast_signed(),
+            metrics,
+            ..PushTelemetryRequest::default()
+        };
+        let response = self.call(connection, &request).await?;
+        // The counts of a push that is refused go into the next. One without a response may have arrived.
+        check(response.error_code).inspect_err(|_| self.pushed = before)
+    }
+
+    /// Reads the meters that a subscription asks for, and takes their counts as pushed.
+    fn read(&mut self, subscription: &GetTelemetrySubscriptionsResponse) -> Result<Bytes, Error> {
+        let cluster = self.cluster()?;
+        let (image, end_ms, is_delta) =
+            (cluster.metadata(), cluster.now_ms(), subscription.delta_temporality);
+        let start_ms = if is_delta { self.pushed.at_ms } else { self.began_ms };
+        let node_at = |address: &str| {
+            image.nodes.values().find(|node| node.address() == address).map(|node| node.id)
+        };
+        let mut meters = self.telemetry.recorder.meters.lock();
+        let mut points = meters.counts(&self.pushed.totals, self.pushed.at.elapsed(), is_delta);
+        points.extend(meters.take_gauges(self.owner.kind, node_at));
+        self.pushed = Pushed { totals: meters.totals().clone(), at: Instant::now(), at_ms: end_ms };
+        drop(meters);
+        let asks = |point: &Point, prefix: &str| prefix == "*" || point.name.starts_with(prefix);
+        points.retain(|point| subscription.requested_metrics.iter().any(|it| asks(point, it)));
+        Ok(metrics_data(&self.owner.attributes, &points, Period { start_ms, end_ms, is_delta }))
+    }
+
+    async fn call<R: Request>(
+        &self,
+        connection: &Connection,
+        request: &R,
+    ) -> Result<R::Response, Error> {
+        let timeout = self.cluster()?.config().request_timeout;
+        let version =
+            connection.versions().newest::<R>(connection.address(), &<R as Message>::VERSIONS)?;
+        connection.call(request, version, timeout).await
+    }
+
+    fn cluster(&self) -> Result<Cluster, Error> {
+        self.owner.cluster.upgrade().map(|inner| Cluster { inner }).ok_or(Error::Closed)
+    }
+}
+
+fn check(error_code: i16) -> Result<(), Error> {
+    Ok(crate::ApiError::check(error_code, None)?)
+}
+
+/// Compresses by the first codec of `accepted` that this client has, if any.
+fn compressed(data: Bytes, accepted: &[i8]) -> (CompressionType, Bytes) {
+    let mut out = Vec::new();
+    match accepted.iter().find_map(|id| CompressionType::from_id(id.cast_unsigned())) {
+        Some(codec) if compress(Compression::of(codec), &data, &mut out).is_ok() => {
+            (codec, out.into())
+        }
+        _ => (CompressionType::None, data),
+    }
+}

@@ -1,0 +1,252 @@
+//! Pushes to a broker in memory, on a paused clock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_wire::codec::{Reader, Writer};
+use ottla_wire::frame::write_response;
+use ottla_wire::header::decode_request_header;
+use ottla_wire::messages::api_versions_response::ApiVersion;
+use ottla_wire::messages::{
+    ApiVersionsResponse, GetTelemetrySubscriptionsResponse, ListGroupsRequest,
+    PushTelemetryResponse, RequestBody,
+};
+use ottla_wire::records::compression::{CompressionType, decompress};
+use ottla_wire::{ApiKey, ErrorCode, Message, Uuid};
+use ottla_world::{OsRandom, SystemClock};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout};
+
+use super::CLOSE_WAIT;
+use crate::connection::{Connecting, Network, Stream};
+use crate::metrics::ClientKind;
+use crate::{ClientConfig, Cluster, ErrorKind, Target};
+
+const INSTANCE: Uuid = Uuid::from_halves(3, 4);
+const INTERVAL: Duration = Duration::from_secs(10);
+const SENT: &str = "org.apache.kafka.producer.record.send.total";
+
+/// A request, and the way for the body of its response.
+type Asked = (RequestBody, oneshot::Sender<Answer>);
+
+enum Answer {
+    Subscription(GetTelemetrySubscriptionsResponse),
+    Push(ErrorCode),
+}
+
+/// A broker that answers ApiVersions, and leaves all else to the test.
+#[derive(Clone)]
+struct Broker {
+    takes_metrics: bool,
+    asked: mpsc::UnboundedSender<Asked>,
+}
+
+impl Network for Broker {
+    fn connect<'a>(&'a self, _: &'a str, _: &'a ClientConfig) -> Connecting<'a> {
+        let (ours, theirs) = tokio::io::duplex(1 << 16);
+        tokio::spawn(self.clone().serve(theirs));
+        let (incoming, outgoing) = tokio::io::split(ours);
+        let stream = Stream { incoming: Box::new(incoming), outgoing: Box::new(outgoing) };
+        Box::pin(std::future::ready(Ok(stream)))
+    }
+}
+
+impl Broker {
+    async fn serve(self, mut stream: DuplexStream) -> Option<()> {
+        loop {
+            let mut frame = vec![0; stream.read_u32().await.ok()? as usize];
+            stream.read_exact(&mut frame).await.ok()?;
+            let frame = Bytes::from(frame);
+            let mut reader = Reader::new(&frame);
+            let start = decode_request_header(&mut reader).expect("a header");
+            let (api, version) = (start.api_key, start.header.request_api_version);
+            let head = (api, version, start.header.correlation_id);
+            let response = if api == ApiKey::ApiVersions {
+                framed(head, &self.versions())
+            } else {
+                let request = RequestBody::decode(api, &mut reader, version).expect("a request");
+                let (answer, answered) = oneshot::channel();
+                self.asked.send((request, answer)).ok()?;
+                match answered.await.ok()? {
+                    Answer::Subscription(response) => framed(head, &response),
+                    Answer::Push(code) => {
+                        let error_code = code.code();
+                        framed(head, &PushTelemetryResponse { error_code, ..Default::default() })
+                    }
+                }
+            };
+            stream.write_all(&response).await.ok()?;
+        }
+    }
+
+    fn versions(&self) -> ApiVersionsResponse {
+        let apis = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
+        let listed = apis.map(|api| ApiVersion { api_key: api.number(), ..Default::default() });
+        let api_keys = if self.takes_metrics { listed.to_vec() } else { Vec::new() };
+        ApiVersionsResponse { api_keys, ..Default::default() }
+    }
+}
+
+fn framed((api, version, correlation_id): (ApiKey, i16, i32), response: &impl Message) -> Bytes {
+    let mut writer = Writer::contiguous(64);
+    write_response(&mut writer, response, api, version, correlation_id).expect("a response");
+    writer.into_bytes()
+}
+
+struct Scene {
+    cluster: Cluster,
+    asked: mpsc::UnboundedReceiver<Asked>,
+}
+
+impl Scene {
+    /// A client that has connected.
+    async fn new(kind: ClientKind, pushes: Option<&str>, takes_metrics: bool) -> Self {
+        let pushes = pushes.map(|value| ("enable.metrics.push", value));
+        let pairs = [("bootstrap.servers", "broker:1")].into_iter().chain(pushes);
+        let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let config = match kind {
+            ClientKind::Admin => ClientConfig::from_properties(&values).map(|read| read.config),
+            _ => ClientConfig::read(
+                &mut crate::config::Properties::new(&values),
+                ClientConfig::new(""),
+            ),
+        };
+        let (sender, asked) = mpsc::unbounded_channel();
+        let network = Arc::new(Broker { takes_metrics, asked: sender });
+        let (clock, random) = (Arc::new(SystemClock::new()), Arc::new(OsRandom));
+        let cluster = Cluster::in_world(config.expect("valid"), clock, random, network);
+        let cluster = cluster.expect("valid");
+        cluster.push_metrics(kind, cluster.config(), &[]);
+        cluster.connection(&Target::Any).await.expect("a connection");
+        Self { cluster, asked }
+    }
+
+    /// A producer whose broker asks for the number of its records.
+    async fn subscribed() -> Self {
+        let mut scene = Self::new(ClientKind::Producer, None, true).await;
+        assert_eq!(scene.subscribe(1, &[SENT]).await, Uuid::ZERO);
+        assert_eq!(scene.cluster.client_instance_id(INTERVAL).await.expect("given"), INSTANCE);
+        scene
+    }
+
+    /// The next request, if there is one within an hour.
+    async fn next(&mut self) -> Option<Asked> {
+        timeout(Duration::from_hours(1), self.asked.recv()).await.ok().flatten()
+    }
+
+    /// Answers the request for a subscription; returns the instance id that it has.
+    async fn subscribe(&mut self, subscription_id: i32, prefixes: &[&str]) -> Uuid {
+        let Some((RequestBody::GetTelemetrySubscriptions(request), answer)) = self.next().await
+        else {
+            panic!("the client asks for no subscription");
+        };
+        let _ = answer.send(Answer::Subscription(GetTelemetrySubscriptionsResponse {
+            client_instance_id: INSTANCE,
+            subscription_id,
+            accepted_compression_types: vec![99, 1],
+            push_interval_ms: 10_000,
+            delta_temporality: true,
+            requested_metrics: prefixes.iter().map(|prefix| (*prefix).to_owned()).collect(),
+            ..Default::default()
+        }));
+        request.client_instance_id
+    }
+
+    /// Answers a push that has to have this many records; returns its subscription id, and whether it is the last.
+    async fn take_push(&mut self, records: f64, code: ErrorCode) -> (i32, bool) {
+        let Some((RequestBody::PushTelemetry(request), answer)) = self.next().await else {
+            panic!("the client does not push");
+        };
+        let data = decompress(CompressionType::Gzip, &request.metrics, 1 << 16).expect("gzip");
+        let has = |part: &[u8]| data.windows(part.len()).any(|window| window == part);
+        assert!(has(SENT.as_bytes()) && !has(b"record.send.rate"), "{data:?}");
+        assert!(has(&[&[0x21][..], &records.to_le_bytes()].concat()), "{records}: {data:?}");
+        assert_eq!(request.client_instance_id, INSTANCE);
+        let _ = answer.send(Answer::Push(code));
+        (request.subscription_id, request.terminating)
+    }
+
+    fn send_records(&self, count: u64) {
+        self.cluster.meters().expect("on").count(ClientKind::Producer, "record.send", count);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_sent_unless_client_and_broker_both_want_it() {
+    for (kind, pushes, takes_metrics, refusal) in [
+        (ClientKind::Producer, None, false, Some(ErrorKind::Unsupported)),
+        (ClientKind::Producer, Some("false"), true, Some(ErrorKind::InvalidArgument)),
+        (ClientKind::Admin, None, true, Some(ErrorKind::InvalidArgument)),
+        (ClientKind::Admin, Some("true"), true, None),
+        (ClientKind::Consumer, None, true, None),
+    ] {
+        let mut scene = Scene::new(kind, pushes, takes_metrics).await;
+        let asked = scene.next().await;
+        assert_eq!(asked.is_some(), refusal.is_none(), "{kind:?} {pushes:?}");
+        assert_eq!(scene.cluster.meters().is_some(), refusal.is_none());
+        let error = scene.cluster.client_instance_id(INTERVAL).await.expect_err("no answer");
+        assert_eq!(error.kind(), refusal.unwrap_or(ErrorKind::Timeout));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_record_is_pushed_once_through_refusals_and_up_to_the_close() {
+    let mut scene = Scene::subscribed().await;
+    let began = Instant::now();
+    scene.send_records(5);
+    assert_eq!(scene.take_push(5.0, ErrorCode::None).await, (1, false));
+    let first = began.elapsed();
+    assert!((INTERVAL / 2..=INTERVAL * 3 / 2).contains(&first), "{first:?}");
+    scene.send_records(3);
+    scene.take_push(3.0, ErrorCode::UnknownSubscriptionId).await;
+    assert_eq!(scene.subscribe(2, &[SENT]).await, INSTANCE);
+    assert_eq!(began.elapsed(), first + INTERVAL, "it asks at once");
+    scene.send_records(4);
+    assert_eq!(scene.take_push(7.0, ErrorCode::None).await, (2, false));
+    scene.send_records(2);
+    let cluster = scene.cluster.clone();
+    let ((), last) = tokio::join!(cluster.close(), scene.take_push(2.0, ErrorCode::None));
+    assert_eq!(last, (2, true));
+    assert!(scene.next().await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_that_is_asked_for_nothing_measures_nothing_and_closes_at_once() {
+    let mut scene = Scene::new(ClientKind::Producer, None, true).await;
+    scene.subscribe(1, &[]).await;
+    let began = Instant::now();
+    assert_eq!(scene.subscribe(1, &[]).await, INSTANCE);
+    assert!(scene.cluster.meters().is_none());
+    scene.cluster.close().await;
+    assert_eq!(began.elapsed(), INTERVAL);
+    assert!(scene.next().await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_push_passes_a_long_poll_and_a_silent_broker_does_not_hold_up_the_close() {
+    let mut scene = Scene::subscribed().await;
+    let connection = scene.cluster.connection(&Target::Any).await.expect("open");
+    let _poll = connection.start(&ListGroupsRequest::default(), 0).await.expect("queued");
+    let _unanswered = scene.next().await.expect("the long poll");
+    let began = Instant::now();
+    scene.cluster.close().await;
+    assert_eq!(began.elapsed(), CLOSE_WAIT);
+    let last = scene.next().await.map(|(request, _)| request);
+    assert!(matches!(last, Some(RequestBody::PushTelemetry(push)) if push.terminating));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pushes_go_on_after_a_lost_connection_and_end_with_a_refusal_or_the_cluster() {
+    let mut scene = Scene::subscribed().await;
+    scene.send_records(1);
+    drop(scene.next().await.expect("a push"));
+    scene.send_records(6);
+    scene.take_push(6.0, ErrorCode::InvalidRecord).await;
+    assert!(scene.next().await.is_none() && scene.cluster.meters().is_none());
+
+    let Scene { cluster, mut asked } = Scene::subscribed().await;
+    drop(cluster);
+    assert!(asked.recv().await.is_none(), "its connection has ended");
+}

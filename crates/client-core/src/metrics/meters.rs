@@ -1,0 +1,208 @@
+//! Pure. Counts and times of a client, under the names that Kafka's Java client pushes them by.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_wire::ApiKey;
+
+/// The kind of a client, which begins the names of its metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum ClientKind {
+    /// A producer.
+    Producer,
+    /// A consumer.
+    Consumer,
+    /// An admin client.
+    Admin,
+}
+
+/// A metric's name behind the prefix of its client, and without its ending.
+type Name = (ClientKind, &'static str);
+
+/// Counts at one moment.
+pub(crate) type Totals = BTreeMap<Name, u64>;
+
+/// The measurements of the clients that share a cluster.
+#[derive(Debug, Default)]
+pub struct Meters {
+    totals: Totals,
+    samples: BTreeMap<Name, Samples>,
+    /// Times of requests by the broker's address.
+    latencies: BTreeMap<String, Samples>,
+    levels: BTreeMap<Name, usize>,
+}
+
+/// Values since the last reading.
+#[derive(Clone, Copy, Debug, Default)]
+struct Samples {
+    count: f64,
+    sum: f64,
+    max: f64,
+}
+
+/// One value that is pushed.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Point {
+    pub(crate) name: String,
+    pub(crate) node_id: Option<i32>,
+    pub(crate) value: f64,
+    /// It only rises; the others are gauges.
+    pub(crate) is_sum: bool,
+}
+
+impl Meters {
+    /// Adds to `NAME.total` and `NAME.rate`.
+    pub fn count(&mut self, client: ClientKind, name: &'static str, count: u64) {
+        *self.totals.entry((client, name)).or_default() += count;
+    }
+
+    /// Adds a value, zero or more, to `NAME.avg` and `NAME.max`.
+    pub fn sample(&mut self, client: ClientKind, name: &'static str, value: f64) {
+        self.samples.entry((client, name)).or_default().add(value);
+    }
+
+    /// Sets `NAME`.
+    pub fn set(&mut self, client: ClientKind, name: &'static str, level: usize) {
+        self.levels.insert((client, name), level);
+    }
+
+    /// Measures a request that the broker at `address` has answered.
+    pub(super) fn answered(
+        &mut self,
+        client: ClientKind,
+        address: &str,
+        api: ApiKey,
+        took: Duration,
+    ) {
+        let took_ms = took.as_secs_f64() * 1_000.0;
+        self.count(client, "response", 1);
+        match self.latencies.get_mut(address) {
+            Some(samples) => samples.add(took_ms),
+            None => self.latencies.entry(address.to_owned()).or_default().add(took_ms),
+        }
+        let (count, time) = match api {
+            ApiKey::Produce => {
+                return self.sample(ClientKind::Producer, "request.latency", took_ms);
+            }
+            // Its commits are for others.
+            _ if client == ClientKind::Admin => return,
+            ApiKey::Fetch => ("fetch.manager.fetch", "fetch.manager.fetch.latency"),
+            ApiKey::OffsetCommit => ("coordinator.commit", "coordinator.commit.latency"),
+            ApiKey::JoinGroup => ("coordinator.join", "coordinator.join.time"),
+            ApiKey::SyncGroup => ("coordinator.sync", "coordinator.sync.time"),
+            ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat => {
+                ("coordinator.heartbeat", "coordinator.heartbeat.response.time")
+            }
+            _ => return,
+        };
+        self.count(ClientKind::Consumer, count, 1);
+        self.sample(ClientKind::Consumer, time, took_ms);
+    }
+
+    pub(crate) fn totals(&self) -> &Totals {
+        &self.totals
+    }
+
+    /// The totals, and their rates since they were `before`. With `is_delta` a total is its change since then.
+    pub(crate) fn counts(&self, before: &Totals, elapsed: Duration, is_delta: bool) -> Vec<Point> {
+        let seconds = elapsed.as_secs_f64().max(0.001);
+        let points = self.totals.iter().flat_map(|(name, total)| {
+            let change = total - before.get(name).unwrap_or(&0);
+            let sum = if is_delta { change } else { *total };
+            let sum = Point { is_sum: true, ..Point::gauge(*name, ".total", sum as f64) };
+            [sum, Point::gauge(*name, ".rate", change as f64 / seconds)]
+        });
+        points.collect()
+    }
+
+    /// The levels, and the samples since the last call. `node_at` knows the brokers by their addresses.
+    pub(crate) fn take_gauges(
+        &mut self,
+        client: ClientKind,
+        node_at: impl Fn(&str) -> Option<i32>,
+    ) -> Vec<Point> {
+        let levels = self.levels.iter().map(|(name, level)| Point::gauge(*name, "", *level as f64));
+        let mut points: Vec<Point> = levels.collect();
+        for (name, samples) in std::mem::take(&mut self.samples) {
+            points.extend(samples.points(name));
+        }
+        for (address, samples) in std::mem::take(&mut self.latencies) {
+            if let node_id @ Some(_) = node_at(&address) {
+                let of_node = samples.points((client, "node.request.latency"));
+                points.extend(of_node.map(|point| Point { node_id, ..point }));
+            }
+        }
+        points
+    }
+}
+
+impl Samples {
+    fn add(&mut self, value: f64) {
+        *self = Self { count: self.count + 1.0, sum: self.sum + value, max: self.max.max(value) };
+    }
+
+    fn points(self, name: Name) -> [Point; 2] {
+        [Point::gauge(name, ".avg", self.sum / self.count), Point::gauge(name, ".max", self.max)]
+    }
+}
+
+impl Point {
+    fn gauge((client, name): Name, ending: &str, value: f64) -> Self {
+        let client = match client {
+            ClientKind::Producer => "producer",
+            ClientKind::Consumer => "consumer",
+            ClientKind::Admin => "admin.client",
+        };
+        let name = format!("org.apache.kafka.{client}.{name}{ending}");
+        Self { name, node_id: None, value, is_sum: false }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(points: &[Point]) -> Vec<String> {
+        let line = |point: &Point| {
+            let name = point.name.strip_prefix("org.apache.kafka.").expect("Kafka's prefix");
+            format!("{name} {:?} {}", point.node_id, point.value)
+        };
+        points.iter().map(line).collect()
+    }
+
+    #[test]
+    fn totals_are_changes_or_sums_and_rates_are_of_the_last_interval() {
+        let mut meters = Meters::default();
+        meters.count(ClientKind::Producer, "record.send", 10);
+        let before = meters.totals().clone();
+        meters.count(ClientKind::Producer, "record.send", 6);
+        for (is_delta, total) in [(true, 6), (false, 16)] {
+            let points = meters.counts(&before, Duration::from_secs(2), is_delta);
+            let total = format!("producer.record.send.total None {total}");
+            assert_eq!(lines(&points), [total.as_str(), "producer.record.send.rate None 3"]);
+        }
+    }
+
+    #[test]
+    fn times_of_requests_are_read_once_by_api_and_by_broker() {
+        let mut meters = Meters::default();
+        for (address, seconds) in [("a:1", 1), ("a:1", 3), ("bootstrap:1", 8)] {
+            meters.answered(
+                ClientKind::Consumer,
+                address,
+                ApiKey::Fetch,
+                Duration::from_secs(seconds),
+            );
+        }
+        let mut read = || meters.take_gauges(ClientKind::Consumer, |at| (at == "a:1").then_some(7));
+        let expected = [
+            "consumer.fetch.manager.fetch.latency.avg None 4000",
+            "consumer.fetch.manager.fetch.latency.max None 8000",
+            "consumer.node.request.latency.avg Some(7) 2000",
+            "consumer.node.request.latency.max Some(7) 3000",
+        ];
+        assert_eq!(lines(&read()), expected);
+        assert_eq!(read(), []);
+    }
+}

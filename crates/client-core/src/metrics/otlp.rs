@@ -1,0 +1,113 @@
+//! Pure. Values as OpenTelemetry's `MetricsData` in Protobuf: one resource, one scope, and a metric for each value.
+
+use bytes::Bytes;
+use ottla_wire::Writer;
+
+use super::meters::Point;
+
+// Numbers of fields, named by their message.
+const DATA_RESOURCES: u32 = 1;
+const RESOURCE_DESCRIPTION: u32 = 1;
+const RESOURCE_SCOPES: u32 = 2;
+const DESCRIPTION_ATTRIBUTES: u32 = 1;
+const SCOPE_METRICS: u32 = 2;
+const METRIC_NAME: u32 = 1;
+const METRIC_GAUGE: u32 = 5;
+const METRIC_SUM: u32 = 7;
+/// Of a gauge and of a sum.
+const POINTS: u32 = 1;
+const SUM_TEMPORALITY: u32 = 2;
+const SUM_IS_MONOTONIC: u32 = 3;
+const POINT_START: u32 = 2;
+const POINT_TIME: u32 = 3;
+const POINT_DOUBLE: u32 = 4;
+const POINT_ATTRIBUTES: u32 = 7;
+const ATTRIBUTE_KEY: u32 = 1;
+const ATTRIBUTE_VALUE: u32 = 2;
+const VALUE_TEXT: u32 = 1;
+
+// Temporalities of sums.
+const DELTA: u32 = 1;
+const CUMULATIVE: u32 = 2;
+
+/// The time that sums cover, in milliseconds of the wall clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Period {
+    pub(crate) start_ms: i64,
+    pub(crate) end_ms: i64,
+    /// It begins with the last push, and not with the client.
+    pub(crate) is_delta: bool,
+}
+
+/// Encodes the points of a client that has these attributes.
+pub(crate) fn metrics_data(
+    attributes: &[(&str, String)],
+    points: &[Point],
+    period: Period,
+) -> Bytes {
+    let description = attributes.iter().fold(Fields::new(), |fields, (key, value)| {
+        fields.message(DESCRIPTION_ATTRIBUTES, attribute(key, value))
+    });
+    let scope = points
+        .iter()
+        .fold(Fields::new(), |fields, point| fields.message(SCOPE_METRICS, metric(point, period)));
+    let resource =
+        Fields::new().message(RESOURCE_DESCRIPTION, description).message(RESOURCE_SCOPES, scope);
+    Fields::new().message(DATA_RESOURCES, resource).0.into_bytes()
+}
+
+fn metric(point: &Point, period: Period) -> Fields {
+    let nanoseconds = |ms: i64| ms.max(0).unsigned_abs().saturating_mul(1_000_000);
+    let mut value = Fields::new()
+        .fixed(POINT_TIME, nanoseconds(period.end_ms))
+        .fixed(POINT_DOUBLE, point.value.to_bits());
+    if let Some(id) = point.node_id {
+        value = value.message(POINT_ATTRIBUTES, attribute("node_id", &format!("node-{id}")));
+    }
+    let metric = Fields::new().bytes(METRIC_NAME, point.name.as_bytes());
+    if !point.is_sum {
+        return metric.message(METRIC_GAUGE, Fields::new().message(POINTS, value));
+    }
+    let sum = Fields::new()
+        .message(POINTS, value.fixed(POINT_START, nanoseconds(period.start_ms)))
+        .varint(SUM_TEMPORALITY, if period.is_delta { DELTA } else { CUMULATIVE })
+        .varint(SUM_IS_MONOTONIC, 1);
+    metric.message(METRIC_SUM, sum)
+}
+
+fn attribute(key: &str, value: &str) -> Fields {
+    let value = Fields::new().bytes(VALUE_TEXT, value.as_bytes());
+    Fields::new().bytes(ATTRIBUTE_KEY, key.as_bytes()).message(ATTRIBUTE_VALUE, value)
+}
+
+/// A message that is being written. Each field begins with its number and, in three bits, its wire type.
+struct Fields(Writer);
+
+impl Fields {
+    fn new() -> Self {
+        Self(Writer::contiguous(64))
+    }
+
+    fn varint(mut self, number: u32, value: u32) -> Self {
+        self.0.unsigned_varint(number << 3);
+        self.0.unsigned_varint(value);
+        self
+    }
+
+    fn fixed(mut self, number: u32, value: u64) -> Self {
+        self.0.unsigned_varint((number << 3) | 1);
+        self.0.raw(&value.to_le_bytes());
+        self
+    }
+
+    fn bytes(mut self, number: u32, bytes: &[u8]) -> Self {
+        self.0.unsigned_varint((number << 3) | 2);
+        self.0.unsigned_varint(u32::try_from(bytes.len()).unwrap_or(u32::MAX));
+        self.0.raw(bytes);
+        self
+    }
+
+    fn message(self, number: u32, message: Self) -> Self {
+        self.bytes(number, &message.0.into_bytes())
+    }
+}

@@ -1,0 +1,28 @@
+//! The producer's own metrics, measured by the sender for each request and never for a record.
+
+use std::time::Duration;
+
+use ottla_client_core::metrics::ClientKind::Producer;
+
+use super::batch::SealedBatch;
+use super::sender::Shared;
+
+/// Measures the batches of a request. As in Kafka, records that are sent again count again.
+pub(super) fn shipped(shared: &Shared, batches: &[SealedBatch]) {
+    let Some(mut meters) = shared.cluster.meters() else { return };
+    let now = shared.now();
+    for batch in batches {
+        let records = u64::from(batch.count.unsigned_abs());
+        meters.count(Producer, "record.send", records);
+        meters.count(Producer, "record.retry", if batch.attempts > 0 { records } else { 0 });
+        meters.sample(Producer, "record.queue.time", now.saturating_sub(batch.created_at) as f64);
+        meters.sample(Producer, "batch.size", batch.bytes.len() as f64);
+    }
+}
+
+/// Measures the time for which a response holds the producer back.
+pub(super) fn throttled(shared: &Shared, time: Duration) {
+    if let Some(mut meters) = shared.cluster.meters() {
+        meters.sample(Producer, "produce.throttle.time", time.as_millis() as f64);
+    }
+}
