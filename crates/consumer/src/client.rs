@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use ottla_client_core::admin::{Admin, OffsetSpec, ResolvedOffset};
+use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{Cluster, Error, PerItem, TopicPartition};
 use ottla_wire::Uuid;
 use tokio::sync::mpsc;
@@ -116,6 +117,8 @@ impl Consumer {
 
     /// Creates a consumer that shares the connections of `cluster`.
     pub fn over(cluster: Cluster, config: ConsumerConfig) -> Consumer {
+        let attributes = [("group_id", config.group_id.as_deref())];
+        cluster.push_metrics(ClientKind::Consumer, &config.client, &attributes);
         let (event_sender, events) = mpsc::channel(EVENTS_MAX);
         let membership = config.group_id.clone().map(|group_id| {
             let member_id = match config.group_protocol {
@@ -184,6 +187,11 @@ impl Consumer {
     /// The consumer's connection to the cluster.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// The id under which brokers know the metrics of this consumer: see [`Cluster::client_instance_id`].
+    pub async fn client_instance_id(&self, timeout: Duration) -> Result<Uuid, Error> {
+        self.cluster.client_instance_id(timeout).await
     }
 
     /// Assigns these partitions, without group management. Partitions that were assigned before keep their position.

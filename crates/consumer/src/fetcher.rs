@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ottla_client_core::admin::IsolationLevel;
 use ottla_client_core::cluster::MetadataImage;
+use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{ApiError, Cluster, Error, Target, TopicPartition};
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::messages::{FetchRequest, FetchResponse};
@@ -50,6 +51,8 @@ pub(super) struct Fetcher {
     in_flight: HashSet<i32>,
     waiting: VecDeque<Fetched>,
     options: ReadOptions,
+    /// Records that were returned since the last step, for the metrics.
+    taken: u64,
 }
 
 impl Fetcher {
@@ -66,12 +69,19 @@ impl Fetcher {
             in_flight: HashSet::new(),
             waiting: VecDeque::new(),
             options: ReadOptions { check_crcs: config.check_crcs, committed_only },
+            taken: 0,
         }
     }
 
     /// Sends a request to each broker that has none in flight and no records waiting. With records of one partition
     /// waiting, a long poll for the broker's empty partitions would delay the next fetch of that one.
     pub(super) fn send(&mut self, positions: &Positions, config: &ConsumerConfig) {
+        let taken = std::mem::take(&mut self.taken);
+        if let Some(mut meters) = self.cluster.meters() {
+            meters.count(ClientKind::Consumer, "fetch.manager.records.consumed", taken);
+            let assigned = positions.iter().count();
+            meters.set(ClientKind::Consumer, "coordinator.assigned.partitions", assigned);
+        }
         let (image, now) = (self.cluster.metadata(), Instant::now());
         let mut busy = self.in_flight.clone();
         let mut by_node: BTreeMap<i32, BTreeMap<TopicPartition, RequestedPartition>> =
@@ -199,6 +209,7 @@ impl Fetcher {
             }
         }
         self.waiting.extend(paused);
+        self.taken += records.len() as u64;
         Ok(records)
     }
 
