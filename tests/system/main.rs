@@ -24,10 +24,12 @@
 //! - `schemas`: registries that end, hang and lose their brokers
 //! - `permissions`: ACLs
 //! - `quotas`: rates of clients, partitions and connections; `credentials`: users and tokens of a cluster
+//! - `client_metrics`: metrics of clients, on the page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and a log on a full disk
 //! - `commands`: the command line as people type it; `windowed_keys`: counts of Kafka Streams on the console
 
 mod beside;
+mod client_metrics;
 mod cluster;
 mod commands;
 mod connections;

@@ -69,6 +69,7 @@ public final class JavaClients {
         Transactions.tests(judge, cluster);
         ShareConsumers.tests(judge, cluster);
         underLoad(judge);
+        PushedMetrics.tests(judge, cluster);
         int failed = judge.run(arguments.length > 0 ? arguments[0] : "");
         System.exit(failed == 0 ? 0 : 1);
     }

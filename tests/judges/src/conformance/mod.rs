@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Result;
-use tooling::{Clients, Entry, Report, cache_folder};
+use tooling::{Clients, Entry, Report, cache_folder, free_port};
 
 pub use server::{Against, Server};
 use suites::{Outcome, Suite};
@@ -108,7 +108,12 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 fn judge(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>) -> Result<Entry> {
     let begun = Instant::now();
     let against = &options.against;
-    let server = Server::start(against, clients, options.durability.setting(against))?;
+    let mut settings = options.durability.setting(against).to_owned();
+    if suite == Suite::Java && *against == Against::Ottla {
+        // Its clients look for their own metrics there.
+        settings.push_str(&format!("ottla.http.listener=127.0.0.1:{}\n", free_port()?));
+    }
+    let server = Server::start(against, clients, &settings)?;
     println!("conformance: {suite} against {against} at {}", server.bootstrap());
     let mut outcome = suite.run(clients, against, server.bootstrap(), choice);
     if !server.alive() {

@@ -245,7 +245,8 @@ fn ottla(binary: &Path, place: &Place, settings: &str) -> Result<Command> {
 }
 
 fn kafka(clients: &Clients, place: &Place, settings: &str) -> Result<Command> {
-    let jars = clients.jars()?;
+    let has_reporter = settings.contains("metric.reporters=");
+    let jars = if has_reporter { clients.classes(&["reporter"])? } else { clients.jars()? };
     let properties = place.folder.join("server.properties");
     fs::write(&properties, settings)?;
     let formatted = java(&jars)

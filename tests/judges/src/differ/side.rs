@@ -140,7 +140,14 @@ impl Side {
         if received == Received::Closed {
             self.begun.remove(&step.connection);
         }
-        Ok(Answer::read(received, step.api, step.version, step.correlation_id.unwrap_or(id)))
+        let mut answer =
+            Answer::read(received, step.api, step.version, step.correlation_id.unwrap_or(id));
+        if let Answer::Body(Tree::Struct(fields)) = &mut answer
+            && step.learn.is_empty()
+        {
+            without_instance_hash(fields);
+        }
+        Ok(answer)
     }
 
     /// Remembers what the step wants to be remembered, the ids of topics by their names, and those of
@@ -208,6 +215,21 @@ impl Side {
         let mut reader = Reader::new(&frame);
         decode_response_header(&mut reader, api, version)?;
         Ok(M::decode(&mut reader, version)?)
+    }
+}
+
+/// Takes the hash of the client's instance id out of a subscription id: a side may have drawn that id at random.
+fn without_instance_hash(fields: &mut [(&'static str, Tree)]) {
+    if let [
+        _,
+        _,
+        ("clientInstanceId", Tree::Uuid(instance)),
+        ("subscriptionId", Tree::Integer(id)),
+        ..,
+    ] = fields
+    {
+        let (words, _) = instance.as_bytes().as_chunks::<4>();
+        words.iter().for_each(|word| *id ^= i64::from(i32::from_be_bytes(*word)));
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod batches;
+mod client_metrics;
 mod cluster;
 mod configs;
 mod create_topics;
@@ -65,6 +66,7 @@ pub fn all() -> Vec<Case> {
         groups::expiry::cases(FORGETFUL),
         groups::expiry::cases(LINGERING),
         transactions::worn_out(),
+        client_metrics::cases(),
         access::cases(),
     ];
     subjects.into_iter().flatten().collect()

@@ -4,7 +4,7 @@ mod brokers;
 mod describe;
 mod legacy;
 mod others;
-mod terms;
+pub mod terms;
 mod topics;
 
 use crate::differ::book::Case;
