@@ -1,5 +1,6 @@
 //! Topologies: sources, processors, sinks and stores, connected by their names.
 
+mod copartition;
 mod describe;
 mod groups;
 mod java_tree;

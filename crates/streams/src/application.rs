@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use crate::errors::{failed, failed_records, streams};
 use crate::global::{self, GlobalStores};
+use crate::group_member;
 use crate::listeners::Listeners;
 use crate::settings::Settings;
 use crate::sources::KnownSources;
@@ -72,6 +73,9 @@ pub(crate) struct Application {
 impl Application {
     pub fn new(topology: Topology, config: StreamsConfig) -> Result<Self> {
         let settings = Settings::read(&config)?;
+        if settings.has_streams_group {
+            group_member::check(&topology, &settings)?;
+        }
         settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let runtime = Handle::try_current()
             .map_err(|_| streams("KafkaStreams must be created inside a tokio runtime"))?;

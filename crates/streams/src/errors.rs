@@ -59,6 +59,7 @@ fn is_migration(error: &ClientError) -> bool {
             Some(
                 ErrorCode::IllegalGeneration
                     | ErrorCode::UnknownMemberId
+                    | ErrorCode::StaleMemberEpoch
                     | ErrorCode::RebalanceInProgress
                     | ErrorCode::ProducerFenced
                     | ErrorCode::InvalidProducerEpoch
@@ -117,6 +118,7 @@ mod tests {
                 ErrorKind::TaskMigrated,
             ),
             (ErrorCode::InvalidTxnState.into(), ErrorKind::TaskMigrated, ErrorKind::TaskMigrated),
+            (ErrorCode::StaleMemberEpoch.into(), ErrorKind::TaskMigrated, ErrorKind::TaskMigrated),
             (
                 of_transaction(ErrorCode::TopicAuthorizationFailed.into()),
                 ErrorKind::Streams,

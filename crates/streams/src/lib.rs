@@ -27,7 +27,7 @@
 //! - `streams`, `state`: the public type, its states
 //! - `queries`, `metadata`, `meters`: stores of a running instance, its threads and tasks, its metrics
 //! - `settings`, `warnings`, `errors`: Kafka's keys, those without effect, failures of the clients
-//! - `task_assignor`: tasks of each member of the application's group
+//! - `task_assignor`: tasks of each member of a classic group; `group_member`: topology and identity for a streams group
 //! - `task_timeout`: outages of the cluster, and the limit for operations that do not succeed
 //! - `topics`: repartition topics and changelogs in the cluster; `sources`: topics as they were at the beginning
 //! - `global`: global stores
@@ -38,6 +38,7 @@
 mod application;
 mod errors;
 mod global;
+mod group_member;
 mod listeners;
 mod metadata;
 mod meters;
@@ -61,6 +62,10 @@ pub use queries::*;
 pub use settings::KEY_PREFIXES;
 pub use state::State;
 pub use streams::{CloseOptions, ExceptionResponse, KafkaStreams};
+
+// The topologies of the integration tests, which unit tests use too, name the crate as its users do.
+#[cfg(test)]
+extern crate self as ottla_streams;
 
 /// Compiles the examples of the manual's page.
 #[cfg(doctest)]

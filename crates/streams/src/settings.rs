@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ottla_client::admin::IsolationLevel;
-use ottla_client::consumer::OffsetReset;
+use ottla_client::consumer::{GroupProtocol, OffsetReset};
 use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig};
 use ottla_streams_core::assignor::{AssignmentConfig, RackAwareStrategy, RackAwareness};
 use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig};
 
-use crate::warnings::ClientWarnings;
+use crate::warnings::{ClientWarnings, left_to_the_brokers};
 
 /// Prefixes of keys that are meant for one of the clients, or for internal topics, alone.
 pub const KEY_PREFIXES: [&str; 7] = [
@@ -34,6 +34,8 @@ pub(crate) struct Settings {
     pub client_id: Option<String>,
     pub threads: usize,
     pub exactly_once: bool,
+    /// True with `group.protocol=streams`: the brokers assign the tasks and create the internal topics.
+    pub has_streams_group: bool,
     pub commit_interval: Duration,
     pub poll: Duration,
     /// Records of a partition that wait at most before it is paused.
@@ -85,11 +87,7 @@ impl Settings {
         }
         config.check()?;
         let protocol = config.get("group.protocol").unwrap_or_default();
-        if protocol.trim().eq_ignore_ascii_case("streams") {
-            return Err(refused(
-                "group.protocol=streams is not supported yet: set group.protocol=classic, or leave it out",
-            ));
-        }
+        let has_streams_group = protocol.trim().eq_ignore_ascii_case("streams");
         config.task_assignor()?;
         let exactly_once = exactly_once(config);
         let milliseconds = |key: &str| {
@@ -109,13 +107,20 @@ impl Settings {
         let producer = producer(config, exactly_once, &mut warnings)?;
         let admin = admin(config, &mut warnings)?;
         let mut consumer = |own: &str| consumer(config, own, exactly_once, &mut warnings);
-        let (main, restore) = (consumer("main.consumer.")?, consumer("restore.consumer.")?);
+        let (mut main, restore) = (consumer("main.consumer.")?, consumer("restore.consumer.")?);
         let global = consumer("global.consumer.")?;
+        let mut warnings = warnings.finish(config);
+        if has_streams_group {
+            // A member of a streams group has its id and its epoch in the way of this protocol.
+            main.group_protocol = GroupProtocol::Consumer;
+            warnings.extend(left_to_the_brokers(config));
+        }
         Ok(Self {
             application_id: config.application_id().to_owned(),
             client_id: config.get("client.id").filter(|id| !id.is_empty()).map(str::to_owned),
             threads: count("num.stream.threads", 0)?,
             exactly_once,
+            has_streams_group,
             commit_interval,
             poll: milliseconds("poll.ms")?,
             buffered_records: count("buffered.records.per.partition", 1)?,
@@ -180,7 +185,7 @@ impl Settings {
                 ..global
             },
             producer,
-            warnings: warnings.finish(config),
+            warnings,
         })
     }
 }
@@ -337,9 +342,24 @@ mod tests {
     }
 
     #[test]
+    fn settings_that_a_streams_group_leaves_to_the_brokers_are_named() {
+        let own = [
+            ("num.standby.replicas", "1"),
+            ("max.warmup.replicas", "3"),
+            ("main.consumer.session.timeout.ms", "9000"),
+            ("rack.aware.assignment.strategy", "none"),
+        ];
+        assert!(read(&own).expect("valid").warnings.is_empty());
+        let settings = read(&[&own[..], &[("group.protocol", "STREAMS")]].concat()).expect("valid");
+        assert!(settings.has_streams_group);
+        let named = own.map(|(key, _)| settings.warnings.iter().any(|text| text.contains(key)));
+        assert_eq!(named, [true, true, true, false], "{:?}", settings.warnings);
+    }
+
+    #[test]
     fn invalid_settings_are_refused() {
         let refusals = [
-            ("group.protocol", "streams"),
+            ("group.protocol", "consumer"),
             ("processing.guarantee", "exactly_once"),
             ("num.stream.threads", "many"),
             ("commit.interval.ms", "-1"),

@@ -6,7 +6,22 @@ use ottla_client::config::{Warning, keys::all};
 use ottla_java::similar::nearest;
 use ottla_settings::Effect;
 use ottla_streams_core::StreamsConfig;
-use ottla_streams_core::config::keys::KEYS;
+use ottla_streams_core::config::keys::{KEYS, find};
+
+/// Keys that a streams group leaves to the brokers, each with the group's key that takes its place, if there is one.
+const LEFT_TO_THE_BROKERS: [(&str, Option<&str>); 11] = [
+    ("acceptable.recovery.lag", None),
+    ("heartbeat.interval.ms", Some("streams.heartbeat.interval.ms")),
+    ("max.warmup.replicas", None),
+    ("num.standby.replicas", Some("streams.num.standby.replicas")),
+    ("probing.rebalance.interval.ms", None),
+    ("rack.aware.assignment.non_overlap_cost", None),
+    ("rack.aware.assignment.strategy", None),
+    ("rack.aware.assignment.tags", Some("streams.rack.aware.assignment.tags")),
+    ("rack.aware.assignment.traffic_cost", None),
+    ("session.timeout.ms", Some("streams.session.timeout.ms")),
+    ("task.assignor.class", Some("streams.assignor.name")),
+];
 
 /// Warnings of the clients about their properties.
 #[derive(Default)]
@@ -57,4 +72,22 @@ impl ClientWarnings {
             });
         without_effect.chain(unknown).collect()
     }
+}
+
+/// Warnings about settings of the classic protocol that differ from their defaults, for `group.protocol=streams`.
+pub(crate) fn left_to_the_brokers(config: &StreamsConfig) -> Vec<String> {
+    let warnings = config.settings().filter_map(|(key, value)| {
+        let prefixes = ["consumer.", "main.consumer."];
+        let name = prefixes.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
+        let (_, of_group) = LEFT_TO_THE_BROKERS.iter().find(|(left, _)| *left == name)?;
+        if find(name).is_some_and(|known| known.default == Some(value.trim())) {
+            return None;
+        }
+        let hint = of_group.map(|own| format!("; hint: set {own} for the group with kafka-configs.sh"));
+        Some(format!(
+            "the configuration '{key}' does not apply to the group: with group.protocol=streams the brokers decide{}",
+            hint.unwrap_or_default()
+        ))
+    });
+    warnings.collect()
 }

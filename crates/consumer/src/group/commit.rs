@@ -40,7 +40,7 @@ pub(crate) async fn commit(
     let mut retry = cluster.retry("OffsetCommit");
     loop {
         // With the consumer protocol the member epoch may have changed since the last attempt.
-        let metadata = membership.metadata();
+        let metadata = membership.committer().ok_or(Error::CommitFailed)?;
         let newest = if give_ids(&mut topics, &cluster.metadata()) { BY_ID } else { BY_ID - 1 };
         let build = |version| OffsetCommitRequest {
             group_id: metadata.group_id.clone(),

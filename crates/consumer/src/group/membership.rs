@@ -33,12 +33,15 @@ struct State {
     metadata: GroupMetadata,
     rejoin_reason: Option<RejoinReason>,
     polled_at: Instant,
+    /// True if offsets are committed only as a member, although the consumer assigns its partitions itself.
+    commits_as_member: bool,
 }
 
 impl Membership {
     /// A consumer outside the group; `member_id` is empty with the classic protocol.
     pub(crate) fn new(protocol: GroupProtocol, metadata: GroupMetadata) -> Self {
-        let state = State { metadata, rejoin_reason: None, polled_at: Instant::now() };
+        let polled_at = Instant::now();
+        let state = State { metadata, rejoin_reason: None, polled_at, commits_as_member: false };
         Self { protocol, state: Mutex::new(state) }
     }
 
@@ -48,6 +51,17 @@ impl Membership {
 
     pub(crate) fn target(&self) -> Target {
         Target::Group(self.state.lock().metadata.group_id.clone())
+    }
+
+    /// Has commits fail while the consumer is outside the group: a group without members would take them.
+    pub(crate) fn commit_only_as_member(&self) {
+        self.state.lock().commits_as_member = true;
+    }
+
+    /// Identity to commit with; `None` if the consumer may not commit.
+    pub(crate) fn committer(&self) -> Option<GroupMetadata> {
+        let state = self.state.lock();
+        (!state.commits_as_member || state.metadata.generation >= 0).then(|| state.metadata.clone())
     }
 
     /// Records a successful join.

@@ -72,7 +72,7 @@ pub const KEYS: &[Key] = &[
     Key::new("ensure.explicit.internal.resource.naming", Boolean, "Refuses internal topics with made-up names.")
         .or("false"),
     Key::new("errors.dead.letter.queue.topic.name", Text, "Topic for records that failed."),
-    Key::new("group.protocol", Text, "Protocol of the application's group; `streams` is not served.")
+    Key::new("group.protocol", Text, "Protocol of the application's group; with `streams` the brokers assign.")
         .or("classic").rule(OneOfAnyCase(&["STREAMS", "CLASSIC"])),
     Key::new("log.summary.interval.ms", Long, "Time between two summaries in the log; 0 or less: none.")
         .or("120000"),

@@ -241,6 +241,7 @@ impl StoreBuilder {
         self.0.is_logged = true;
         let configs = configs.into_iter().map(|(key, value)| (key.into(), value.into()));
         self.0.changelog_configs = configs.collect();
+        self.0.is_uncompacted = false;
         self
     }
 
@@ -271,6 +272,8 @@ pub(crate) struct StoreSpec {
     pub is_logged: bool,
     /// Configuration of the changelog's topic that goes over that of the settings.
     pub changelog_configs: BTreeMap<String, String>,
+    /// True if a streams group has the changelog created with `cleanup.policy=delete`: no key of the store comes twice.
+    pub is_uncompacted: bool,
     /// Tells a store that is declared twice from one that is added twice.
     pub identity: Arc<()>,
 }
@@ -287,6 +290,7 @@ impl StoreSpec {
             is_cached: false,
             is_logged: true,
             changelog_configs: BTreeMap::new(),
+            is_uncompacted: matches!(supplier.shape, Shape::Window { duplicates: true, .. }),
             identity: Arc::default(),
         }
     }

@@ -87,7 +87,7 @@ impl TaskPlan {
 }
 
 /// Configuration of repartition topics.
-fn repartition_configs() -> BTreeMap<String, String> {
+pub(super) fn repartition_configs() -> BTreeMap<String, String> {
     let configs = [
         ("cleanup.policy", "delete"),
         ("message.timestamp.type", "CreateTime"),

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use regex::Regex;
 
+use super::partitions::repartition_configs;
 use super::{NodeKind, NodeSpec, SourceSpec, StoreEntry, Topology, compiled};
 use crate::config::StreamsConfig;
 use crate::dsl::{AutoOffsetReset, TopicSelection};
 use crate::error::Result;
-use crate::store::Shape;
+use crate::store::{Shape, StoreSpec};
 use crate::task::Destination;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -77,6 +78,31 @@ impl Topology {
                 continue;
             }
             found.push(self.topics_of(i32::try_from(id).unwrap_or(i32::MAX), &nodes, config)?);
+        }
+        Ok(found)
+    }
+
+    /// Configuration of each repartition topic and changelog, as a member of a streams group tells it to the brokers. Kafka
+    /// Streams also has one for a topic that the application reads and uses as a changelog, though nobody creates that.
+    pub fn internal_topic_configs(
+        &self,
+        config: &StreamsConfig,
+    ) -> Result<BTreeMap<Arc<str>, BTreeMap<String, String>>> {
+        let mut found = BTreeMap::new();
+        for topic in self.internal_topics.keys() {
+            let mut configs = repartition_configs();
+            configs.extend(topic_settings(config));
+            found.insert(self.decorated(topic, config), configs);
+        }
+        for store in self.stores.iter().filter(|store| !store.is_global) {
+            let Some(Changelog { topic, configs, .. }) = changelog(store, config)? else {
+                continue;
+            };
+            let mut configs = configs.map_or_else(|| default_configs(&store.spec, config), Ok)?;
+            if store.spec.is_uncompacted && !store.spec.is_timestamped {
+                configs.insert("cleanup.policy".to_owned(), "delete".to_owned());
+            }
+            found.insert(topic, configs);
         }
         Ok(found)
     }
@@ -192,6 +218,21 @@ fn changelog(store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Change
     if !spec.is_logged {
         return Ok(None);
     }
+    let mut configs = default_configs(spec, config)?;
+    configs.extend(spec.changelog_configs.clone());
+    let topic = format!("{}-{}-changelog", config.application_id(), spec.name).into();
+    Ok(Some(Changelog { store: name, topic, configs: Some(configs) }))
+}
+
+/// Settings for all internal topics, without their prefix.
+fn topic_settings(config: &StreamsConfig) -> impl Iterator<Item = (String, String)> {
+    config
+        .settings()
+        .filter_map(|(key, value)| Some((key.strip_prefix("topic.")?.to_owned(), value.to_owned())))
+}
+
+/// Configuration of a changelog, before that of the store itself.
+fn default_configs(spec: &StoreSpec, config: &StreamsConfig) -> Result<BTreeMap<String, String>> {
     let policy = match spec.shape {
         Shape::Window { .. } | Shape::Session { .. } => "compact,delete",
         _ => "compact",
@@ -200,9 +241,7 @@ fn changelog(store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Change
         ("cleanup.policy".to_owned(), policy.to_owned()),
         ("message.timestamp.type".to_owned(), "CreateTime".to_owned()),
     ]);
-    configs.extend(config.settings().filter_map(|(key, value)| {
-        Some((key.strip_prefix("topic.")?.to_owned(), value.to_owned()))
-    }));
+    configs.extend(topic_settings(config));
     // How long records are kept follows from the store, unless the store's own configuration says something else.
     match spec.shape {
         Shape::Window { retention, .. } | Shape::Session { retention, .. } => {
@@ -216,7 +255,5 @@ fn changelog(store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Change
         }
         _ => {}
     }
-    configs.extend(spec.changelog_configs.clone());
-    let topic = format!("{}-{}-changelog", config.application_id(), spec.name).into();
-    Ok(Some(Changelog { store: name, topic, configs: Some(configs) }))
+    Ok(configs)
 }

@@ -10,7 +10,7 @@
 //! - `tasks`: running tasks, and records that wait for them
 //! - `output`: the producer, with its transactions
 //! - `restore`: stores out of their changelogs
-//! - `rebalance`: tasks that come and go
+//! - `rebalance`: tasks that come and go in a classic group; `streams_group`: in a group whose brokers assign them
 //! - `offset_metadata`: times that are committed with the offsets
 
 mod assignment;
@@ -19,6 +19,7 @@ mod offset_metadata;
 mod output;
 mod rebalance;
 mod restore;
+mod streams_group;
 mod tasks;
 mod worker;
 

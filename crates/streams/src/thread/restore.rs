@@ -217,6 +217,13 @@ impl Restorer {
         self.changelogs.values().any(|(owner, _)| *owner == task)
     }
 
+    /// Records that the stores of a task lack; none unless its changelogs are being read.
+    pub fn lag(&self, task: TaskId) -> Option<i64> {
+        let own = self.changelogs.iter().filter(|(_, (owner, _))| *owner == task);
+        let lags = own.map(|(partition, _)| self.consumer.lag(partition));
+        lags.sum::<Option<i64>>().filter(|_| self.is_restoring(task))
+    }
+
     /// True while an active task waits for its stores.
     pub fn is_urgent(&self) -> bool {
         self.changelogs.values().any(|(_, part)| part.end.is_some())

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use ottla_client::cluster::MetadataImage;
 use ottla_client::consumer::OffsetReset;
+use ottla_client::consumer::group::StreamsGroupView;
 use ottla_client::{Consumer, ConsumerRecord, ErrorCode, TopicPartition};
 use ottla_streams_core::assignor::JVM_MEMBERS;
 use ottla_streams_core::dsl::AutoOffsetReset;
@@ -22,6 +23,7 @@ use super::backlog::Backlog;
 use super::output::Output;
 use super::rebalance::{Listener, Shared};
 use super::restore::Restorer;
+use super::streams_group::{self, StreamsGroup};
 use super::tasks::Turn;
 use crate::application::Application;
 use crate::errors::failed;
@@ -44,6 +46,8 @@ pub(super) struct Worker<'a> {
     pub handle: &'a Arc<ThreadHandle>,
     pub shared: Arc<Shared>,
     pub consumer: Consumer,
+    /// Membership with `group.protocol=streams`. Without it the consumer is the member, by its subscription.
+    pub streams_group: Option<StreamsGroup>,
     pub restorer: Restorer,
     pub backlog: Backlog,
     pub subtopologies: Vec<SubtopologyTopics>,
@@ -71,9 +75,18 @@ pub(super) struct Worker<'a> {
     spare: Vec<Vec<ProducerRecord>>,
 }
 
+/// Outcome of the wait with which a turn begins.
+enum Polled {
+    Records(Vec<ConsumerRecord>),
+    /// A classic group has assigned tasks.
+    Assignment,
+    /// The coordinator of a streams group has answered.
+    Heartbeat(Box<StreamsGroupView>),
+}
+
 /// Answer of the group to a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Committed {
+pub(super) enum Committed {
     /// It has the offsets.
     Done,
     /// It rebalances, and takes no offsets meanwhile.
@@ -107,12 +120,17 @@ impl<'a> Worker<'a> {
         config.group_instance_id = static_id.map(|id| format!("{id}-{}", handle.index));
         let mut restore = settings.restore_consumer.clone();
         restore.client.client_id = format!("{}-restore-consumer", handle.name);
-        let assignor = Arc::new(TaskAssignor {
-            application: Arc::clone(application),
-            thread: Arc::clone(handle),
-        });
-        let mut consumer =
-            Consumer::with_assignor(config, assignor).map_err(|error| failed(&error))?;
+        let mut consumer = Consumer::new(config).map_err(|error| failed(&error))?;
+        let mut streams_group = None;
+        if settings.has_streams_group {
+            streams_group = Some(StreamsGroup::of(&consumer)?);
+        } else {
+            let assignor = Arc::new(TaskAssignor {
+                application: Arc::clone(application),
+                thread: Arc::clone(handle),
+            });
+            consumer = consumer.assigned_by(assignor).map_err(|error| failed(&error))?;
+        }
         let subtopologies = application.topology.topics(&application.config)?;
         consumer.begin_by(beginnings(application, &subtopologies));
         Ok(Self {
@@ -120,6 +138,7 @@ impl<'a> Worker<'a> {
             handle,
             shared,
             consumer,
+            streams_group,
             restorer: Restorer::new(restore, Arc::clone(application))?,
             backlog: Backlog::default(),
             subtopologies,
@@ -158,12 +177,18 @@ impl<'a> Worker<'a> {
         }
         self.restorer.retain(&BTreeSet::new()).await?;
         self.consumer.unsubscribe().await;
+        if let Some(group) = &mut self.streams_group {
+            group.member.suspend().await;
+        }
         // Forgets the earlier membership: its last assignment, and errors of its callbacks.
         let _ = self.shared.assigned.notified().now_or_never();
         self.shared.error.lock().take();
         self.application.global.ready().await;
         self.shared.output.lock().await.init().await?;
-        self.subscribe().await?;
+        match self.streams_group {
+            Some(_) => self.join_streams_group()?,
+            None => self.subscribe().await?,
+        }
         self.must_join = false;
         Ok(())
     }
@@ -199,8 +224,11 @@ impl<'a> Worker<'a> {
             };
             let Err(error) = outcome else { continue };
             self.application.hinder(Some(&error));
-            if error.message() == JVM_MEMBERS && self.waits_for_the_group().await {
-                // The consumer continues with its attempts to join.
+            if let Some(others) = members_in_the_way(&error)
+                && self.waits_for_the_group(others).await
+            {
+                // A subscribed consumer continues with its attempts to join by itself.
+                self.must_join |= self.streams_group.is_some();
                 continue;
             }
             match error.kind() {
@@ -232,16 +260,15 @@ impl<'a> Worker<'a> {
         let _ = tokio::time::timeout(pause, self.handle.stop.notified()).await;
     }
 
-    /// Lets some time pass before the next attempt to join a group that has members of another kind. False once they have
+    /// Lets some time pass before the next attempt to join a group whose `others` keep this member out. False once they have
     /// been there for longer than the session of a stopped one: Kafka Streams leaves its members behind when it stops.
-    async fn waits_for_the_group(&mut self) -> bool {
+    async fn waits_for_the_group(&mut self, others: &str) -> bool {
         let session = self.application.settings.consumer.session_timeout;
         if self.refused_since.is_none() {
             tracing::warn!(
                 thread = self.handle.name(),
                 session_timeout_ms = session.as_millis(),
-                "the group has members of another kind, such as instances of Kafka Streams for the JVM: this one waits \
-                 until the group has forgotten those that have stopped"
+                "the group has {others}: this one waits until the group has forgotten those that have stopped"
             );
         }
         let since = *self.refused_since.get_or_insert_with(Instant::now);
@@ -258,27 +285,23 @@ impl<'a> Worker<'a> {
             self.restorer.is_urgent() || !is_paused && self.shared.tasks.lock().have_work();
         let timeout = if has_work { Duration::ZERO } else { self.application.settings.poll };
         let begun = Instant::now();
-        let polled = tokio::select! {
-            biased;
-            () = self.handle.stop.notified() => return Ok(()),
-            () = self.shared.assigned.notified() => None,
-            records = self.consumer.poll(timeout) => Some(records.map_err(|error| failed(&error))?),
-        };
-        let records = polled.as_ref().map_or(0, Vec::len) as u64;
+        let Some(polled) = self.poll(timeout).await? else { return Ok(()) };
+        let records = if let Polled::Records(records) = &polled { records.len() as u64 } else { 0 };
         self.handle.meters.poll.record(1, records, begun.elapsed(), self.now());
         if let Some(error) = self.shared.error.lock().take() {
             return Err(error);
         }
         let renewed = self.renewed_partitions();
         match polled {
-            Some(mut records) => {
+            Polled::Records(mut records) => {
                 if !renewed.is_empty() {
                     // They follow an offset of the old topic.
                     records.retain(|record| !renewed.contains(&record.topic_partition()));
                 }
                 self.add_records(records)?;
             }
-            None => self.take_assignment().await?,
+            Polled::Assignment => self.take_assignment().await?,
+            Polled::Heartbeat(view) => self.follow_streams_group(&view).await?,
         }
         if !renewed.is_empty() {
             self.commit_beginnings(renewed, |_| true).await?;
@@ -302,6 +325,29 @@ impl<'a> Worker<'a> {
             self.commit().await?;
         }
         Ok(())
+    }
+
+    /// Waits for records, or for the group. None if the thread is stopped.
+    async fn poll(&mut self, timeout: Duration) -> Result<Option<Polled>> {
+        // A consumer without a subscription refuses to poll while it has no partitions.
+        let can_poll = self.streams_group.as_ref().is_none_or(StreamsGroup::has_partitions);
+        let consumer = &mut self.consumer;
+        let records = async {
+            if can_poll {
+                return consumer.poll(timeout).await.map_err(|error| failed(&error));
+            }
+            tokio::time::sleep(timeout).await;
+            Ok(Vec::new())
+        };
+        Ok(tokio::select! {
+            biased;
+            () = self.handle.stop.notified() => None,
+            () = self.shared.assigned.notified() => Some(Polled::Assignment),
+            view = streams_group::heartbeat(&mut self.streams_group, self.application) => {
+                Some(Polled::Heartbeat(view?))
+            }
+            records = records => Some(Polled::Records(records?)),
+        })
     }
 
     /// Partitions of tasks whose topic was deleted and created again since the last look. The tasks have forgotten the old one.
@@ -417,7 +463,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Commits all that the tasks have processed. Offsets that the group has not taken are left to the next commit.
-    async fn commit(&mut self) -> Result<Committed> {
+    pub async fn commit(&mut self) -> Result<Committed> {
         let begun = Instant::now();
         self.committed_at = begun;
         let offsets = self.shared.commit().await?;
@@ -506,6 +552,11 @@ impl<'a> Worker<'a> {
         };
         self.shared.tasks.lock().clear();
         self.shared.output.lock().await.close(CLOSE_TIMEOUT).await;
+        if let Some(group) = &mut self.streams_group {
+            // The group removes the member by itself if it does not hear of this.
+            let leaving = group.close(self.application.remains_in_group());
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, leaving).await;
+        }
         let closed = match self.application.remains_in_group() {
             true => self.consumer.close_and_remain_in_group(CLOSE_TIMEOUT).await,
             false => self.consumer.close(CLOSE_TIMEOUT).await,
@@ -533,6 +584,18 @@ fn beginnings(
             AutoOffsetReset::Latest => OffsetReset::Latest,
             AutoOffsetReset::None => OffsetReset::None,
         }),
+        _ => None,
+    }
+}
+
+/// Members that an error names as the reason for which this one cannot join. They may have stopped.
+fn members_in_the_way(error: &Error) -> Option<&'static str> {
+    match error.message() {
+        JVM_MEMBERS => {
+            Some("members of another kind, such as instances of Kafka Streams for the JVM")
+        }
+        streams_group::OTHER_PROTOCOL => Some("members with another group.protocol"),
+        streams_group::SAME_INSTANCE_ID => Some("a member with the same group.instance.id"),
         _ => None,
     }
 }

@@ -95,6 +95,29 @@ impl<'a> Application<'a> {
         Ok(kills)
     }
 
+    /// Waits until the instances run, and the members of their streams group whose client ids begin with these words all
+    /// have active tasks.
+    pub fn await_tasks(&mut self, clients: &[&str]) -> Result<()> {
+        let deadline = Instant::now() + STOP_PATIENCE;
+        loop {
+            self.check()?;
+            let members = self.stage.members(self.id);
+            let has_tasks = |client: &&str| {
+                let client = format!(" {client}-StreamThread");
+                members.lines().any(|line| line.contains(&client) && line.contains("ACTIVE"))
+            };
+            if clients.iter().all(has_tasks) && self.instances.iter().all(Instance::is_running) {
+                return Ok(());
+            }
+            ensure!(
+                Instant::now() < deadline,
+                "{clients:?} lack tasks:\n{members}\n{}",
+                self.tail()
+            );
+            thread::sleep(LOOK_AGAIN);
+        }
+    }
+
     /// Waits until all of the input is processed, and nothing comes out any more.
     pub fn settle(&mut self) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;

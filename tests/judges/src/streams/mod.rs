@@ -1,16 +1,18 @@
 //! `cargo xtask streams`: applications on `ottla-streams` beside the same ones on Apache Kafka Streams.
 //!
 //! Both run `tests/conformance/streams` on one cluster, over the same records in disorder, while instances of ours are
-//! killed and started again. Then an application moves between the two with its state.
+//! killed and started again. Then an application moves between the two with its state, and runs on both at once.
 //!
 //! # Layout
 //! - `stage`: the cluster, and the programs
 //! - `application`: instances of an application
 //! - `results`: output topics, compared
 //! - `takeover`: an application that changes sides
+//! - `shared`: instances of both in one streams group
 
 mod application;
 mod results;
+mod shared;
 mod stage;
 mod takeover;
 
@@ -58,6 +60,8 @@ enum Part {
     Takeover,
     /// A group that the brokers assign comes to the results of one that its members do
     Groups,
+    /// Instances of both share a group that the brokers assign, and hand tasks to each other
+    Shared,
 }
 
 /// Runs a part, and tells what was seen.
@@ -66,11 +70,12 @@ type Judge = fn(&Stage, &Options) -> Result<String>;
 /// Runs the parts and fails if one of them did.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let mut counts = Outcome::default();
-    let parts: [(Part, Judge); 4] = [
+    let parts: [(Part, Judge); 5] = [
         (Part::Describe, describe),
         (Part::Results, compare),
         (Part::Takeover, takeover::judge),
         (Part::Groups, groups),
+        (Part::Shared, shared::judge),
     ];
     for (part, judge) in parts {
         if !options.only.is_empty() && !options.only.contains(&part) {

@@ -18,7 +18,8 @@ const PARTITIONS: &str = "4";
 /// Settings of the cluster: groups notice soon that a member was killed.
 const CLUSTER: &str = "group.min.session.timeout.ms=1000\noffsets.topic.num.partitions=5\n\
                        transaction.state.log.num.partitions=5\ntransaction.state.log.replication.factor=1\n\
-                       transaction.state.log.min.isr=1\n";
+                       transaction.state.log.min.isr=1\ngroup.streams.min.heartbeat.interval.ms=500\n\
+                       group.streams.heartbeat.interval.ms=500\n";
 
 /// A cluster with the input topics, and a folder for everything else.
 pub struct Stage {
@@ -120,6 +121,13 @@ impl Stage {
             topic.and(fields.nth(1))?.parse::<i64>().ok()
         });
         Ok((committed, of_input.sum()))
+    }
+
+    /// Members of a streams group with their tasks, one in each line.
+    pub fn members(&self, group: &str) -> String {
+        // The tool fails until the first member has joined.
+        self.tool(&["streams-groups", "--describe", "--members", "--group", group])
+            .unwrap_or_default()
     }
 
     /// True while a transaction is open, such as that of an instance that was killed: nobody reads what lies behind it.

@@ -32,11 +32,16 @@ pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
         application.stop().with_context(turn)?;
         println!("{}: done", turn());
     }
-    let counts = gapless(&results::records(stage, &format!("{MOVED}.words"))?)?;
+    check(stage, MOVED)
+}
+
+/// Compares the results of an application without caches with those of one instance on the JVM that has all the input.
+pub fn check(stage: &Stage, id: &str) -> Result<String> {
+    let counts = gapless(&results::records(stage, &format!("{id}.words"))?)?;
     let mut application = Application::start(stage, Library::Jvm, UNMOVED, 1, &[])?;
     application.settle()?;
     application.stop()?;
-    results::same(&results::read(stage, UNMOVED)?, &results::read(stage, MOVED)?)?;
+    results::same(&results::read(stage, UNMOVED)?, &results::read(stage, id)?)?;
     Ok(format!("{counts} counts without a gap"))
 }
 

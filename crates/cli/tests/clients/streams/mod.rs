@@ -5,6 +5,7 @@ mod patterns;
 mod queries;
 mod restarts;
 mod settings;
+mod streams_group;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Child, Command, Stdio};
@@ -68,14 +69,19 @@ fn config(node: &Node, state: &TempDir, settings: &[(&str, &str)]) -> StreamsCon
 }
 
 async fn node() -> Node {
-    let node = Node::start_with(&[
+    node_with(&[]).await
+}
+
+async fn node_with(more: &[&str]) -> Node {
+    let settings = [
         "group.min.session.timeout.ms=100",
         "transaction.state.log.num.partitions=2",
         "transaction.state.log.replication.factor=1",
         "transaction.state.log.min.isr=1",
         // Some tests write records of 1970.
         "log.retention.ms=-1",
-    ]);
+    ];
+    let node = Node::start_with(&[&settings[..], more].concat());
     node.create("lines", 2).await;
     node.create("words", 1).await;
     node

@@ -6,23 +6,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client_core::cluster::Backoff;
 use ottla_client_core::{ApiError, Cluster, Error, Target};
+use ottla_wire::Message;
 use ottla_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
-use ottla_wire::{ErrorCode, Message};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::Instant;
 
 use super::member::{Member, Partitions, TopicSelection};
 use crate::Event;
 use crate::config::ConsumerConfig;
+use crate::group::heartbeat_loop::{
+    HeartbeatLoop, HeartbeatProtocol, MembershipEnd, leaving_epoch,
+};
 use crate::group::{GroupMetadata, Membership};
 
-/// Member epoch with which a member leaves.
-const LEAVING: i32 = -1;
-/// Member epoch with which a static member leaves and keeps its assignment until it is back.
-const LEAVING_TEMPORARILY: i32 = -2;
 /// First version with regular expressions.
 const REGEX_VERSION: i16 = 1;
 
@@ -32,17 +29,6 @@ const REGEX_UNSUPPORTED: &str = "The cluster does not support regular expression
 const PROTOCOL_UNSUPPORTED: &str = "The cluster does not support the new CONSUMER group protocol. Set \
      group.protocol=classic on the consumer configs to revert to the CLASSIC protocol until the cluster is \
      upgraded.";
-
-/// Reason why a membership ended.
-#[derive(Clone, Debug)]
-pub(crate) enum MembershipEnd {
-    /// The coordinator fenced the member, which may join again.
-    Fenced,
-    /// `max.poll.interval.ms` passed without a poll, so the member left the group.
-    PollTimeout,
-    /// The coordinator refused the member.
-    Refused(Error),
-}
 
 /// Member state that the heartbeat task and polls share.
 pub(crate) struct MemberHandle {
@@ -97,56 +83,24 @@ pub(crate) struct HeartbeatTask {
 impl HeartbeatTask {
     /// Sends heartbeats until the membership ends.
     pub(crate) async fn run(self) {
-        let client = &self.config.client;
-        let backoff = Backoff::new(client.retry_backoff, client.retry_backoff_max);
-        let (mut due, mut failures) = (Instant::now(), 0);
-        let ended = loop {
-            self.wait(due, failures).await;
-            if self.membership.polled_at().elapsed() >= self.config.poll_interval_max {
-                break self.leave_after_poll_timeout().await;
-            }
-            let has_changes = failures == 0 && self.member.state.lock().0.has_unreported_changes();
-            if Instant::now() < due && !has_changes {
-                continue;
-            }
-            match self.send_heartbeat().await {
-                Ok(interval) => {
-                    failures = 0;
-                    due = Instant::now() + interval;
-                }
-                Err(error) => {
-                    // A member stays one while its login is refused; polls return the refusal.
-                    let ended = membership_end(&error).filter(|ended| {
-                        matches!(ended, MembershipEnd::Fenced) || !self.cluster.may_pass(&error)
-                    });
-                    if let Some(ended) = ended {
-                        break ended;
-                    }
-                    tracing::debug!(%error, "heartbeat failed");
-                    self.cluster.suspect(&self.membership.target(), &error);
-                    failures += 1;
-                    let chance = self.cluster.random().next_u64();
-                    due = Instant::now() + backoff.after(failures, chance);
-                }
-            }
+        let heartbeats = HeartbeatLoop {
+            cluster: &self.cluster,
+            config: &self.config,
+            membership: &self.membership,
+            changed: &self.member.changed,
         };
-        self.membership.left();
+        let ended = heartbeats.run(&self).await;
         self.member.state.lock().1 = Some(ended);
         // Wakes a poll that waits for records. If the queue is full, its other events do.
         let _ = self.events.try_send(Event::GroupChanged);
     }
+}
 
-    /// Waits until a heartbeat is due, the member state changes or `max.poll.interval.ms` has passed.
-    async fn wait(&self, due: Instant, failures: u32) {
-        let too_late = self.membership.polled_at() + self.config.poll_interval_max;
-        tokio::select! {
-            () = tokio::time::sleep_until(due.min(too_late)) => {}
-            // After a failure, changes wait for the backoff as well.
-            () = self.member.changed.notified(), if failures == 0 => {}
-        }
+impl HeartbeatProtocol for HeartbeatTask {
+    fn has_unreported_changes(&self) -> bool {
+        self.member.state.lock().0.has_unreported_changes()
     }
 
-    /// Sends one heartbeat; returns the time until the next one.
     async fn send_heartbeat(&self) -> Result<Duration, Error> {
         let metadata = self.membership.metadata();
         let (mut request, is_full) = self.member.state.lock().0.next_heartbeat();
@@ -181,14 +135,14 @@ impl HeartbeatTask {
         Ok(Duration::from_millis(u64::try_from(response.heartbeat_interval_ms).unwrap_or(0)))
     }
 
-    async fn leave_after_poll_timeout(&self) -> MembershipEnd {
-        let metadata = self.membership.metadata();
-        tracing::warn!(
-            group = %metadata.group_id,
-            "max.poll.interval.ms exceeded between two polls, leaving the group"
-        );
-        leave(&self.cluster, &metadata).await;
-        MembershipEnd::PollTimeout
+    async fn leave(&self) {
+        leave(&self.cluster, &self.membership.metadata()).await;
+    }
+
+    fn unsupported(error: &Error) -> &'static str {
+        let serves_older =
+            matches!(error, Error::UnsupportedVersion { detail, .. } if !detail.is_empty());
+        if serves_older { REGEX_UNSUPPORTED } else { PROTOCOL_UNSUPPORTED }
     }
 }
 
@@ -203,28 +157,9 @@ fn assignment(response: &ConsumerGroupHeartbeatResponse) -> Option<Partitions> {
     Some(assigned)
 }
 
-/// End of the membership that an error means; `None` if the next heartbeat may succeed.
-fn membership_end(error: &Error) -> Option<MembershipEnd> {
-    match error.code() {
-        Some(ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId) => {
-            tracing::warn!(%error, "member fenced by the coordinator, will rejoin");
-            Some(MembershipEnd::Fenced)
-        }
-        Some(code @ ErrorCode::UnsupportedVersion) => {
-            let serves_older =
-                matches!(error, Error::UnsupportedVersion { detail, .. } if !detail.is_empty());
-            let message = if serves_older { REGEX_UNSUPPORTED } else { PROTOCOL_UNSUPPORTED };
-            let refusal = ApiError { code, message: Some(message.to_owned()) };
-            Some(MembershipEnd::Refused(refusal.into()))
-        }
-        _ if error.is_retriable() || matches!(error, Error::Timeout { .. }) => None,
-        _ => Some(MembershipEnd::Refused(error.clone())),
-    }
-}
-
 /// Sends the last heartbeat: a dynamic member leaves for good, a static one temporarily.
 pub(crate) async fn leave(cluster: &Cluster, metadata: &GroupMetadata) {
-    let member_epoch = if metadata.instance_id.is_some() { LEAVING_TEMPORARILY } else { LEAVING };
+    let member_epoch = leaving_epoch(metadata);
     let build = |_| ConsumerGroupHeartbeatRequest {
         group_id: metadata.group_id.clone(),
         member_id: metadata.member_id.clone(),

@@ -9,6 +9,7 @@ mod heartbeats;
 mod member;
 mod owned;
 
-pub(crate) use heartbeats::{HeartbeatTask, MemberHandle, MembershipEnd, leave};
+pub(crate) use super::heartbeat_loop::MembershipEnd;
+pub(crate) use heartbeats::{HeartbeatTask, MemberHandle, leave};
 pub(crate) use member::TopicSelection;
 pub(crate) use owned::{Owned, Reconciliation};

@@ -1,0 +1,315 @@
+//! Applications with `group.protocol=streams`: the node assigns their tasks and creates their topics.
+
+use std::sync::Arc;
+
+use ottla_client::wire::messages::streams_group_describe_response::DescribedGroup;
+use ottla_streams::ErrorKind;
+
+use super::*;
+
+const STREAMS: (&str, &str) = ("group.protocol", "streams");
+const EXACTLY_ONCE: (&str, &str) = ("processing.guarantee", "exactly_once_v2");
+/// No commit but that of a task which moves, or of an instance that closes.
+const RARE_COMMITS: (&str, &str) = ("commit.interval.ms", "600000");
+/// Longer than the patience of a test, so that no test passes by a session that times out.
+const LONG_SESSIONS: [&str; 2] =
+    ["group.streams.max.session.timeout.ms=120000", "group.streams.session.timeout.ms=120000"];
+const SHORT_SESSIONS: [&str; 2] =
+    ["group.streams.min.session.timeout.ms=1000", "group.streams.session.timeout.ms=1500"];
+
+async fn node(settings: &[&str]) -> Node {
+    let prompt = [
+        "group.streams.min.heartbeat.interval.ms=100",
+        "group.streams.heartbeat.interval.ms=100",
+        "group.streams.initial.rebalance.delay.ms=0",
+        "group.streams.assignment.interval.ms=0",
+    ];
+    node_with(&[&prompt[..], settings].concat()).await
+}
+
+fn folders<const COUNT: usize>() -> [TempDir; COUNT] {
+    [(); COUNT].map(|()| TempDir::new().expect("a folder"))
+}
+
+async fn described(node: &Node) -> DescribedGroup {
+    let groups = node.admin().describe_streams_groups(&["word-count".to_owned()], false).await;
+    groups.expect("answered").remove(0).1.expect("a streams group").group
+}
+
+/// Reads counts until the instances run, with these numbers of active tasks.
+async fn settle(counts: &mut Counts, wanted: &[(&KafkaStreams, usize)]) {
+    let begun = Instant::now();
+    let found = || wanted.iter().map(|(streams, _)| (streams.state(), tasks(streams).len()));
+    while !found().eq(wanted.iter().map(|(_, count)| (State::Running, *count))) {
+        assert!(begun.elapsed() < PATIENCE, "{:?}", found().collect::<Vec<_>>());
+        counts.read_on().await;
+    }
+}
+
+/// Starts an instance that must end, and returns the error that ended it.
+async fn refusal(topology: &Topology, config: StreamsConfig) -> ottla_streams::Error {
+    let streams = KafkaStreams::new(topology, config).expect("valid");
+    streams.start().expect("started");
+    let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Running));
+    ended.await.expect("in time").expect_err("it cannot run")
+}
+
+fn assert_counted_once(counts: &Counts, total: i64) {
+    for (word, found) in &counts.words {
+        assert_eq!(*found, (1..=total).collect::<Vec<i64>>(), "{word}");
+    }
+}
+
+#[tokio::test]
+async fn tasks_are_committed_before_they_move() {
+    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let mut counts = Counts::of(&node).await;
+    let first = running(&node, &one, &[STREAMS, RARE_COMMITS]).await;
+    let mut total = 0;
+    let mut count_on = async |counts: &mut Counts| {
+        // Each producer chooses a partition.
+        for _ in 0..6 {
+            write(&node, ["a b c d"]).await;
+        }
+        total += 6;
+        counts.read_to(&["a", "b", "c", "d"].map(|word| (word, total))).await;
+    };
+    count_on(&mut counts).await;
+
+    let settings = [STREAMS, RARE_COMMITS, ("num.stream.threads", "3")];
+    let second = running(&node, &two, &settings).await;
+    settle(&mut counts, &[(&first, 1), (&second, 3)]).await;
+    assert_eq!(tasks(&first).union(&tasks(&second)).count(), 4);
+    count_on(&mut counts).await;
+
+    assert!(second.close(PATIENCE).await);
+    count_on(&mut counts).await;
+    assert!(first.close(PATIENCE).await);
+    assert_counted_once(&counts, 18);
+    assert_eq!(described(&node).await.members, []);
+}
+
+#[tokio::test]
+async fn standbys_are_found_by_queries_and_take_over() {
+    let settings = [&LONG_SESSIONS[..], &["group.streams.num.standby.replicas=1"]].concat();
+    let (node, [one, two]) = (node(&settings).await, folders());
+    let settings = |server| [STREAMS, ("application.server", server), ("client.tag.zone", server)];
+    let mut counts = Counts::of(&node).await;
+    let first = running(&node, &one, &settings("first:1")).await;
+    write(&node, ["a b c d e f"; 10]).await;
+    counts.read_to(&[("a", 10), ("f", 10)]).await;
+    let second = running(&node, &two, &settings("second:2")).await;
+    settle(&mut counts, &[(&first, 2), (&second, 2)]).await;
+
+    let (key, begun) = (Value::new("a".to_owned()), Instant::now());
+    let rows = |streams: &KafkaStreams| {
+        let stale = ottla_streams::StoreQueryParameters::from_name("counts").enable_stale_stores();
+        let row = streams.store_with(stale).ok()?.get(&key).ok()??;
+        row.value.get::<i64>().copied()
+    };
+    loop {
+        let found = second.query_metadata_for_key("counts", &key).await.expect("answered");
+        let hosts = found.iter().flat_map(|one| one.standby_hosts.iter().chain([&one.active_host]));
+        let ports: BTreeSet<i32> = hosts.map(|host| host.port).collect();
+        if ports == [1, 2].into() && [&first, &second].map(rows) == [Some(10); 2] {
+            break;
+        }
+        assert!(begun.elapsed() < PATIENCE, "{found:?}");
+        counts.read_on().await;
+    }
+    let members = described(&node).await.members;
+    assert!(members.iter().all(|member| member.client_tags.len() == 1), "{members:?}");
+    assert!(members.iter().any(|member| !member.task_offsets.is_empty()), "{members:?}");
+
+    assert!(first.close(PATIENCE).await);
+    write(&node, ["a b c d e f"]).await;
+    counts.read_to(&["a", "b", "c", "d", "e", "f"].map(|word| (word, 11))).await;
+    assert_counted_once(&counts, 11);
+    while second.metadata_for_all_streams_clients().expect("known").len() != 1 {
+        assert!(begun.elapsed() < PATIENCE);
+        counts.read_on().await;
+    }
+    assert!(second.close(PATIENCE).await);
+}
+
+/// Writes 200 lines more, and reads until half of them are counted.
+async fn count_half(node: &Node, counts: &mut Counts, total: &mut i64) {
+    for _ in 0..10 {
+        write(node, ["a b"; 20]).await;
+    }
+    *total += 200;
+    let half = *total - 100;
+    counts.read_until(|words| words.get("a").and_then(|found| found.last()) >= Some(&half)).await;
+}
+
+#[tokio::test]
+async fn kills_of_instances_and_of_the_node_count_exactly_once() {
+    let (mut node, [one, two]) = (node(&SHORT_SESSIONS).await, folders());
+    let settings = [STREAMS, EXACTLY_ONCE, ("transaction.timeout.ms", "3000")];
+    // The successor of a static member that was killed has to wait for its place.
+    let own = [("group.instance.id", "counter"), ("session.timeout.ms", "60000")];
+    let of_static = config(&node, &one, &[&settings[..], &own].concat());
+    let (mut counts, mut total) = (Counts::of(&node).await, 0);
+    let dynamic = Instance::start(&config(&node, &two, &settings));
+    let mut instance = Instance::start(&of_static);
+    count_half(&node, &mut counts, &mut total).await;
+    while described(&node).await.members.len() < 2 {
+        count_half(&node, &mut counts, &mut total).await;
+    }
+    node.stop();
+    node.start_again();
+    count_half(&node, &mut counts, &mut total).await;
+    drop(dynamic);
+    count_half(&node, &mut counts, &mut total).await;
+    drop(instance);
+    instance = Instance::start(&of_static);
+    count_half(&node, &mut counts, &mut total).await;
+    counts.read_to(&[("a", total), ("b", total)]).await;
+    assert_counted_once(&counts, total);
+    drop(instance);
+}
+
+#[tokio::test]
+async fn threads_that_lose_their_tasks_join_again() {
+    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let settings = [STREAMS, EXACTLY_ONCE, ("max.poll.interval.ms", "1000")];
+    let slow_config = config(&node, &one, &settings);
+    let goes_on = Arc::new(AtomicBool::new(false));
+    let may_go_on = Arc::clone(&goes_on);
+    let topology = checked_word_count(&slow_config, move |line| {
+        while !may_go_on.load(Ordering::Relaxed) {
+            std::thread::park_timeout(Duration::from_millis(10));
+        }
+        Ok(line.to_owned())
+    });
+    let slow = started(&topology, slow_config).await;
+    let mut counts = Counts::of(&node).await;
+    write(&node, ["a b"; 10]).await;
+    let begun = Instant::now();
+    while !described(&node).await.members.is_empty() {
+        assert!(begun.elapsed() < PATIENCE);
+        counts.read_on().await;
+    }
+    let other = running(&node, &two, &[STREAMS, EXACTLY_ONCE]).await;
+    counts.read_to(&[("a", 10), ("b", 10)]).await;
+
+    // The slow thread wakes with records that the other one has counted.
+    goes_on.store(true, Ordering::Relaxed);
+    settle(&mut counts, &[(&slow, 2), (&other, 2)]).await;
+    write(&node, ["a b"; 10]).await;
+    counts.read_to(&[("a", 20), ("b", 20)]).await;
+    assert_counted_once(&counts, 20);
+    assert!(slow.close(PATIENCE).await && other.close(PATIENCE).await);
+}
+
+#[tokio::test]
+async fn static_members_get_their_tasks_back_without_a_rebalance() {
+    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let mut counts = Counts::of(&node).await;
+    let settings = [STREAMS, ("group.instance.id", "counter")];
+    let (first, other) =
+        (running(&node, &one, &settings).await, running(&node, &two, &[STREAMS]).await);
+    settle(&mut counts, &[(&first, 2), (&other, 2)]).await;
+    let (own, epoch) = (tasks(&first), described(&node).await.group_epoch);
+    assert!(first.close(PATIENCE).await);
+    let again = running(&node, &one, &settings).await;
+    assert_eq!((tasks(&again), described(&node).await.group_epoch), (own, epoch));
+    assert!(again.close(PATIENCE).await && other.close(PATIENCE).await);
+}
+
+#[tokio::test]
+async fn applications_change_their_protocol_with_offsets_and_state() {
+    let (node, [state, other]) = (node(&LONG_SESSIONS).await, folders());
+    let mut counts = Counts::of(&node).await;
+    for (total, protocol) in (1..).zip(["classic", "streams", "classic"]) {
+        write(&node, ["a b"]).await;
+        let streams = running(&node, &state, &[("group.protocol", protocol)]).await;
+        counts.read_to(&[("a", total), ("b", total)]).await;
+        if total == 1 {
+            let config = config(&node, &other, &[STREAMS]);
+            let error = refusal(&word_count(&config), config).await;
+            assert!(error.message().contains("not a streams group"), "{error:?}");
+        }
+        assert!(streams.close(PATIENCE).await);
+    }
+    assert_counted_once(&counts, 3);
+}
+
+#[tokio::test]
+async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
+    let (node, [state]) = (node(&LONG_SESSIONS).await, folders());
+    node.create("more", 1).await;
+    let config = config(&node, &state, &[STREAMS]);
+    let builder = StreamsBuilder::new(&config);
+    let lines: KStream<Option<String>, String> = builder.stream("lines");
+    let all = lines.merge(&builder.stream("more"));
+    all.select_key(|_, line| line.to_owned()).map_values(|_| 1_i64).to("words");
+    let streams = started(&builder.build().expect("a topology"), config).await;
+    let mut counts = Counts::of(&node).await;
+    node.grow("more", 3).await;
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    for (partition, word) in (0..).zip(["a", "b", "c"]) {
+        let record = ProducerRecord::new("more", word).with_partition(partition);
+        producer.send(record).await.expect("taken").await.expect("written");
+    }
+    counts.read_to(&[("a", 1), ("b", 1), ("c", 1)]).await;
+    assert!(streams.close(PATIENCE).await);
+}
+
+#[tokio::test]
+async fn problems_of_topics_and_topologies_end_the_instance() {
+    let (node, [state]) = (node(&LONG_SESSIONS).await, folders());
+    let refused = async |settings: &[(&str, &str)]| {
+        let config = config(&node, &state, &[&[STREAMS], settings].concat());
+        refusal(&word_count(&config), config).await
+    };
+    node.create("word-count-counts-changelog", 5).await;
+    let error = refused(&[]).await;
+    assert_eq!(error.kind(), ErrorKind::Topology, "{error:?}");
+    assert!(error.message().contains("word-count-counts-changelog"), "{error:?}");
+
+    let error = refused(&[("topic.segment.bytes", "2000000")]).await;
+    assert!(error.message().contains("keeps its first topology"), "{error:?}");
+
+    node.delete("lines").await;
+    let error = refused(&[]).await;
+    assert_eq!(error.kind(), ErrorKind::MissingSourceTopic, "{error:?}");
+    assert!(error.message().contains("lines"), "{error:?}");
+}
+
+#[tokio::test]
+async fn brokers_without_the_protocol_are_named() {
+    let without = ["group.coordinator.rebalance.protocols=classic,consumer"];
+    let (node, [state]) = (node(&without).await, folders());
+    let config = config(&node, &state, &[STREAMS]);
+    let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
+    // The thread that is to tell the group is refused as well.
+    let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
+    streams.set_uncaught_exception_handler(end_all).expect("not started");
+    streams.start().expect("started");
+    let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Running));
+    let error = ended.await.expect("in time").expect_err("it cannot run");
+    assert!(error.message().contains("does not support the STREAMS group protocol"), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_handler_ends_all_instances_of_the_group() {
+    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let config = config(&node, &one, &[STREAMS]);
+    let failing =
+        KafkaStreams::new(&checked_word_count(&config, refuse_bad), config).expect("valid");
+    let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
+    failing.set_uncaught_exception_handler(end_all).expect("not started");
+    failing.start().expect("started");
+    let other = running(&node, &two, &[STREAMS]).await;
+    settle(&mut Counts::of(&node).await, &[(&failing, 2), (&other, 2)]).await;
+    let read = tasks(&failing).into_iter().find(|task| task.subtopology == 0);
+    let record =
+        ProducerRecord::new("lines", "bad").with_partition(read.expect("a task").partition);
+    let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
+    producer.send(record).await.expect("taken").await.expect("written");
+    for streams in [failing, other] {
+        let ended = tokio::time::timeout(PATIENCE, streams.wait_for(State::Error));
+        ended.await.expect("in time").expect("ended with an error");
+    }
+}

@@ -1,0 +1,131 @@
+//! Heartbeats of groups whose coordinator assigns (KIP-848, KIP-1071): their timing, their retries, and their end.
+//!
+//! The requests themselves are the protocol's.
+
+use std::time::Duration;
+
+use ottla_client_core::cluster::Backoff;
+use ottla_client_core::{ApiError, Cluster, Error};
+use ottla_wire::ErrorCode;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::{GroupMetadata, Membership};
+use crate::config::ConsumerConfig;
+
+/// Member epoch with which a member leaves.
+const LEAVING: i32 = -1;
+/// Member epoch with which a static member leaves and keeps its assignment until it is back.
+const LEAVING_TEMPORARILY: i32 = -2;
+
+/// Reason why a membership ended.
+#[derive(Clone, Debug)]
+pub(crate) enum MembershipEnd {
+    /// The coordinator fenced the member, which may join again.
+    Fenced,
+    /// `max.poll.interval.ms` passed without a poll, so the member left the group.
+    PollTimeout,
+    /// The coordinator refused the member.
+    Refused(Error),
+}
+
+/// The part of the heartbeats that depends on the type of the group.
+pub(crate) trait HeartbeatProtocol {
+    /// Whether a heartbeat is to be sent before it is due.
+    fn has_unreported_changes(&self) -> bool;
+
+    /// Sends one heartbeat; returns the time until the next one.
+    async fn send_heartbeat(&self) -> Result<Duration, Error>;
+
+    /// Sends the last heartbeat.
+    async fn leave(&self);
+
+    /// Message for a cluster that does not serve the request.
+    fn unsupported(error: &Error) -> &'static str;
+}
+
+/// The heartbeats of one membership.
+pub(crate) struct HeartbeatLoop<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) config: &'a ConsumerConfig,
+    pub(crate) membership: &'a Membership,
+    /// Notified when the member has changes to report.
+    pub(crate) changed: &'a Notify,
+}
+
+impl HeartbeatLoop<'_> {
+    /// Sends heartbeats until the membership ends.
+    pub(crate) async fn run<P: HeartbeatProtocol>(&self, protocol: &P) -> MembershipEnd {
+        let client = &self.config.client;
+        let backoff = Backoff::new(client.retry_backoff, client.retry_backoff_max);
+        let (mut due, mut failures) = (Instant::now(), 0);
+        let ended = loop {
+            self.wait(due, failures).await;
+            if self.membership.polled_at().elapsed() >= self.config.poll_interval_max {
+                tracing::warn!(
+                    group = %self.membership.metadata().group_id,
+                    "max.poll.interval.ms exceeded between two polls, leaving the group"
+                );
+                protocol.leave().await;
+                break MembershipEnd::PollTimeout;
+            }
+            let has_changes = failures == 0 && protocol.has_unreported_changes();
+            if Instant::now() < due && !has_changes {
+                continue;
+            }
+            match protocol.send_heartbeat().await {
+                Ok(interval) => {
+                    failures = 0;
+                    due = Instant::now() + interval;
+                }
+                Err(error) => {
+                    // A member stays one while its login is refused; polls return the refusal.
+                    let ended = membership_end::<P>(&error).filter(|ended| {
+                        matches!(ended, MembershipEnd::Fenced) || !self.cluster.may_pass(&error)
+                    });
+                    if let Some(ended) = ended {
+                        break ended;
+                    }
+                    tracing::debug!(%error, "heartbeat failed");
+                    self.cluster.suspect(&self.membership.target(), &error);
+                    failures += 1;
+                    let chance = self.cluster.random().next_u64();
+                    due = Instant::now() + backoff.after(failures, chance);
+                }
+            }
+        };
+        self.membership.left();
+        ended
+    }
+
+    /// Waits until a heartbeat is due, the member state changes or `max.poll.interval.ms` has passed.
+    async fn wait(&self, due: Instant, failures: u32) {
+        let too_late = self.membership.polled_at() + self.config.poll_interval_max;
+        tokio::select! {
+            () = tokio::time::sleep_until(due.min(too_late)) => {}
+            // After a failure, changes wait for the backoff as well.
+            () = self.changed.notified(), if failures == 0 => {}
+        }
+    }
+}
+
+/// Member epoch of the last heartbeat: a dynamic member leaves for good, a static one temporarily.
+pub(crate) fn leaving_epoch(metadata: &GroupMetadata) -> i32 {
+    if metadata.instance_id.is_some() { LEAVING_TEMPORARILY } else { LEAVING }
+}
+
+/// End of the membership that an error means; `None` if the next heartbeat may succeed.
+fn membership_end<P: HeartbeatProtocol>(error: &Error) -> Option<MembershipEnd> {
+    match error.code() {
+        Some(ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId) => {
+            tracing::warn!(%error, "member fenced by the coordinator, will rejoin");
+            Some(MembershipEnd::Fenced)
+        }
+        Some(code @ ErrorCode::UnsupportedVersion) => {
+            let refusal = ApiError { code, message: Some(P::unsupported(error).to_owned()) };
+            Some(MembershipEnd::Refused(refusal.into()))
+        }
+        _ if error.is_retriable() || matches!(error, Error::Timeout { .. }) => None,
+        _ => Some(MembershipEnd::Refused(error.clone())),
+    }
+}

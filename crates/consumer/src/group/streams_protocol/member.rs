@@ -1,0 +1,243 @@
+//! A consumer as a member of a streams group, and its heartbeat task.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client_core::{ApiError, Cluster, Error};
+use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+use ottla_wire::{ErrorCode, Message};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::state::{MemberState, StreamsMemberConfig};
+use super::view::{StreamsGroupView, StreamsTasks, TaskOffsets};
+use crate::client::{AbortOnDrop, Consumer, misuse};
+use crate::config::{ConsumerConfig, GroupProtocol};
+use crate::group::Membership;
+use crate::group::heartbeat_loop::{
+    HeartbeatLoop, HeartbeatProtocol, MembershipEnd, leaving_epoch,
+};
+
+const PROTOCOL_UNSUPPORTED: &str = "The cluster does not support the STREAMS group protocol. It needs brokers with \
+     the feature streams.version=1 and with streams in group.coordinator.rebalance.protocols; until then set \
+     group.protocol=classic.";
+
+/// Change of the membership in a streams group.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum StreamsEvent {
+    /// The coordinator has answered a heartbeat. Commit and close the tasks that the view lacks, then call
+    /// [`StreamsMember::set_held`].
+    Heartbeat(Box<StreamsGroupView>),
+    /// The member was removed: its tasks may be another member's already. Close them without a commit, then join again.
+    Lost,
+}
+
+/// Membership of a consumer in a streams group (KIP-1071): the group's part of a stream thread.
+///
+/// The coordinator assigns tasks, not partitions. The caller [assigns](Consumer::assign) their partitions to the consumer,
+/// which commits as this member. Heartbeats run in the background while [`poll`](Self::poll) is called at least every
+/// `max.poll.interval.ms`. Dropped without [`leave`](Self::leave) the member stays until its session times out.
+pub struct StreamsMember {
+    sender: Sender,
+    /// The current membership, and its heartbeat task.
+    joined: Option<(Arc<Shared>, AbortOnDrop)>,
+    /// True from the first join on, after which the coordinator may know the member.
+    has_joined: bool,
+}
+
+/// State of one membership that the heartbeat task and the caller share.
+struct Shared {
+    state: Mutex<MemberState>,
+    /// Notified when the member has changes to report.
+    changed: Notify,
+    /// Latest event that no poll has returned. It replaces an earlier one.
+    event: Mutex<Option<Result<StreamsEvent, Error>>>,
+    has_event: Notify,
+}
+
+impl StreamsMember {
+    /// A member that has not joined yet. The consumer needs a `group.id` and `group.protocol=consumer`, with which it
+    /// chooses its member id, and must not subscribe.
+    pub fn of(consumer: &Consumer) -> Result<Self, Error> {
+        let membership = consumer.membership.clone();
+        let membership = membership.filter(|own| own.protocol == GroupProtocol::Consumer);
+        let Some(membership) = membership.filter(|_| consumer.subscribed.is_none()) else {
+            let detail = "a streams group needs a consumer with a group.id and group.protocol=consumer, without a \
+                          subscription";
+            return Err(misuse(detail.to_owned()));
+        };
+        membership.commit_only_as_member();
+        let (cluster, config) = (consumer.cluster.clone(), consumer.config.clone());
+        Ok(Self { sender: Sender { cluster, config, membership }, joined: None, has_joined: false })
+    }
+
+    /// Begins to join, without tasks; [`poll`](Self::poll) returns the outcome. A static member that has joined before
+    /// must [`suspend`](Self::suspend) first.
+    pub fn join(&mut self, config: StreamsMemberConfig, offsets: TaskOffsets) {
+        self.stop_heartbeats();
+        self.sender.membership.polled();
+        let shared = Arc::new(Shared {
+            state: Mutex::new(MemberState::new(config, &self.sender.config, offsets)),
+            changed: Notify::new(),
+            event: Mutex::default(),
+            has_event: Notify::new(),
+        });
+        let task = HeartbeatTask { sender: self.sender.clone(), shared: Arc::clone(&shared) };
+        self.joined = Some((shared, AbortOnDrop::new(task.run())));
+        self.has_joined = true;
+    }
+
+    /// Waits for the next event. Fails if the coordinator refuses the member, or if the member has not joined.
+    ///
+    /// Cancel-safe.
+    pub async fn poll(&mut self) -> Result<StreamsEvent, Error> {
+        self.sender.membership.polled();
+        let event = loop {
+            let Some((shared, _)) = &self.joined else {
+                return Err(misuse("the member has not joined its streams group".to_owned()));
+            };
+            if let Some(event) = shared.event.lock().take() {
+                break event;
+            }
+            shared.has_event.notified().await;
+        };
+        if !matches!(event, Ok(StreamsEvent::Heartbeat(_))) {
+            self.stop_heartbeats();
+        }
+        event
+    }
+
+    /// Says that the caller has closed all tasks but these, those of the last view. Other members get the closed ones
+    /// only after this.
+    pub fn set_held(&self, tasks: &StreamsTasks) {
+        let Some((shared, _)) = &self.joined else { return };
+        let mut state = shared.state.lock();
+        state.set_held(tasks);
+        if state.has_unreported_changes() {
+            shared.changed.notify_one();
+        }
+    }
+
+    /// Sets the offsets that the next heartbeat reports.
+    pub fn set_task_offsets(&self, offsets: TaskOffsets) {
+        if let Some((shared, _)) = &self.joined {
+            shared.state.lock().set_offsets(offsets);
+        }
+    }
+
+    /// Ends the heartbeats, and has the group keep the member's tasks until its session times out: for its own next join,
+    /// or for the next member with its `group.instance.id`.
+    pub async fn suspend(&mut self) {
+        match self.sender.config.group_instance_id {
+            Some(_) => self.leave().await,
+            None => self.stop_heartbeats(),
+        }
+    }
+
+    /// Leaves the group, whose other members take the tasks over at once. A static member is only
+    /// [suspended](Self::suspend).
+    pub async fn leave(&mut self) {
+        self.stop_heartbeats();
+        if self.has_joined {
+            self.sender.leave().await;
+        }
+    }
+
+    fn stop_heartbeats(&mut self) {
+        self.joined = None;
+        self.sender.membership.left();
+    }
+}
+
+/// The way of a member to its coordinator.
+#[derive(Clone)]
+struct Sender {
+    cluster: Cluster,
+    config: ConsumerConfig,
+    membership: Arc<Membership>,
+}
+
+impl Sender {
+    async fn send(
+        &self,
+        request: &StreamsGroupHeartbeatRequest,
+    ) -> Result<StreamsGroupHeartbeatResponse, Error> {
+        let (target, build) = (self.membership.target(), |_| request.clone());
+        let versions = <StreamsGroupHeartbeatRequest as Message>::VERSIONS;
+        let (response, _) = self.cluster.attempt(&target, &versions, &build, None).await?;
+        ApiError::check(response.error_code, response.error_message.clone())?;
+        Ok(response)
+    }
+
+    async fn leave(&self) {
+        let metadata = self.membership.metadata();
+        let request = StreamsGroupHeartbeatRequest {
+            member_epoch: leaving_epoch(&metadata),
+            group_id: metadata.group_id,
+            member_id: metadata.member_id,
+            instance_id: metadata.instance_id,
+            ..StreamsGroupHeartbeatRequest::default()
+        };
+        if let Err(error) = self.send(&request).await {
+            // The coordinator removes the member when its session times out.
+            tracing::debug!(%error, group = %request.group_id, "leaving the streams group failed");
+            self.cluster.suspect(&self.membership.target(), &error);
+        }
+    }
+}
+
+/// The heartbeat task of one membership.
+struct HeartbeatTask {
+    sender: Sender,
+    shared: Arc<Shared>,
+}
+
+impl HeartbeatTask {
+    async fn run(self) {
+        let Sender { cluster, config, membership } = &self.sender;
+        let heartbeats =
+            HeartbeatLoop { cluster, config, membership, changed: &self.shared.changed };
+        let event = match heartbeats.run(&self).await {
+            MembershipEnd::Fenced | MembershipEnd::PollTimeout => Ok(StreamsEvent::Lost),
+            MembershipEnd::Refused(error) => Err(error),
+        };
+        self.tell(event);
+    }
+
+    fn tell(&self, event: Result<StreamsEvent, Error>) {
+        *self.shared.event.lock() = Some(event);
+        self.shared.has_event.notify_one();
+    }
+}
+
+impl HeartbeatProtocol for HeartbeatTask {
+    fn has_unreported_changes(&self) -> bool {
+        self.shared.state.lock().has_unreported_changes()
+    }
+
+    async fn send_heartbeat(&self) -> Result<Duration, Error> {
+        let metadata = self.sender.membership.metadata();
+        let request = self.shared.state.lock().next_heartbeat(&metadata);
+        let response = self.sender.send(&request).await.map_err(|error| {
+            self.shared.state.lock().heartbeat_failed();
+            // The group was deleted after the member's session had timed out. A join creates it again.
+            let is_gone =
+                request.member_epoch > 0 && error.code() == Some(ErrorCode::GroupIdNotFound);
+            if is_gone { ErrorCode::UnknownMemberId.into() } else { error }
+        })?;
+        self.sender.membership.joined(metadata.member_id.clone(), response.member_epoch);
+        let view = self.shared.state.lock().heartbeat_succeeded(metadata, response);
+        let interval = view.heartbeat_interval;
+        self.tell(Ok(StreamsEvent::Heartbeat(Box::new(view))));
+        Ok(interval)
+    }
+
+    async fn leave(&self) {
+        self.sender.leave().await;
+    }
+
+    fn unsupported(_: &Error) -> &'static str {
+        PROTOCOL_UNSUPPORTED
+    }
+}

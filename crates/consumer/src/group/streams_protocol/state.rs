@@ -1,0 +1,311 @@
+//! Member state of a streams group, and the heartbeats that report it. Pure.
+//!
+//! A task counts as owned from the response that assigns it, not from the moment at which the caller has created it. The
+//! coordinator gives a task that is not reported to another member at once, while this one may be starting it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ottla_wire::messages::streams_group_heartbeat_request::{
+    Endpoint, KeyValue, TaskIds, TaskOffset, Topology,
+};
+use ottla_wire::messages::streams_group_heartbeat_response::{
+    EndpointToPartitions, TaskIds as AssignedIds,
+};
+use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+
+use super::view::{StreamsGroupView, StreamsStatus, StreamsTask, StreamsTasks, TaskOffsets};
+use crate::config::ConsumerConfig;
+use crate::group::GroupMetadata;
+
+/// Epoch of the endpoints for a member that has none of them.
+const NO_ENDPOINTS: i32 = -1;
+
+/// Description of a member, with which it joins.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct StreamsMemberConfig {
+    /// Topology of the application. The coordinator refuses a member whose topology differs from the group's.
+    pub topology: Topology,
+    /// Id that the members of one process share, as they share its state on disk.
+    pub process_id: String,
+    /// Host and port of `application.server`.
+    pub endpoint: Option<(String, u16)>,
+    /// Settings `client.tag.…`, without their prefix.
+    pub client_tags: BTreeMap<String, String>,
+    /// Asks all members to end.
+    pub shutdown_application: bool,
+}
+
+impl StreamsMemberConfig {
+    /// A member without endpoint and tags.
+    pub fn new(topology: Topology, process_id: impl Into<String>) -> Self {
+        Self {
+            topology,
+            process_id: process_id.into(),
+            endpoint: None,
+            client_tags: BTreeMap::new(),
+            shutdown_application: false,
+        }
+    }
+}
+
+/// One membership, from the first heartbeat until the member is fenced or leaves.
+#[derive(Debug)]
+pub(super) struct MemberState {
+    /// Fields of the first heartbeat.
+    joining: StreamsGroupHeartbeatRequest,
+    /// Member epoch; 0 until the coordinator has assigned one.
+    epoch: i32,
+    assigned: StreamsTasks,
+    state: ReportedState,
+    /// State that the coordinator has acknowledged.
+    acknowledged: Option<ReportedState>,
+    /// State in the heartbeat in flight.
+    in_flight: Option<ReportedState>,
+    endpoints: Vec<EndpointToPartitions>,
+    endpoint_epoch: i32,
+}
+
+#[derive(Clone, Debug)]
+struct ReportedState {
+    /// Assigned tasks, and those that the caller has not given up yet.
+    owned: StreamsTasks,
+    offsets: TaskOffsets,
+}
+
+impl MemberState {
+    pub(super) fn new(
+        member: StreamsMemberConfig,
+        consumer: &ConsumerConfig,
+        offsets: TaskOffsets,
+    ) -> Self {
+        let tags = member.client_tags.into_iter();
+        let tags = tags.map(|(key, value)| KeyValue { key, value, ..KeyValue::default() });
+        let endpoint = |(host, port)| Endpoint { host, port, ..Endpoint::default() };
+        let timeout = consumer.poll_interval_max.as_millis();
+        let joining = StreamsGroupHeartbeatRequest {
+            rack_id: Some(consumer.client.rack.clone()).filter(|rack| !rack.is_empty()),
+            rebalance_timeout_ms: i32::try_from(timeout).unwrap_or(i32::MAX),
+            topology: Some(member.topology),
+            process_id: Some(member.process_id),
+            user_endpoint: member.endpoint.map(endpoint),
+            client_tags: Some(tags.collect()),
+            shutdown_application: member.shutdown_application,
+            ..StreamsGroupHeartbeatRequest::default()
+        };
+        Self {
+            joining,
+            epoch: 0,
+            assigned: StreamsTasks::default(),
+            state: ReportedState { owned: StreamsTasks::default(), offsets },
+            acknowledged: None,
+            in_flight: None,
+            endpoints: Vec::new(),
+            endpoint_epoch: NO_ENDPOINTS,
+        }
+    }
+
+    /// Sets the tasks that the caller still has: others are given up, unless they are assigned.
+    pub(super) fn set_held(&mut self, held: &StreamsTasks) {
+        self.state.owned = held.union(&self.assigned);
+    }
+
+    /// Sets the offsets for the next heartbeat.
+    pub(super) fn set_offsets(&mut self, offsets: TaskOffsets) {
+        self.state.offsets = offsets;
+    }
+
+    /// Whether the owned tasks differ from those that the coordinator has acknowledged. Offsets can wait.
+    pub(super) fn has_unreported_changes(&self) -> bool {
+        self.acknowledged.as_ref().is_none_or(|known| known.owned != self.state.owned)
+    }
+
+    /// The next heartbeat: with what has changed, or with everything after one that failed.
+    pub(super) fn next_heartbeat(
+        &mut self,
+        metadata: &GroupMetadata,
+    ) -> StreamsGroupHeartbeatRequest {
+        let mut request = match self.epoch {
+            0 => self.joining.clone(),
+            _ => StreamsGroupHeartbeatRequest::default(),
+        };
+        request.group_id.clone_from(&metadata.group_id);
+        request.member_id.clone_from(&metadata.member_id);
+        request.instance_id.clone_from(&metadata.instance_id);
+        request.member_epoch = self.epoch;
+        request.endpoint_information_epoch = self.endpoint_epoch;
+        request.shutdown_application = self.joining.shutdown_application;
+        let ReportedState { owned, offsets } = &self.state;
+        if self.epoch == 0 || self.has_unreported_changes() {
+            request.active_tasks = Some(listed(&owned.active));
+            request.standby_tasks = Some(listed(&owned.standby));
+            request.warmup_tasks = Some(listed(&owned.warmup));
+        }
+        if self.acknowledged.as_ref().is_none_or(|known| known.offsets != *offsets) {
+            request.task_offsets = Some(listed_offsets(&offsets.positions));
+            request.task_end_offsets = Some(listed_offsets(&offsets.ends));
+        }
+        self.in_flight = Some(self.state.clone());
+        request
+    }
+
+    /// Takes over a response. Tasks and endpoints that it lacks have not changed.
+    pub(super) fn heartbeat_succeeded(
+        &mut self,
+        metadata: GroupMetadata,
+        response: StreamsGroupHeartbeatResponse,
+    ) -> StreamsGroupView {
+        self.acknowledged = self.in_flight.take();
+        self.epoch = response.member_epoch;
+        if response.active_tasks.is_some() {
+            self.assigned = StreamsTasks {
+                active: tasks_of(response.active_tasks),
+                standby: tasks_of(response.standby_tasks),
+                warmup: tasks_of(response.warmup_tasks),
+            };
+            self.state.owned = self.state.owned.union(&self.assigned);
+        }
+        self.endpoint_epoch = response.endpoint_information_epoch;
+        if let Some(endpoints) = response.partitions_by_user_endpoint {
+            self.endpoints = endpoints;
+        }
+        let statuses = response.status.into_iter().flatten();
+        let statuses = statuses.map(|one| (StreamsStatus::of(one.status_code), one.status_detail));
+        let duration = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
+        StreamsGroupView {
+            metadata: GroupMetadata { generation: self.epoch, ..metadata },
+            tasks: self.assigned.clone(),
+            statuses: statuses.collect(),
+            endpoints: self.endpoints.clone(),
+            heartbeat_interval: duration(response.heartbeat_interval_ms),
+            task_offset_interval: duration(response.task_offset_interval_ms),
+        }
+    }
+
+    /// The heartbeat failed, or its response was lost.
+    pub(super) fn heartbeat_failed(&mut self) {
+        self.acknowledged = None;
+        self.in_flight = None;
+        // Another coordinator counts anew, and may come to the same number with other endpoints.
+        self.endpoint_epoch = NO_ENDPOINTS;
+    }
+}
+
+fn listed(tasks: &BTreeSet<StreamsTask>) -> Vec<TaskIds> {
+    let mut subtopologies: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for (subtopology, partition) in tasks {
+        subtopologies.entry(subtopology).or_default().push(*partition);
+    }
+    let ids = subtopologies.into_iter().map(|(id, partitions)| TaskIds {
+        subtopology_id: id.to_owned(),
+        partitions,
+        ..TaskIds::default()
+    });
+    ids.collect()
+}
+
+fn listed_offsets(offsets: &BTreeMap<StreamsTask, i64>) -> Vec<TaskOffset> {
+    let offsets = offsets.iter().map(|((subtopology, partition), offset)| TaskOffset {
+        subtopology_id: subtopology.clone(),
+        partition: *partition,
+        offset: *offset,
+        ..TaskOffset::default()
+    });
+    offsets.collect()
+}
+
+fn tasks_of(assigned: Option<Vec<AssignedIds>>) -> BTreeSet<StreamsTask> {
+    let mut tasks = BTreeSet::new();
+    for AssignedIds { subtopology_id, partitions, .. } in assigned.into_iter().flatten() {
+        tasks.extend(partitions.into_iter().map(|partition| (subtopology_id.clone(), partition)));
+    }
+    tasks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member() -> MemberState {
+        let config = StreamsMemberConfig::new(Topology::default(), "process");
+        MemberState::new(config, &ConsumerConfig::new("a:1", Some("app")), TaskOffsets::default())
+    }
+
+    /// Epoch, active and standby partitions of the next heartbeat, and the optional parts that it has.
+    fn next(member: &mut MemberState) -> String {
+        let request = member.next_heartbeat(&GroupMetadata::new("app"));
+        let shown = |tasks: Option<Vec<TaskIds>>| {
+            tasks.map_or("-".to_owned(), |ids| {
+                format!("{:?}", ids.into_iter().flat_map(|ids| ids.partitions).collect::<Vec<_>>())
+            })
+        };
+        let (active, standby) = (shown(request.active_tasks), shown(request.standby_tasks));
+        let topology = request.topology.map_or("", |_| " topology");
+        let offsets = request.task_offsets.map_or("", |_| " offsets");
+        format!("{} {active} {standby}{topology}{offsets}", request.member_epoch)
+    }
+
+    /// Answers with an epoch, and perhaps with the partitions of active and of standby tasks.
+    fn answer(member: &mut MemberState, epoch: i32, tasks: Option<[&[i32]; 2]>) -> StreamsTasks {
+        let ids = |partitions: &[i32]| {
+            let (subtopology_id, partitions) = ("0".to_owned(), partitions.to_vec());
+            vec![AssignedIds { subtopology_id, partitions, ..AssignedIds::default() }]
+        };
+        let response = StreamsGroupHeartbeatResponse {
+            member_epoch: epoch,
+            active_tasks: tasks.map(|[active, _]| ids(active)),
+            standby_tasks: tasks.map(|[_, standby]| ids(standby)),
+            ..StreamsGroupHeartbeatResponse::default()
+        };
+        member.heartbeat_succeeded(GroupMetadata::new("app"), response).tasks
+    }
+
+    #[test]
+    fn heartbeats_carry_only_changes_until_one_fails() {
+        let mut member = member();
+        assert_eq!(next(&mut member), "0 [] [] topology offsets");
+        member.heartbeat_failed();
+        assert_eq!(next(&mut member), "0 [] [] topology offsets");
+        let assigned = answer(&mut member, 1, Some([&[0, 1], &[2]]));
+        assert_eq!(next(&mut member), "1 [0, 1] [2]");
+        assert_eq!(answer(&mut member, 1, None), assigned);
+        assert_eq!(next(&mut member), "1 - -");
+        answer(&mut member, 2, None);
+
+        let positions = [(("0".to_owned(), 2), 7)].into();
+        member.set_offsets(TaskOffsets { positions, ..TaskOffsets::default() });
+        assert!(!member.has_unreported_changes(), "offsets wait for the next heartbeat");
+        assert_eq!(next(&mut member), "2 - - offsets");
+        member.heartbeat_failed();
+        assert_eq!(next(&mut member), "2 [0, 1] [2] offsets");
+    }
+
+    #[test]
+    fn tasks_are_owned_from_their_assignment_until_they_are_given_up() {
+        let mut member = member();
+        next(&mut member);
+        let first = answer(&mut member, 1, Some([&[0, 1], &[]]));
+        next(&mut member);
+        // The caller still creates the first tasks when one of them is to become a standby.
+        let second = answer(&mut member, 1, Some([&[0], &[1]]));
+        member.set_held(&first);
+        assert!(!member.has_unreported_changes());
+        member.heartbeat_failed();
+        assert_eq!(next(&mut member), "1 [0, 1] [] offsets");
+        answer(&mut member, 1, None);
+        member.set_held(&second);
+        assert_eq!(next(&mut member), "1 [0] [1]");
+    }
+
+    #[test]
+    fn tasks_that_the_caller_never_saw_are_given_up_too() {
+        let mut member = member();
+        next(&mut member);
+        answer(&mut member, 1, Some([&[0], &[]]));
+        next(&mut member);
+        let none = answer(&mut member, 1, Some([&[], &[]]));
+        member.set_held(&none);
+        assert_eq!(next(&mut member), "1 [] []");
+    }
+}

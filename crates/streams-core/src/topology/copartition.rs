@@ -1,0 +1,80 @@
+//! Groups of copartitioned topics, as Kafka Streams tells them to the brokers of a streams group.
+//!
+//! The brokers compare the topologies of members list by list, and Kafka Streams takes these lists out of hash sets. So
+//! their order here is that of Java's sets.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use ottla_java::order::{
+    HashCode, TABLE_MIN, sort_as_copied_hash_set, sort_as_hash_map, sort_as_sized_hash_map,
+};
+
+use super::{NodeKind, SourceSpec, Topology};
+use crate::config::StreamsConfig;
+use crate::dsl::TopicSelection;
+
+impl Topology {
+    /// Topics that must have the same number of partitions. Joins that share a topic make one group.
+    pub fn copartition_groups(&self, config: &StreamsConfig) -> Vec<Vec<Arc<str>>> {
+        merged(self.copartitioned.iter().map(|sources| self.topics_read_by(sources, config)))
+    }
+
+    fn topics_read_by(&self, sources: &HashSet<String>, config: &StreamsConfig) -> Vec<Arc<str>> {
+        let mut sources: Vec<&str> = sources.iter().map(String::as_str).collect();
+        sources.sort_unstable();
+        sort_as_copied_hash_set(&mut sources, |name| *name);
+        let nodes = sources.into_iter().filter_map(|name| self.node(name));
+        let topics = nodes.flat_map(|node| match &node.kind {
+            NodeKind::Source(SourceSpec { topics: TopicSelection::Topics(topics), .. }) => {
+                &topics[..]
+            }
+            _ => &[],
+        });
+        topics.map(|topic| self.decorated(topic, config)).collect()
+    }
+}
+
+/// Adds the topics of each join to the first group that has one of them. As in Kafka Streams, a join that connects two
+/// groups does not unite them.
+fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
+    let mut groups: Vec<Vec<Arc<str>>> = Vec::new();
+    // Topics in the order of their first join, and the latest group of each.
+    let mut topics: Vec<Arc<str>> = Vec::new();
+    let mut places: BTreeMap<Arc<str>, usize> = BTreeMap::new();
+    for join in joins {
+        let mut joined = Vec::new();
+        add(&mut joined, join);
+        let place = joined.iter().find_map(|topic| places.get(topic).copied());
+        let place = place.unwrap_or_else(|| {
+            groups.push(Vec::new());
+            groups.len() - 1
+        });
+        for topic in &joined {
+            if places.insert(Arc::clone(topic), place).is_none() {
+                topics.push(Arc::clone(topic));
+            }
+        }
+        add(&mut groups[place], joined);
+    }
+    let mut distinct: Vec<(i32, Vec<Arc<str>>)> = Vec::new();
+    for topic in &topics {
+        let group = std::mem::take(&mut groups[places[topic]]);
+        // The hash code of a set is the sum of those of its elements.
+        let hash = group.iter().fold(0, |sum: i32, topic| sum.wrapping_add(topic.hash_code()));
+        distinct.extend((!group.is_empty()).then_some((hash, group)));
+    }
+    let capacity = TABLE_MIN.max(topics.len() * 4 / 3 + 1);
+    sort_as_sized_hash_map(&mut distinct, capacity, |(hash, _)| hash);
+    distinct.into_iter().map(|(_, group)| group).collect()
+}
+
+/// Adds topics to a list that stands for a `HashSet`.
+fn add(set: &mut Vec<Arc<str>>, topics: Vec<Arc<str>>) {
+    for topic in topics {
+        if !set.contains(&topic) {
+            set.push(topic);
+        }
+    }
+    sort_as_hash_map(set, |topic| &**topic);
+}

@@ -1,0 +1,128 @@
+//! An instance as its threads describe it to the brokers of a streams group: its topology and its identity.
+//!
+//! The brokers let a member in only if its topology equals the group's, list by list. So each value and each order here is
+//! that of Kafka Streams for the JVM.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_client::consumer::group::StreamsMemberConfig;
+use ottla_client::wire::messages::streams_group_heartbeat_request::{
+    CopartitionGroup, KeyValue, Subtopology, TopicInfo, Topology as GroupTopology,
+};
+use ottla_streams_core::assignor::HostInfo;
+use ottla_streams_core::topology::SubtopologyTopics;
+use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig, Topology};
+
+use crate::application::Application;
+use crate::settings::Settings;
+
+/// Refuses an application that cannot be in a streams group.
+pub(crate) fn check(topology: &Topology, settings: &Settings) -> Result<()> {
+    if !topology.source_patterns()?.is_empty() {
+        let message = "Pattern subscriptions are not supported with the STREAMS protocol.";
+        return Err(Error::new(ErrorKind::UnsupportedOperation, message));
+    }
+    endpoint(settings).map(drop)
+}
+
+/// Description with which a thread joins.
+pub(crate) fn config(application: &Application) -> Result<StreamsMemberConfig> {
+    let topology = group_topology(&application.topology, &application.config)?;
+    let mut member = StreamsMemberConfig::new(topology, application.process_id.to_string());
+    member.endpoint = endpoint(&application.settings)?;
+    member.client_tags.clone_from(&application.settings.client_tags);
+    member.shutdown_application = application.ends_all();
+    Ok(member)
+}
+
+fn endpoint(settings: &Settings) -> Result<Option<(String, u16)>> {
+    let Some(address) = &settings.endpoint else { return Ok(None) };
+    let parsed = HostInfo::parse(address);
+    match parsed.and_then(|HostInfo { host, port }| Some((host, u16::try_from(port).ok()?))) {
+        Some(endpoint) => Ok(Some(endpoint)),
+        None => Err(Error::new(
+            ErrorKind::Config,
+            format!(
+                "Invalid value {address} for configuration application.server: the port must be between 0 and 65535"
+            ),
+        )),
+    }
+}
+
+fn group_topology(topology: &Topology, config: &StreamsConfig) -> Result<GroupTopology> {
+    let parts = topology.topics(config)?;
+    let replication_factor = config.number_or_default("replication.factor")?;
+    let whole = WholeTopology {
+        repartitions: parts.iter().flat_map(|part| part.repartitions.keys()).collect(),
+        configs: topology.internal_topic_configs(config)?,
+        copartitioned: topology.copartition_groups(config),
+        replication_factor: i16::try_from(replication_factor).unwrap_or(-1),
+    };
+    let mut subtopologies: Vec<_> = parts.iter().map(|part| whole.subtopology(part)).collect();
+    // As text: 10 comes before 2.
+    subtopologies.sort_by(|one, other| one.subtopology_id.cmp(&other.subtopology_id));
+    Ok(GroupTopology { subtopologies, ..GroupTopology::default() })
+}
+
+/// Facts of all subtopologies, which the description of each needs.
+struct WholeTopology<'a> {
+    repartitions: BTreeSet<&'a Arc<str>>,
+    configs: BTreeMap<Arc<str>, BTreeMap<String, String>>,
+    copartitioned: Vec<Vec<Arc<str>>>,
+    replication_factor: i16,
+}
+
+impl WholeTopology<'_> {
+    fn subtopology(&self, part: &SubtopologyTopics) -> Subtopology {
+        let sources = part.sources.iter().filter(|topic| !part.repartitions.contains_key(*topic));
+        let sources: Vec<&Arc<str>> = sources.collect();
+        let repartitions: Vec<&Arc<str>> = part.repartitions.keys().collect();
+        let sinks = part.sinks.iter().filter(|topic| self.repartitions.contains(topic));
+        let changelogs: BTreeSet<_> = part.changelogs.iter().map(|one| &one.topic).collect();
+        let groups = self.copartitioned.iter().map(|group| CopartitionGroup {
+            source_topics: places(group, &sources),
+            repartition_source_topics: places(group, &repartitions),
+            ..CopartitionGroup::default()
+        });
+        let repartitioned = part.repartitions.iter();
+        Subtopology {
+            subtopology_id: part.id.to_string(),
+            source_topics: sources.iter().map(ToString::to_string).collect(),
+            state_changelog_topics: changelogs.iter().map(|name| self.topic(name, None)).collect(),
+            repartition_sink_topics: sinks.map(ToString::to_string).collect(),
+            repartition_source_topics: repartitioned
+                .map(|(name, partitions)| self.topic(name, *partitions))
+                .collect(),
+            copartition_groups: groups
+                .filter(|group| *group != CopartitionGroup::default())
+                .collect(),
+            ..Subtopology::default()
+        }
+    }
+
+    /// An internal topic; without `partitions` the brokers work their number out.
+    fn topic(&self, name: &str, partitions: Option<i32>) -> TopicInfo {
+        let configs = self.configs.get(name).into_iter().flatten().map(|(key, value)| KeyValue {
+            key: key.clone(),
+            value: value.clone(),
+            ..KeyValue::default()
+        });
+        TopicInfo {
+            name: name.to_owned(),
+            partitions: partitions.unwrap_or(0),
+            replication_factor: self.replication_factor,
+            topic_configs: configs.collect(),
+            ..TopicInfo::default()
+        }
+    }
+}
+
+/// Places in a list of those topics of a group that it has.
+fn places(group: &[Arc<str>], list: &[&Arc<str>]) -> Vec<i16> {
+    let places = group.iter().filter_map(|topic| list.iter().position(|listed| *listed == topic));
+    places.filter_map(|place| i16::try_from(place).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,100 @@
+//! Descriptions of topologies beside those that Kafka Streams for the JVM sends, as recorded in `group-topologies.txt`.
+
+#[path = "../../tests/typed/topologies.rs"]
+mod topologies;
+
+use ottla_streams_core::dsl::TopicSelection;
+use ottla_streams_core::{KStream, KTable, StreamsBuilder};
+
+use super::*;
+
+/// More than ten subtopologies, many groups of copartitioned topics in one of them, and a join between two groups.
+fn many_joins(builder: &StreamsBuilder) -> Result<()> {
+    let pair = |one: &str, two: &str| format!("{one}+{two}");
+    let mut merged: KStream<String, String> = builder.stream("first");
+    for number in 0..24 {
+        let topics = [format!("a-{number}"), format!("left{}", number * number)];
+        let stream: KStream<String, String> = builder.stream([&topics[0][..], &topics[1][..]]);
+        let table: KTable<String, String> = builder.table(&format!("rows.{}", 7 * number));
+        let joined = stream.join_table(&table, pair);
+        if number == 4 {
+            merged.join_table(&table, pair).to("out");
+        }
+        match number % 2 {
+            0 => merged = merged.merge(&joined),
+            _ => joined.to("out"),
+        }
+    }
+    merged.to("out");
+    Ok(())
+}
+
+fn lines(topology: &GroupTopology) -> Vec<String> {
+    let topic = |kind: &str, topic: &TopicInfo| {
+        let configs = topic.topic_configs.iter().map(|one| format!(" {}={}", one.key, one.value));
+        let TopicInfo { name, partitions, replication_factor, .. } = topic;
+        format!("  {kind} {name} {partitions} {replication_factor}{}", configs.collect::<String>())
+    };
+    let mut lines = Vec::new();
+    for part in &topology.subtopologies {
+        let (sources, sinks) =
+            (part.source_topics.join(", "), part.repartition_sink_topics.join(", "));
+        lines.push(format!("{} reads [{sources}] writes [{sinks}]", part.subtopology_id));
+        lines.extend(part.repartition_source_topics.iter().map(|one| topic("repartition", one)));
+        lines.extend(part.state_changelog_topics.iter().map(|one| topic("changelog", one)));
+        lines.extend(part.copartition_groups.iter().map(|group| {
+            format!(
+                "  copartitioned {:?} {:?}",
+                group.source_topics, group.repartition_source_topics
+            )
+        }));
+    }
+    lines
+}
+
+#[test]
+fn topologies_are_described_as_by_kafka_streams() {
+    let others = [
+        ("topology.optimization", "all"),
+        ("replication.factor", "2"),
+        ("topic.segment.bytes", "1048576"),
+    ];
+    let many: topologies::Scenario = ("many joins", many_joins, &[]);
+    let mut golden = include_str!("../../tests/typed/group-topologies.txt").lines();
+    // Kafka Streams 4.4 fails to describe this one.
+    let scenarios = topologies::SCENARIOS.into_iter().filter(|(name, ..)| *name != "cogrouped");
+    for (name, steps, _) in scenarios.chain([many]) {
+        for (heading, settings) in [("", &[][..]), (", optimised", &others[..])] {
+            let mut config = StreamsConfig::new([("application.id", "golden")]);
+            settings.iter().for_each(|(key, value)| config.set(*key, *value));
+            let builder = StreamsBuilder::new(&config);
+            steps(&builder).expect("valid steps");
+            let topology = group_topology(&builder.build().expect("a topology"), &config);
+            let heading = format!("# {name}{heading}");
+            for line in [heading.clone()].into_iter().chain(lines(&topology.expect("described"))) {
+                assert_eq!(Some(line.as_str()), golden.next(), "{heading}");
+            }
+        }
+    }
+    assert_eq!(golden.next(), None);
+}
+
+#[test]
+fn patterns_and_impossible_ports_are_refused() {
+    let refusal = |server: &str, has_pattern: bool| {
+        let config = StreamsConfig::new([
+            ("application.id", "app"),
+            ("bootstrap.servers", "a:1"),
+            ("application.server", server),
+        ]);
+        let builder = StreamsBuilder::new(&config);
+        let pattern = has_pattern.then(|| TopicSelection::Pattern("in.*".to_owned()));
+        let lines: KStream<String, String> = builder.stream(pattern.unwrap_or_else(|| "in".into()));
+        lines.to("out");
+        let settings = Settings::read(&config).expect("valid");
+        check(&builder.build().expect("a topology"), &settings).err().map(|error| error.kind())
+    };
+    assert_eq!(refusal("here:65535", false), None);
+    assert_eq!(refusal("here:65536", false), Some(ErrorKind::Config));
+    assert_eq!(refusal("", true), Some(ErrorKind::UnsupportedOperation));
+}

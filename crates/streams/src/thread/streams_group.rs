@@ -1,0 +1,318 @@
+//! The thread as a member of a streams group (`group.protocol=streams`): it follows each answer of the coordinator.
+//!
+//! Tasks go in this order: commit, close, tell the group. Only then does another member get them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_client::cluster::{MetadataImage, Topics};
+use ottla_client::consumer::group::{
+    StreamsEvent, StreamsGroupView, StreamsMember, StreamsStatus, StreamsTask, TaskOffsets,
+};
+use ottla_client::wire::messages::streams_group_heartbeat_response::TopicPartition as Partitions;
+use ottla_client::{Consumer, ErrorCode, TopicPartition};
+use ottla_streams_core::assignor::{AssignmentInfo, HostInfo, Partition};
+use ottla_streams_core::task::TaskId;
+use ottla_streams_core::topology::SubtopologyTopics;
+use ottla_streams_core::{Error, ErrorKind, Result};
+use tokio::time::Instant;
+
+use super::worker::Worker;
+use crate::application::Application;
+use crate::errors::{failed, streams};
+use crate::group_member;
+use crate::task_assignor::ReceivedAssignment;
+use crate::topics::CREATION_PATIENCE;
+
+/// Message for a group of another type.
+pub(super) const OTHER_PROTOCOL: &str = "The application's group is not a streams group. Stop all instances that have \
+     another group.protocol, then start this one: it goes on with their offsets and changelogs.";
+/// Message for a static member whose place is taken.
+pub(super) const SAME_INSTANCE_ID: &str =
+    "Another member of the application's group has this instance's group.instance.id.";
+
+/// Membership of a thread in a streams group.
+pub(super) struct StreamsGroup {
+    pub member: StreamsMember,
+    progress: Progress,
+}
+
+/// State of the thread since it has joined.
+#[derive(Default)]
+struct Progress {
+    /// Tasks that the thread has taken over; none before the first ones.
+    tasks: Option<AssignedTasks>,
+    statuses: Vec<(StreamsStatus, String)>,
+    /// Time since which each answer says that source topics are missing.
+    sources_missing_since: Option<Instant>,
+    offsets_reported_at: Option<Instant>,
+}
+
+/// Tasks of an assignment, with the partitions that the active ones read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct AssignedTasks {
+    active: BTreeMap<TaskId, Vec<Partition>>,
+    /// Standby and warm-up tasks: a thread treats them alike.
+    standby: BTreeSet<TaskId>,
+}
+
+impl StreamsGroup {
+    pub fn of(consumer: &Consumer) -> Result<Self> {
+        let member = StreamsMember::of(consumer).map_err(|error| failed(&error))?;
+        Ok(Self { member, progress: Progress::default() })
+    }
+
+    /// True if the thread's consumer has partitions to read.
+    pub fn has_partitions(&self) -> bool {
+        self.progress.tasks.as_ref().is_some_and(|tasks| !tasks.active.is_empty())
+    }
+
+    /// Ends the membership. If the member `remains`, its tasks wait for it until its session times out.
+    pub async fn close(&mut self, remains: bool) {
+        if remains { self.member.suspend().await } else { self.member.leave().await }
+    }
+}
+
+/// Waits for the coordinator's next answer; for ever without a streams group.
+pub(super) async fn heartbeat(
+    group: &mut Option<StreamsGroup>,
+    application: &Arc<Application>,
+) -> Result<Box<StreamsGroupView>> {
+    let Some(group) = group else { return std::future::pending().await };
+    let refusal = match group.member.poll().await {
+        Ok(StreamsEvent::Heartbeat(view)) => return Ok(view),
+        Ok(_) => {
+            return Err(Error::new(ErrorKind::TaskMigrated, "the group has removed the thread"));
+        }
+        Err(refusal) => refusal,
+    };
+    if application.ends_all() {
+        // A group that refuses this thread would refuse the next one that is started to tell it, too.
+        Application::end_with_all(application);
+    }
+    Err(match refusal.code() {
+        Some(ErrorCode::GroupIdNotFound) => streams(OTHER_PROTOCOL).caused_by(failed(&refusal)),
+        Some(ErrorCode::UnreleasedInstanceId) => {
+            streams(SAME_INSTANCE_ID).caused_by(failed(&refusal))
+        }
+        Some(ErrorCode::InvalidRequest) if refusal.to_string().contains("Topology updates") => {
+            streams(format!(
+                "The group refuses this instance: {refusal} A streams group keeps its first topology, with the settings of \
+             its internal topics, until the group is deleted."
+            ))
+        }
+        _ => failed(&refusal),
+    })
+}
+
+impl Worker<'_> {
+    /// Begins to join the group, with the state that the instance has on disk.
+    pub fn join_streams_group(&mut self) -> Result<()> {
+        let (config, offsets) = (group_member::config(self.application)?, self.task_offsets());
+        let group = self.group();
+        group.progress = Progress::default();
+        group.member.join(config, offsets);
+        Ok(())
+    }
+
+    /// Follows an answer of the coordinator: its statuses, then its tasks.
+    pub async fn follow_streams_group(&mut self, view: &StreamsGroupView) -> Result<()> {
+        self.refused_since = None;
+        if let Some(detail) = view.status(StreamsStatus::ShutdownApplication) {
+            tracing::error!(
+                thread = self.handle.name(),
+                detail,
+                "shutdown of the application requested"
+            );
+            Application::end_with_all(self.application);
+            return Ok(());
+        }
+        let (tasks, is_complete) = self.assigned_tasks(view).await?;
+        self.handle.received(received(&tasks, view), &view.metadata);
+        // An instance that runs goes on while the next assignment is delayed.
+        let is_delayed =
+            !self.is_assigned && view.status(StreamsStatus::AssignmentDelayed).is_some();
+        let is_new = self.group().progress.tasks.as_ref() != Some(&tasks);
+        if is_new {
+            self.take_over(tasks).await?;
+        }
+        // After the tasks: those that the group takes back for a problem with topics are committed by now.
+        let has_topics = self.check_statuses(view)?;
+        self.is_assigned = has_topics && is_complete && !is_delayed;
+        let reported_at = self.group().progress.offsets_reported_at;
+        if is_new || reported_at.is_none_or(|at| at.elapsed() >= view.task_offset_interval) {
+            let offsets = self.task_offsets();
+            let group = self.group();
+            group.member.set_task_offsets(offsets);
+            group.progress.offsets_reported_at = Some(Instant::now());
+        }
+        self.group().member.set_held(&view.tasks);
+        Ok(())
+    }
+
+    fn group(&mut self) -> &mut StreamsGroup {
+        self.streams_group.as_mut().expect("only members of a streams group get here")
+    }
+
+    /// Tasks of an answer, and whether these are all. Brokers hear of new topics and partitions one after the other: a task
+    /// whose partitions are not known yet is left to the next answer.
+    async fn assigned_tasks(&self, view: &StreamsGroupView) -> Result<(AssignedTasks, bool)> {
+        let find = |task| find_task(&self.subtopologies, task);
+        let active: Vec<_> = view.tasks.active.iter().map(find).collect::<Result<_>>()?;
+        let copies = view.tasks.standby.iter().chain(&view.tasks.warmup);
+        let standby = copies.map(|task| Ok(find(task)?.0)).collect::<Result<_>>()?;
+        let cluster = self.consumer.cluster();
+        let image = cluster.metadata();
+        let has_all = |(id, part): &(TaskId, &SubtopologyTopics)| {
+            partitions_of(*id, part, &image).len() == part.sources.len()
+        };
+        if !active.iter().all(has_all) {
+            let sources = self.subtopologies.iter().flat_map(|part| &part.sources);
+            let names: Vec<&str> = sources.map(|topic| &**topic).collect();
+            let topics = Topics::Named { names: &names, create: false };
+            if let Err(error) = cluster.refresh_once(topics).await {
+                tracing::warn!(thread = self.handle.name(), %error, "cannot look up the partitions of tasks, will retry");
+            }
+        }
+        let image = cluster.metadata();
+        let known = active.iter().map(|(id, part)| (*id, partitions_of(*id, part, &image)));
+        let known: BTreeMap<_, _> = known.filter(|(_, read)| !read.is_empty()).collect();
+        let is_complete = known.len() == active.len();
+        Ok((AssignedTasks { active: known, standby }, is_complete))
+    }
+
+    /// Commits and closes the active tasks that go, then creates the new ones.
+    async fn take_over(&mut self, tasks: AssignedTasks) -> Result<()> {
+        tracing::info!(
+            thread = self.handle.name(),
+            active = %names(tasks.active.keys()),
+            standby = %names(tasks.standby.iter()),
+            "the group has assigned tasks"
+        );
+        let partitions = tasks.active.values().flatten().cloned();
+        let partitions: BTreeSet<_> =
+            partitions.map(|(topic, partition)| TopicPartition { topic, partition }).collect();
+        let mut revoked = self.consumer.assignment();
+        revoked.retain(|partition| !partitions.contains(partition));
+        if !revoked.is_empty() {
+            // At least once the offsets may find no taker in time: the next owner processes those records again.
+            self.commit().await?;
+            self.shared.tasks.lock().take_away(&revoked);
+        }
+        let partitions: Vec<_> = partitions.into_iter().collect();
+        self.consumer.assign(&partitions).await.map_err(|error| failed(&error))?;
+        self.group().progress.tasks = Some(tasks);
+        self.take_assignment().await
+    }
+
+    /// Logs new statuses, and fails for those that waiting does not help. Returns true if all topics are there.
+    fn check_statuses(&mut self, view: &StreamsGroupView) -> Result<bool> {
+        let (application, handle) = (self.application, self.handle);
+        let progress = &mut self.group().progress;
+        let thread = handle.name();
+        for (status, detail) in view.statuses.iter().filter(|one| !progress.statuses.contains(one))
+        {
+            match status {
+                StreamsStatus::AssignmentDelayed | StreamsStatus::MissingInternalTopics => {
+                    tracing::info!(thread, ?status, detail, "the thread waits for its group");
+                }
+                _ => tracing::warn!(thread, ?status, detail, "the group reports a problem"),
+            }
+        }
+        progress.statuses.clone_from(&view.statuses);
+        if let Some(detail) = view.status(StreamsStatus::IncorrectlyPartitionedTopics) {
+            return Err(Error::new(ErrorKind::Topology, detail));
+        }
+        if let Some(detail) = view.status(StreamsStatus::MissingSourceTopics) {
+            let missing = progress.sources_missing_since.get_or_insert_with(Instant::now).elapsed();
+            if missing >= CREATION_PATIENCE.max(2 * view.heartbeat_interval) {
+                let message = format!(
+                    "Missing source topics: {detail}. Timeout exceeded after {}ms.",
+                    missing.as_millis()
+                );
+                return Err(Error::new(ErrorKind::MissingSourceTopic, message));
+            }
+            application.hinder(Some(&Error::new(ErrorKind::MissingSourceTopic, detail)));
+            return Ok(false);
+        }
+        progress.sources_missing_since = None;
+        let Some(detail) = view.status(StreamsStatus::MissingInternalTopics) else {
+            return Ok(true);
+        };
+        application.hinder(Some(&streams(detail)));
+        Ok(false)
+    }
+
+    /// State of tasks that do not run: the thread's copies, and those on disk that no thread has.
+    fn task_offsets(&self) -> TaskOffsets {
+        let mut offsets = TaskOffsets::default();
+        for (id, sum) in self.application.offset_sums(self.handle) {
+            let mut parts = self.subtopologies.iter();
+            let has_state =
+                parts.any(|part| part.id == id.subtopology && !part.changelogs.is_empty());
+            // Sums below zero stand for a running task, or for one whose positions are not known.
+            if has_state && sum >= 0 {
+                let task = (id.subtopology.to_string(), id.partition);
+                offsets.ends.extend(self.restorer.lag(id).map(|lag| (task.clone(), sum + lag)));
+                offsets.positions.insert(task, sum);
+            }
+        }
+        offsets
+    }
+}
+
+/// Id and subtopology of a task that the coordinator names.
+fn find_task<'a>(
+    subtopologies: &'a [SubtopologyTopics],
+    (subtopology, partition): &StreamsTask,
+) -> Result<(TaskId, &'a SubtopologyTopics)> {
+    match subtopologies.iter().find(|part| subtopology.parse() == Ok(part.id)) {
+        Some(part) => Ok((TaskId::new(part.id, *partition), part)),
+        None => Err(Error::new(
+            ErrorKind::TaskAssignment,
+            format!(
+                "The group has assigned task {subtopology}_{partition}, which this topology does not have."
+            ),
+        )),
+    }
+}
+
+/// Partitions that a task reads; none while one of its topics is not known. A topic may have fewer partitions than others.
+fn partitions_of(id: TaskId, part: &SubtopologyTopics, image: &MetadataImage) -> Vec<Partition> {
+    if part.sources.iter().any(|topic| image.partition(topic, 0).is_none()) {
+        return Vec::new();
+    }
+    let topics = part.sources.iter().filter(|topic| image.partition(topic, id.partition).is_some());
+    topics.map(|topic| (Arc::clone(topic), id.partition)).collect()
+}
+
+/// Tasks and endpoints in the form that the leader of a classic group gives them.
+fn received(tasks: &AssignedTasks, view: &StreamsGroupView) -> ReceivedAssignment {
+    let (mut partitions, mut info) = (Vec::new(), AssignmentInfo::default());
+    for (id, read) in &tasks.active {
+        partitions.extend_from_slice(read);
+        info.active_tasks.extend(read.iter().map(|_| *id));
+    }
+    info.standby_tasks = tasks.standby.iter().map(|id| (*id, Vec::new())).collect();
+    // Each thread of an instance has an entry of its own.
+    for entry in &view.endpoints {
+        let endpoint = &entry.user_endpoint;
+        let host = HostInfo { host: endpoint.host.clone(), port: endpoint.port.into() };
+        let active = info.partitions_by_host.entry(host.clone()).or_default();
+        active.extend(each_partition(&entry.active_partitions));
+        let standby = info.standby_partitions_by_host.entry(host).or_default();
+        standby.extend(each_partition(&entry.standby_partitions));
+    }
+    ReceivedAssignment { partitions, info }
+}
+
+fn each_partition(topics: &[Partitions]) -> impl Iterator<Item = Partition> {
+    topics.iter().flat_map(|topic| {
+        let name: Arc<str> = topic.topic.as_str().into();
+        topic.partitions.iter().map(move |partition| (Arc::clone(&name), *partition))
+    })
+}
+
+fn names<'a>(tasks: impl Iterator<Item = &'a TaskId>) -> String {
+    tasks.map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
