@@ -39,19 +39,22 @@ pub(crate) async fn describe_share_group_offsets(
     let mut response = DescribeShareGroupOffsetsResponse::default();
     for group in request.groups {
         let group_id = group.group_id.clone();
-        let topics = if !is_in_use(broker) {
-            Err(ErrorCode::UnsupportedVersion)
+        // Only what the coordinator refuses has a message.
+        let (topics, has_message) = if !is_in_use(broker) {
+            (Err(ErrorCode::UnsupportedVersion), false)
         } else if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
-            Err(ErrorCode::GroupAuthorizationFailed)
+            (Err(ErrorCode::GroupAuthorizationFailed), false)
         } else {
-            describe(broker, context, group).await
+            let topics = describe(broker, context, group).await;
+            let has_failed = topics.is_err();
+            (topics, has_failed)
         };
         let code = topics.as_ref().err().copied().unwrap_or(ErrorCode::None);
         response.groups.push(DescribeShareGroupOffsetsResponseGroup {
             group_id,
             topics: topics.unwrap_or_default(),
             error_code: code.code(),
-            error_message: (code != ErrorCode::None).then(|| code.message().to_owned()),
+            error_message: has_message.then(|| code.message().to_owned()),
             ..DescribeShareGroupOffsetsResponseGroup::default()
         });
     }

@@ -32,11 +32,8 @@ pub(crate) async fn share_group_heartbeat(
         return refused(ErrorCode::GroupAuthorizationFailed);
     }
     let member_id = &request.member_id;
-    if member_id.trim().is_empty() || member_id.encode_utf16().count() > MEMBER_ID_MAX {
-        return ShareGroupHeartbeatResponse {
-            error_message: Some("Invalid member id in the request.".to_owned()),
-            ..refused(ErrorCode::InvalidRequest)
-        };
+    if member_id.is_empty() || member_id.encode_utf16().count() > MEMBER_ID_MAX {
+        return refused(ErrorCode::InvalidRequest);
     }
     let names = request.subscribed_topic_names.iter().flatten();
     let hidden = names

@@ -46,7 +46,7 @@ async fn share_groups_are_served_once_their_feature_is() {
     })]);
     let too_long = heartbeat(&fixture, &"m".repeat(37), 0).await;
     assert_eq!(too_long.error_code, ErrorCode::InvalidRequest.code());
-    assert_eq!(too_long.error_message.as_deref(), Some("Invalid member id in the request."));
+    assert_eq!(too_long.error_message, None);
     let joined = heartbeat(&fixture, "m", 0).await;
     assert_eq!((joined.error_code, joined.member_epoch), (0, 2), "{:?}", joined.error_message);
     let groups = vec!["g".to_owned()];
