@@ -60,6 +60,7 @@ const EXPECTED: &[(&str, &str, &str, &str)] = &[
     ("ListOffsets", "transactions in one partition / *", "*: kafka -1 | *", CUT_SEGMENT),
     ("InitProducerId", "worn out* / goes on", "errorCode: kafka -1 * | ottla 90 *", FAILS_INSIDE),
     ("ConsumerGroupHeartbeat", "*", "heartbeatIntervalMs: kafka 5000 | ottla *", SOONER),
+    ("StreamsGroupHeartbeat", "*", "heartbeatIntervalMs: kafka 5000 | ottla *", SOONER),
     (
         "IncrementalAlterConfigs",
         "*\"retention.ms\", -1,*",
