@@ -44,7 +44,7 @@ const NAMING: [&str; 33] = [
 ];
 
 /// Lists that Kafka fills from a hash table: their order says nothing.
-const UNORDERED: [(ApiKey, &str); 45] = [
+const UNORDERED: [(ApiKey, &str); 50] = [
     (ApiKey::Fetch, WRITTEN),
     (ApiKey::Produce, "partitionResponses"),
     (ApiKey::Metadata, "topics"),
@@ -66,6 +66,11 @@ const UNORDERED: [(ApiKey, &str); 45] = [
     (ApiKey::JoinGroup, "members"),
     (ApiKey::DescribeGroups, "members"),
     (ApiKey::ConsumerGroupDescribe, "members"),
+    (ApiKey::ShareGroupDescribe, "groups"),
+    (ApiKey::ShareGroupDescribe, "members"),
+    (ApiKey::DescribeShareGroupOffsets, "topics"),
+    (ApiKey::StreamsGroupDescribe, "groups"),
+    (ApiKey::StreamsGroupDescribe, "members"),
     (ApiKey::AddPartitionsToTxn, "resultsByTopicV3AndBelow"),
     (ApiKey::AddPartitionsToTxn, "topicResults"),
     (ApiKey::AddPartitionsToTxn, "resultsByPartition"),

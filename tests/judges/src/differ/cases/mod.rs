@@ -12,6 +12,7 @@ mod fetch;
 mod groups;
 mod lookups;
 mod metadata;
+mod newer_groups;
 mod produce;
 mod share_fetch;
 mod share_state;
@@ -29,9 +30,9 @@ const FORGETFUL: &str = "offsets.retention.check.interval.ms=50\n";
 const LINGERING: &str =
     "offsets.retention.check.interval.ms=50\ngroup.coordinator.append.linger.ms=50\n";
 
-/// Cases that take minutes, or share groups, which new clusters of Ottla begin without: they are asked when they are named.
+/// Cases that take minutes: they are asked when they are named.
 pub fn when_named() -> Vec<Case> {
-    let subjects = [groups::migrations(), access::all_refusals(), share_fetch::cases()];
+    let subjects = [groups::migrations(), access::all_refusals()];
     subjects.into_iter().flatten().collect()
 }
 
@@ -65,6 +66,7 @@ pub fn all() -> Vec<Case> {
         groups::expiry::cases(FORGETFUL),
         groups::expiry::cases(LINGERING),
         transactions::worn_out(),
+        newer_groups::cases(),
         access::cases(),
     ];
     subjects.into_iter().flatten().collect()

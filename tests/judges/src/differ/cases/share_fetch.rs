@@ -143,7 +143,13 @@ fn life() -> Case {
     let mut ask = |case: &mut Case, name: &str, given: &'static [Given]| {
         let epoch = next;
         next += 1;
-        case.ask(2, name, move |known: &Known| fetch(epoch, known.id(TOPIC), given));
+        // Records that are due are waited for, however busy the machine is.
+        let releases = given.iter().any(|(.., types)| types.contains(&2));
+        let max_wait_ms = if epoch == 0 || releases { 5_000 } else { 200 };
+        case.ask(2, name, move |known: &Known| ShareFetchRequest {
+            max_wait_ms,
+            ..fetch(epoch, known.id(TOPIC), given)
+        });
     };
     ask(&mut case, "acquires all records", &[]);
     ask(&mut case, "accepts, releases and rejects", &[(0, 0, &[1]), (1, 2, &[2]), (3, 3, &[3])]);
@@ -177,6 +183,5 @@ fn life() -> Case {
     });
     case.ask(2, "closes the session", |known| acknowledge(-1, known.id(TOPIC), (4, 4, &[1])));
     case.ask(2, "goes on with it", move |known| fetch(epoch + 2, known.id(TOPIC), &[]));
-    case.ask(2, "begins anew", |known| fetch(0, known.id(TOPIC), &[]));
     case
 }

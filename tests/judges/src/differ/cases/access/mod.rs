@@ -8,7 +8,7 @@ mod users;
 
 use crate::differ::book::Case;
 use crate::differ::cases::cluster::acls;
-use crate::differ::cases::{every_api, usual};
+use crate::differ::cases::{every_api, newer_groups, usual};
 
 /// Every client logs in with its name for a password. The controller's listener is left as it is.
 const GUARDED: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT\n\
@@ -26,7 +26,8 @@ const GUARDED: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAIN
 pub fn all_refusals() -> Vec<Case> {
     let every_api: Vec<String> = every_api::cases().into_iter().map(|case| case.name).collect();
     let is_other = |case: &Case| !every_api.iter().any(|name| case.name.starts_with(name.as_str()));
-    refusals::cases(GUARDED, usual).into_iter().filter(is_other).collect()
+    let asked = || usual().into_iter().chain(newer_groups::cases()).collect();
+    refusals::cases(GUARDED, asked).into_iter().filter(is_other).collect()
 }
 
 /// Every other case about access, in the order in which they are asked.

@@ -1,0 +1,11 @@
+//! Share groups and streams groups, on servers of their own.
+
+mod servers;
+mod share_members;
+mod share_offsets;
+mod streams_members;
+mod streams_requests;
+mod streams_topologies;
+mod types;
+
+pub use servers::cases;

@@ -1,0 +1,44 @@
+//! The servers of these cases, and the order in which they are asked.
+
+use super::{share_members, share_offsets, streams_members, streams_topologies, types};
+use crate::differ::book::{Case, unknown_id};
+use crate::differ::cases::share_fetch;
+use crate::differ::cases::terms::{Coordinated, coordinated};
+use ottla_wire::messages::FindCoordinatorRequest;
+
+/// One log for all groups, small groups, and no delay or time-out while others are compared.
+const SETTINGS: &str = "offsets.topic.num.partitions=1\nshare.coordinator.state.topic.num.partitions=1\n\
+    group.share.assignment.interval.ms=0\ngroup.share.max.size=3\n\
+    group.share.max.session.timeout.ms=600000\ngroup.share.session.timeout.ms=600000\n\
+    group.streams.assignment.interval.ms=0\ngroup.streams.max.size=3\ngroup.streams.initial.rebalance.delay.ms=0\n\
+    group.streams.max.session.timeout.ms=600000\ngroup.streams.session.timeout.ms=600000\n";
+
+/// Every case, in the order in which they are asked.
+pub fn cases() -> Vec<Case> {
+    let subjects = [
+        vec![prepared()],
+        share_members::cases(),
+        share_offsets::cases(),
+        share_fetch::cases(),
+        streams_topologies::cases(),
+        streams_members::cases(),
+        types::cases(),
+    ];
+    subjects.into_iter().flatten().map(|case| Case { settings: SETTINGS, ..case }).collect()
+}
+
+/// Coordinators of both kinds.
+fn prepared() -> Case {
+    let mut case = Case::new("servers with share groups and streams groups");
+    coordinated(&mut case, Coordinated::Group, "any");
+    case.ask(6, "share partitions have a coordinator", |_| FindCoordinatorRequest {
+        key_type: 2,
+        coordinator_keys: vec![format!("any:{}:0", unknown_id())],
+        ..Default::default()
+    })
+    .patient();
+    for step in &mut case.steps {
+        step.is_setup = true;
+    }
+    case
+}

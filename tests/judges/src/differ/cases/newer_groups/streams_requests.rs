@@ -1,0 +1,94 @@
+//! Short words for the requests of streams groups.
+
+use crate::differ::book::{Case, Step};
+use crate::differ::cases::terms::{some, text};
+use ottla_wire::messages::streams_group_heartbeat_request::{
+    Subtopology, TaskIds, TopicInfo, Topology,
+};
+use ottla_wire::messages::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest};
+
+pub type Heartbeat = StreamsGroupHeartbeatRequest;
+
+/// A subtopology that reads these topics.
+pub fn reading(id: &str, topics: &[&str]) -> Subtopology {
+    Subtopology {
+        subtopology_id: text(id),
+        source_topics: topics.iter().map(|topic| text(topic)).collect(),
+        ..Default::default()
+    }
+}
+
+/// An internal topic; with 0 partitions the coordinator counts them.
+pub fn internal(name: &str, partitions: i32) -> TopicInfo {
+    TopicInfo { name: text(name), partitions, ..Default::default() }
+}
+
+/// The first heartbeat of a member, which is a process of its own.
+pub fn join(group: &str, member: &str, subtopologies: Vec<Subtopology>) -> Heartbeat {
+    Heartbeat {
+        rebalance_timeout_ms: 600_000,
+        topology: Some(Topology { subtopologies, ..Default::default() }),
+        process_id: some(&format!("process of {member}")),
+        client_tags: Some(Vec::new()),
+        ..owning(later(group, member, 0), &[])
+    }
+}
+
+pub fn later(group: &str, member: &str, member_epoch: i32) -> Heartbeat {
+    Heartbeat { group_id: text(group), member_id: text(member), member_epoch, ..Default::default() }
+}
+
+/// Tasks of the subtopology `0`.
+pub fn tasks(partitions: &[i32]) -> Vec<TaskIds> {
+    let tasks = TaskIds {
+        subtopology_id: text("0"),
+        partitions: partitions.to_vec(),
+        ..Default::default()
+    };
+    if partitions.is_empty() { Vec::new() } else { vec![tasks] }
+}
+
+/// The heartbeat of a member that runs these tasks and no others.
+pub fn owning(heartbeat: Heartbeat, active: &[i32]) -> Heartbeat {
+    Heartbeat {
+        active_tasks: Some(tasks(active)),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        ..heartbeat
+    }
+}
+
+pub fn beat<'a>(case: &'a mut Case, name: &str, heartbeat: Heartbeat) -> &'a mut Step {
+    case.ask(1, name, move |_| heartbeat.clone())
+}
+
+/// A first heartbeat, whose epoch [`goes_on`] uses.
+pub fn joins(case: &mut Case, name: &str, heartbeat: Heartbeat) {
+    let epoch = epoch_of(&heartbeat);
+    beat(case, name, heartbeat).learn(&epoch, "memberEpoch");
+}
+
+/// A heartbeat with the epoch that the member was given last.
+pub fn goes_on(case: &mut Case, name: &str, heartbeat: Heartbeat) {
+    let epoch = epoch_of(&heartbeat);
+    case.ask(1, name, move |known| Heartbeat {
+        member_epoch: known.number(&epoch_of(&heartbeat)),
+        ..heartbeat.clone()
+    })
+    .learn(&epoch, "memberEpoch");
+}
+
+/// Name under which a member's epoch is known.
+pub fn epoch_of(heartbeat: &Heartbeat) -> String {
+    format!("{}.{}", heartbeat.group_id, heartbeat.member_id)
+}
+
+pub fn described(case: &mut Case, name: &str, group: &str) {
+    let group = text(group);
+    case.versions(&format!("is described {name}"), move |_, version| StreamsGroupDescribeRequest {
+        group_ids: vec![group.clone()],
+        include_authorized_operations: true,
+        include_topology_description: version > 0,
+        ..Default::default()
+    });
+}
