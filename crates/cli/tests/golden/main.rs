@@ -360,6 +360,11 @@ fn output_on_a_secured_node_equals_apaches() {
 }
 
 #[test]
+fn share_groups_output_equals_apaches() {
+    compare("share-groups.txt");
+}
+
+#[test]
 fn streams_groups_output_equals_apaches() {
     compare("streams-groups.txt");
 }
