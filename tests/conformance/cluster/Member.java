@@ -7,6 +7,7 @@ import java.net.ServerSocket;
 import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Comparator;
@@ -22,6 +23,8 @@ final class Member {
     /** The program that serves. */
     enum Kind { KAFKA, OTTLA }
 
+    /** The judged kind; Kafka's own, where the tests are judged. */
+    static final Kind JUDGED = "kafka".equals(System.getenv("OTTLA_JUDGED")) ? Kind.KAFKA : Kind.OTTLA;
     private static final String CLUSTER_ID = "Zm9ydHktdHdvLWNsdXN0ZQ";
 
     final int id;
@@ -31,7 +34,7 @@ final class Member {
     final Uuid directory = Uuid.randomUuid();
     private Kind kind;
     private final boolean controls;
-    private final Path folder;
+    final Path folder;
     private final Path properties;
     private volatile Process process;
     private int starts;
@@ -52,7 +55,7 @@ final class Member {
     }
 
     /** Writes its configuration, for the cluster with these controllers. */
-    void configure(String controllers) throws IOException {
+    void configure(String controllers, String... more) throws IOException {
         Files.write(properties, List.of(
             "process.roles=" + (controls ? "controller" : "broker"), "node.id=" + id, "controller.listener.names=CONTROLLER",
             "controller.quorum.bootstrap.servers=" + controllers,
@@ -61,6 +64,7 @@ final class Member {
             // A killed broker is replaced soon.
             "broker.session.timeout.ms=6000", "broker.heartbeat.interval.ms=500", "replica.lag.time.max.ms=6000",
             "offsets.topic.num.partitions=9", "transaction.state.log.num.partitions=9", "group.initial.rebalance.delay.ms=0"));
+        Files.write(properties, List.of(more), StandardOpenOption.APPEND);
     }
 
     /** The program that it runs from its next start on, with the same configuration and directories. */

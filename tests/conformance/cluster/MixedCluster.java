@@ -1,23 +1,15 @@
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.ExecutionException;
 import java.util.stream.Collectors;
-import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
-import org.apache.kafka.clients.admin.NewPartitionReassignment;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.QuorumInfo;
-import org.apache.kafka.clients.admin.TopicDescription;
-import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.Node;
-import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.TopicPartitionInfo;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.errors.DuplicateVoterException;
 import org.apache.kafka.common.errors.RetriableException;
@@ -28,8 +20,6 @@ import org.apache.kafka.common.errors.RetriableException;
  * leads it, and is what is left of it.
  */
 public final class MixedCluster {
-    /** The judged kind; Kafka's own, where the tests are judged. */
-    private static final Member.Kind OTHER = "kafka".equals(System.getenv("OTTLA_JUDGED")) ? Member.Kind.KAFKA : Member.Kind.OTTLA;
     private static final int PARTITIONS = 6;
     private static final Map<String, String> TWO_IN_SYNC = Map.of("min.insync.replicas", "2");
 
@@ -46,16 +36,16 @@ public final class MixedCluster {
         Member.Kind kafka = Member.Kind.KAFKA;
         List<Member.Kind> voters = switch (form) {
             case "broker" -> List.of(kafka);
-            case "controller" -> List.of(OTHER);
-            case "quorum" -> List.of(OTHER, OTHER, OTHER);
+            case "controller" -> List.of(Member.JUDGED);
+            case "quorum" -> List.of(Member.JUDGED, Member.JUDGED, Member.JUDGED);
             case "voters" -> List.of(kafka, kafka);
             default -> throw new IllegalArgumentException("no such form: " + form);
         };
         boolean isByOthers = List.of("broker", "controller").contains(form);
         for (Member.Kind kind : voters) controllers.add(new Member(kind, 100 + controllers.size(), true));
-        for (Member.Kind kind : List.of(kafka, isByOthers ? kafka : OTHER, OTHER)) brokers.add(new Member(kind, 1 + brokers.size(), false));
+        for (Member.Kind kind : List.of(kafka, isByOthers ? kafka : Member.JUDGED, Member.JUDGED)) brokers.add(new Member(kind, 1 + brokers.size(), false));
         judged = brokers.get(2);
-        newcomer = form.equals("voters") ? new Member(OTHER, 110, true) : null;
+        newcomer = form.equals("voters") ? new Member(Member.JUDGED, 110, true) : null;
         List<Member> all = new ArrayList<>(controllers);
         if (newcomer != null) all.add(newcomer);
         String addresses = all.stream().map(controller -> controller.address).collect(Collectors.joining(","));
@@ -103,7 +93,7 @@ public final class MixedCluster {
         begun();
         try (Admin admin = judged.admin()) {
             admin.createTopics(List.of(new NewTopic("acked", PARTITIONS, (short) 3).configs(TWO_IN_SYNC))).all().get();
-            inSync(admin, "acked");
+            Replicas.inSync(admin, "acked");
             for (Member broker : brokers) {
                 try (Admin other = broker.admin()) {
                     Judge.until("broker " + broker.id + " to know the topic", () -> other.listTopics().names().get().contains("acked"));
@@ -116,7 +106,7 @@ public final class MixedCluster {
         begun();
         try (Admin admin = judged.admin()) {
             admin.createTopics(List.of(new NewTopic("grouped", PARTITIONS, (short) 3).configs(TWO_IN_SYNC))).all().get();
-            inSync(admin, "grouped");
+            Replicas.inSync(admin, "grouped");
             Traffic.fill(bootstrap(), "grouped", PARTITIONS, 600);
             Set<Integer> coordinators = new HashSet<>();
             for (int number = 0; number < 9; number++) {
@@ -134,7 +124,7 @@ public final class MixedCluster {
         begun();
         try (Admin admin = judged.admin()) {
             admin.createTopics(List.of(new NewTopic("transacted", PARTITIONS, (short) 3).configs(TWO_IN_SYNC))).all().get();
-            inSync(admin, "transacted");
+            Replicas.inSync(admin, "transacted");
             Set<String> committed = new TreeSet<>();
             for (int number = 0; number < 12; number++) committed.addAll(Traffic.transactions(bootstrap(), "transacted", "transactional-" + number, PARTITIONS));
             List<String> read = Traffic.read(bootstrap(), "transacted", "read_committed").values().stream().flatMap(List::stream).sorted().toList();
@@ -162,7 +152,7 @@ public final class MixedCluster {
                 member.start();
                 feed.goesOn();
                 try (Admin admin = judged.admin()) {
-                    inSync(admin, "acked");
+                    Replicas.inSync(admin, "acked");
                 }
             }
         }
@@ -236,7 +226,7 @@ public final class MixedCluster {
         Map<Integer, List<String>> first = null;
         try (Admin admin = judged.admin()) {
             for (Member leader : brokers) {
-                lead(admin, "acked", leader.id);
+                Replicas.lead(admin, "acked", leader.id);
                 Map<Integer, List<String>> read = Traffic.read(bootstrap(), "acked", "read_uncommitted");
                 if (first == null) first = read;
                 Judge.equal(first, read, "records of broker " + leader.id);
@@ -248,11 +238,11 @@ public final class MixedCluster {
         begun();
         judged.stop();
         try (Admin admin = brokers.get(0).admin()) {
-            Judge.until("the others to lead what it led", () -> partitions(admin, "acked").stream().allMatch(one -> one.leader() != null && one.leader().id() != judged.id));
+            Judge.until("the others to lead what it led", () -> Replicas.of(admin, "acked").stream().allMatch(one -> one.leader() != null && one.leader().id() != judged.id));
         }
         judged.start();
         try (Admin admin = judged.admin()) {
-            inSync(admin, "acked");
+            Replicas.inSync(admin, "acked");
         }
     }
 
@@ -261,13 +251,13 @@ public final class MixedCluster {
         begun();
         Map<Integer, List<String>> before = Traffic.read(bootstrap(), "acked", "read_uncommitted");
         Member changing = brokers.get(0);
-        for (Member.Kind kind : List.of(OTHER, Member.Kind.KAFKA)) {
+        for (Member.Kind kind : List.of(Member.JUDGED, Member.Kind.KAFKA)) {
             changing.stop();
             changing.become(kind);
             changing.start();
             try (Admin admin = judged.admin()) {
-                inSync(admin, "acked");
-                lead(admin, "acked", changing.id);
+                Replicas.inSync(admin, "acked");
+                Replicas.lead(admin, "acked", changing.id);
             }
             Judge.equal(before, Traffic.read(bootstrap(), "acked", "read_uncommitted"), "records of the broker as " + kind);
         }
@@ -275,35 +265,6 @@ public final class MixedCluster {
 
     private void begun() {
         Judge.expect(!failed, "the cluster to have started");
-    }
-
-    private static void lead(Admin admin, String topic, int leader) throws Exception {
-        List<Integer> order = new ArrayList<>(List.of(leader));
-        IntStream.rangeClosed(1, 3).filter(id -> id != leader).forEach(order::add);
-        Map<TopicPartition, Optional<NewPartitionReassignment>> wanted = new HashMap<>();
-        for (int partition = 0; partition < PARTITIONS; partition++) wanted.put(new TopicPartition(topic, partition), Optional.of(new NewPartitionReassignment(order)));
-        admin.alterPartitionReassignments(wanted).all().get();
-        Judge.until("broker " + leader + " to lead " + topic, () -> {
-            if (partitions(admin, topic).stream().allMatch(one -> one.leader() != null && one.leader().id() == leader)) return true;
-            admin.electLeaders(ElectionType.PREFERRED, wanted.keySet()).partitions().get();
-            return false;
-        });
-    }
-
-    private static void inSync(Admin admin, String topic) throws Exception {
-        Judge.until("every replica of " + topic + " to be in sync", () -> {
-            List<TopicPartitionInfo> all = partitions(admin, topic);
-            return all.size() == PARTITIONS && all.stream().allMatch(one -> one.isr().size() == 3 && one.leader() != null);
-        });
-    }
-
-    private static List<TopicPartitionInfo> partitions(Admin admin, String topic) throws Exception {
-        try {
-            TopicDescription described = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic);
-            return described.partitions();
-        } catch (java.util.concurrent.ExecutionException notYet) {
-            return List.of();
-        }
     }
 
     private String bootstrap() {

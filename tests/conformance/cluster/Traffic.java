@@ -102,6 +102,10 @@ final class Traffic {
         private volatile boolean stops;
 
         Feed(String bootstrap, String topic, int partitions) {
+            this(bootstrap, topic, partitions, 1);
+        }
+
+        Feed(String bootstrap, String topic, int partitions, int pauseMs) {
             for (int partition = 0; partition < partitions; partition++) acknowledged.put(partition, new ConcurrentSkipListMap<>());
             producer = producer(bootstrap, Map.of("delivery.timeout.ms", 600_000, "max.block.ms", 600_000));
             thread = new Thread(() -> {
@@ -118,7 +122,7 @@ final class Traffic {
                         }
                     });
                     try {
-                        Thread.sleep(1);
+                        Thread.sleep(pauseMs);
                     } catch (InterruptedException over) {
                         return;
                     }
