@@ -33,8 +33,10 @@ public class EmbeddedKafkaCluster {
         // Tests of groups would wait for longer otherwise, or ask for shorter sessions than they may have.
         all.put("group.initial.rebalance.delay.ms", "0");
         all.put("group.min.session.timeout.ms", "0");
+        all.put("group.streams.min.session.timeout.ms", "100");
+        all.put("group.streams.min.heartbeat.interval.ms", "100");
         all.putAll(settings);
-        server = new Server(all);
+        server = Server.alone(all);
     }
 
     public void start() {
@@ -57,14 +59,22 @@ public class EmbeddedKafkaCluster {
         createTopic(topic, 1, 1);
     }
 
+    public void createTopic(String topic, int partitions) {
+        createTopic(topic, partitions, 1);
+    }
+
     public void createTopic(String topic, int partitions, int replicas) {
-        try (Admin admin = admin()) {
-            Server.create(admin, topic, partitions, Map.of());
+        createTopic(topic, partitions, replicas, Map.of());
+    }
+
+    public void createTopic(String topic, int partitions, int replicas, Map<String, String> configs) {
+        try (Admin admin = createAdminClient()) {
+            Server.create(admin, topic, partitions, configs);
         }
     }
 
     public void deleteTopics(String... topics) {
-        try (Admin admin = admin()) {
+        try (Admin admin = createAdminClient()) {
             for (String topic : topics) delete(admin, topic);
         }
     }
@@ -74,19 +84,41 @@ public class EmbeddedKafkaCluster {
     }
 
     public void deleteAllTopics() {
-        try (Admin admin = admin()) {
-            Set<String> topics = admin.listTopics(new ListTopicsOptions().listInternal(true)).names().get();
-            for (String topic : topics) delete(admin, topic);
+        deleteTopics(topics(new ListTopicsOptions()).toArray(String[]::new));
+    }
+
+    public Set<String> getAllTopicsInCluster() {
+        return topics(new ListTopicsOptions().listInternal(true));
+    }
+
+    private Set<String> topics(ListTopicsOptions options) {
+        try (Admin admin = createAdminClient()) {
+            return admin.listTopics(options).names().get();
         } catch (InterruptedException | ExecutionException failure) {
             throw new IllegalStateException(failure);
         }
     }
 
-    /** For groups of a protocol that is not served yet; tests set it for all. */
     public void setGroupStandbyReplicas(String group, int replicas) {
+        set(group, "streams.num.standby.replicas", replicas);
+    }
+
+    public void setGroupSessionTimeout(String group, int timeoutMs) {
+        set(group, "streams.session.timeout.ms", timeoutMs);
+    }
+
+    public void setGroupHeartbeatTimeout(String group, int intervalMs) {
+        set(group, "streams.heartbeat.interval.ms", intervalMs);
+    }
+
+    public void setGroupStreamsInitialRebalanceDelay(String group, int delayMs) {
+        set(group, "streams.initial.rebalance.delay.ms", delayMs);
+    }
+
+    private void set(String group, String key, int value) {
         var resource = new ConfigResource(ConfigResource.Type.GROUP, group);
-        var entry = new ConfigEntry("streams.num.standby.replicas", String.valueOf(replicas));
-        try (Admin admin = admin()) {
+        var entry = new ConfigEntry(key, String.valueOf(value));
+        try (Admin admin = createAdminClient()) {
             admin.incrementalAlterConfigs(Map.of(resource, Set.of(new AlterConfigOp(entry, OpType.SET)))).all().get();
         } catch (InterruptedException | ExecutionException failure) {
             throw new IllegalStateException(failure);
@@ -104,7 +136,7 @@ public class EmbeddedKafkaCluster {
         }
     }
 
-    private Admin admin() {
+    public Admin createAdminClient() {
         return Admin.create(Map.of("bootstrap.servers", bootstrapServers()));
     }
 }

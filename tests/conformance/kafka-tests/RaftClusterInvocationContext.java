@@ -17,6 +17,9 @@ import ottla.Server;
  * cluster. This class comes first on the class path, so the cluster is a {@link Node}.
  */
 public final class RaftClusterInvocationContext implements TestTemplateInvocationContext {
+    /** Parameter of JUnit: `true` gives a test as many brokers as it asks for, instead of one. */
+    public static final String ALL_BROKERS = "ottla.all.brokers";
+
     private final String test;
     private final ClusterConfig config;
     private final boolean combined;
@@ -43,6 +46,7 @@ public final class RaftClusterInvocationContext implements TestTemplateInvocatio
         BeforeEachCallback before = context -> {
             // A test for both kinds of cluster runs on the one that has broker and controller in one process.
             Assumptions.assumeTrue(combined || config.clusterTypes().size() == 1, "the same test runs combined");
+            if (context.getConfigurationParameter(ALL_BROKERS, Boolean::valueOf).orElse(false)) node.haveAllBrokers();
             if (config.isAutoStart()) node.start();
         };
         AfterEachCallback after = context -> {

@@ -15,9 +15,12 @@ import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.common.errors.TopicExistsException;
 
-/** A node of Ottla that is broker and controller, as a process with a folder of its own. */
+/** A node of Ottla, as a process with a folder of its own. */
 public final class Server {
+    /** Id of a node that is by itself, and of the first broker of a cluster. */
     public static final int ID = 0;
+    private static final int CONTROLLER_ID = 3000;
+    private static final String CLUSTER_ID = "anVkZ2VkLWJ5LWthZmthIQ";
     private static final long PATIENCE_NS = 40_000_000_000L;
 
     private final Path folder;
@@ -25,24 +28,60 @@ public final class Server {
     private final Properties settings = new Properties();
     private Process process;
 
-    /** Has not started yet. Each of the settings counts that does not say who or where the node is. */
-    public Server(Properties given) {
+    private Server(int id, String roles, String listener) {
         try (ServerSocket free = new ServerSocket(0)) {
             folder = Files.createTempDirectory("ottla-judged-");
             port = free.getLocalPort();
-            settings.put("process.roles", "broker,controller");
-            settings.put("node.id", String.valueOf(ID));
-            settings.put("listeners", "PLAINTEXT://127.0.0.1:" + port);
-            settings.put("log.dirs", folder.resolve("data").toString());
-            given.forEach((name, value) -> settings.put(name, isCopies((String) name) ? "1" : String.valueOf(value)));
-            try (var file = Files.newBufferedWriter(folder.resolve("server.properties"))) {
-                settings.store(file, null);
-            }
         } catch (IOException failure) {
             throw new IllegalStateException(failure);
         }
+        settings.put("process.roles", roles);
+        settings.put("node.id", String.valueOf(id));
+        settings.put("listeners", listener + "://" + bootstrap());
+        settings.put("log.dirs", folder.resolve("data").toString());
         // Tests that are interrupted leave no node behind.
         Runtime.getRuntime().addShutdownHook(new Thread(this::remove));
+    }
+
+    /** A node that is broker and controller. Each of the settings counts that does not say who or where the node is. */
+    public static Server alone(Properties given) {
+        Server server = new Server(ID, "broker,controller", "PLAINTEXT");
+        given.forEach((name, value) -> server.settings.put(name, isCopies((String) name) ? "1" : String.valueOf(value)));
+        server.store();
+        return server;
+    }
+
+    /** The only controller of a cluster. */
+    public static Server controller(Properties given) {
+        Server server = new Server(CONTROLLER_ID, "controller", "CONTROLLER");
+        server.join(server, given);
+        return server;
+    }
+
+    /** A broker of a cluster. */
+    public static Server broker(int id, Server controller, Properties given) {
+        Server server = new Server(id, "broker", "PLAINTEXT");
+        server.join(controller, given);
+        return server;
+    }
+
+    private void join(Server controller, Properties given) {
+        settings.put("controller.listener.names", "CONTROLLER");
+        settings.put("controller.quorum.voters", CONTROLLER_ID + "@" + controller.bootstrap());
+        settings.put("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT");
+        settings.putAll(given);
+        store();
+        run("storage", "format", "--cluster-id", CLUSTER_ID, "--config");
+        until("the node is formatted", this::isDown);
+        if (process.exitValue() != 0) throw new IllegalStateException("cannot format a node: " + log());
+    }
+
+    private void store() {
+        try (var file = Files.newBufferedWriter(folder.resolve("server.properties"))) {
+            settings.store(file, null);
+        } catch (IOException failure) {
+            throw new IllegalStateException(failure);
+        }
     }
 
     /** A test that wants several brokers gets one, and its topics one replica. */
@@ -62,10 +101,11 @@ public final class Server {
         return "127.0.0.1:" + port;
     }
 
-    /** Returns when it listens. */
-    public void start() {
-        var command = new ProcessBuilder(
-            System.getenv("OTTLA_BINARY"), "start", folder.resolve("server.properties").toString());
+    /** Starts the binary with these words, and the file of settings behind them. */
+    private void run(String... words) {
+        var command = new ProcessBuilder(System.getenv("OTTLA_BINARY"));
+        command.command().addAll(List.of(words));
+        command.command().add(folder.resolve("server.properties").toString());
         command.redirectErrorStream(true);
         command.redirectOutput(ProcessBuilder.Redirect.appendTo(folder.resolve("log").toFile()));
         try {
@@ -73,6 +113,11 @@ public final class Server {
         } catch (IOException failure) {
             throw new IllegalStateException(failure);
         }
+    }
+
+    /** Returns when it listens. */
+    public void start() {
+        run("start");
         until("the node listens", () -> {
             if (isDown()) throw new IllegalStateException("the node ended: " + log());
             try (Socket socket = new Socket("127.0.0.1", port)) {

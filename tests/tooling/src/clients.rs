@@ -150,10 +150,20 @@ impl Clients {
     /// Apache Kafka's own integration tests, and what makes them take Ottla for their cluster.
     pub fn kafka_tests(&self) -> Result<String> {
         let jars = self.jars_for("kafka-tests", "kafka-tests")?;
-        let sources = self.sources("kafka-tests");
-        // It names an extension of JUnit, too.
-        let jars = format!("{}:{jars}", sources.display());
-        self.compiled_with(&jars, &[sources])
+        self.compiled_with(&jars, &[self.sources("kafka-tests")])
+    }
+
+    /// The same for its tests of single requests, which are of a newer release.
+    pub fn kafka_requests(&self) -> Result<String> {
+        const SOURCES: &str = "kafka-tests/requests";
+        let jars = self.jars_for(SOURCES, "kafka-requests")?;
+        self.compiled_with(&jars, &[self.sources("kafka-tests"), self.sources(SOURCES)])
+    }
+
+    /// Apache Kafka with Kafka Streams, and the tests of clusters that have nodes of both kinds.
+    pub fn cluster(&self) -> Result<String> {
+        let jars = format!("{}:{}", self.jars()?, self.jars_for("streams", "streams")?);
+        self.compiled_with(&jars, &[self.sources("cluster"), self.sources("java")])
     }
 
     /// Compiled classes come first on the class path. They lie in the build folder, by their sources.

@@ -14,9 +14,14 @@ pub enum Program {
     Cargo,
 }
 
-/// Classes of Kafka's integration tests that take longer than a minute or so.
-const SLOW_CLASSES: [(&str, f64); 2] =
-    [("EosIntegrationTest", 6.0), ("DescribeConsumerGroupTest", 3.0)];
+/// Classes of Kafka's tests that take longer than a minute or so: into how many lanes they are split, and the minutes of each.
+const SLOW_CLASSES: [(&str, u8, f64); 5] = [
+    ("DescribeConsumerGroupTest", 1, 3.0),
+    ("EosIntegrationTest", 3, 4.5),
+    ("ShareConsumerTest", 8, 4.0),
+    ("ShareFetchAcknowledgeRequestTest", 2, 3.5),
+    ("DeleteStreamsGroupTest", 1, 1.5),
+];
 
 /// One command with nodes of its own.
 #[derive(Clone, Debug)]
@@ -85,6 +90,7 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
         Lane::new("groups-long", 3.0, &["conformance", "groups", "--part", "long"]),
         Lane::new("exchange-long", 3.0, &["conformance", "exchange", "--part", "long"]),
         Lane::new("connect-group", 4.5, &["conformance", "connect"]),
+        Lane::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
         Lane::of_xtask("life", 4.5, &["life", "--minutes", "3"]),
         Lane::seeds(
             "postgres",
@@ -113,7 +119,8 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
             ["0", "1", "2"].into_iter().filter(|version| (program, *version) != ("java", "2"));
         lanes.extend(versions.map(|version| drill(program, version)));
     }
-    lanes.extend(kafka_tests(root)?);
+    lanes.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
+    lanes.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
     Ok(lanes)
 }
 
@@ -123,22 +130,24 @@ fn drill(program: &str, version: &str) -> Lane {
     Lane::new(&name, 1.5, &["drill", "--minutes", "1", "--only", program, "--versions", version])
 }
 
-/// Apache Kafka's own integration tests, a lane for each class.
-fn kafka_tests(root: &Path) -> Result<Vec<Lane>> {
-    let path = root.join("tests/conformance/kafka-tests/KafkaTests.java");
+/// A suite of Apache Kafka's own tests: a lane for each class that its file lists, and several for a slow one.
+fn kafka_tests(root: &Path, suite: &str, file: &str) -> Result<Vec<Lane>> {
+    let path = root.join("tests/conformance/kafka-tests").join(file);
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     let list = text.split("CLASSES = List.of(").nth(1).and_then(|rest| rest.split(");").next());
-    let classes = list.unwrap_or_default().split('"').filter(|part| part.contains("Test"));
-    let lanes: Vec<Lane> = classes
-        .map(|class| {
-            let class = class.rsplit('.').next().unwrap_or(class);
-            let only = format!("{class}.");
-            let arguments = ["conformance", "kafka-tests", "--only", &only];
-            let slow = SLOW_CLASSES.iter().find(|(name, _)| *name == class);
-            let minutes = slow.map_or(1.0, |(_, minutes)| *minutes);
-            Lane::new(&format!("kafka-tests-{class}"), minutes, &arguments)
-        })
-        .collect();
+    let mut lanes = Vec::new();
+    for class in list.unwrap_or_default().split('"').filter(|part| part.contains("Test")) {
+        let class = class.rsplit('.').next().unwrap_or(class);
+        let slow = SLOW_CLASSES.iter().find(|(name, ..)| *name == class);
+        let (parts, minutes) = slow.map_or((1, 1.0), |(_, parts, minutes)| (*parts, *minutes));
+        for part in 1..=parts {
+            let (name, only) = match parts {
+                1 => (format!("{suite}-{class}"), format!("{class}.")),
+                _ => (format!("{suite}-{class}-{part}"), format!("{class}.@{part}/{parts}")),
+            };
+            lanes.push(Lane::new(&name, minutes, &["conformance", suite, "--only", &only]));
+        }
+    }
     ensure!(!lanes.is_empty(), "{} lists no classes", path.display());
     Ok(lanes)
 }

@@ -35,7 +35,7 @@ pub struct Options {
     /// Run only the quick tests of a suite, or only those that take minutes
     #[arg(long, conflicts_with = "only")]
     part: Option<Part>,
-    /// The suites to run; all of them but `kafka-tests` when none is named
+    /// The suites to run; all of them but `kafka-tests` and `kafka-requests` when none is named
     suites: Vec<Suite>,
 }
 

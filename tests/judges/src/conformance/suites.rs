@@ -34,6 +34,8 @@ pub enum Suite {
     RegistryGo,
     /// Apache Kafka's own integration tests, each on a node of its own
     KafkaTests,
+    /// Apache Kafka's own tests of the requests of share groups and streams groups
+    KafkaRequests,
     /// Members of different clients in one group, which changes its protocol while it lives
     Groups,
     /// Apache Kafka and Ottla in turns on one directory, and side by side on two
@@ -41,6 +43,8 @@ pub enum Suite {
     /// An Ottla broker in a cluster of Apache Kafka, whose nodes end in turn. `--only controller` has an Ottla
     /// controller there as well, `--only quorum` three of them, and with `--only voters` one joins a quorum of Kafka's
     Cluster,
+    /// A share group and a streams group, while leaders move between a broker of Apache Kafka and one of Ottla
+    MovingGroups,
     /// Workers of Apache Kafka Connect and of Ottla in one group
     Connect,
     /// Logins, certificates, rights and quotas of clients and tools, on a node with all of them
@@ -68,7 +72,7 @@ impl std::fmt::Display for Suite {
 
 impl Suite {
     /// Suites that run when none is named. Apache Kafka's own tests take too long for that.
-    pub const UNLESS_NAMED: [Suite; 16] = [
+    pub const UNLESS_NAMED: [Suite; 17] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
         Suite::KafkaPython,
@@ -83,6 +87,7 @@ impl Suite {
         Suite::Groups,
         Suite::Exchange,
         Suite::Cluster,
+        Suite::MovingGroups,
         Suite::Connect,
         Suite::Security,
     ];
@@ -182,22 +187,33 @@ impl Suite {
                 Ok(command)
             }
             Suite::Security => security(clients, against, choice),
-            Suite::KafkaTests => kafka_tests(clients, against, choice),
+            Suite::KafkaTests => {
+                kafka_tests(clients, against, choice, &clients.kafka_tests()?, "KafkaTests")
+            }
+            Suite::KafkaRequests => {
+                kafka_tests(clients, against, choice, &clients.kafka_requests()?, "KafkaRequests")
+            }
             Suite::Exchange => exchange(clients, against, choice),
-            Suite::Cluster => cluster(clients, against, choice),
+            Suite::Cluster => cluster(clients, against, choice, "MixedCluster"),
+            Suite::MovingGroups => cluster(clients, against, choice, "MovingGroups"),
         }
     }
 }
 
 /// They start their own servers.
-fn kafka_tests(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
+fn kafka_tests(
+    clients: &Clients,
+    against: &Against,
+    choice: Choice<'_>,
+    classpath: &str,
+    main: &str,
+) -> Result<Command> {
     if *against != Against::Ottla {
         bail!("they judge Ottla alone");
     }
-    let classpath = clients.kafka_tests()?;
     let mut command = Command::new("java");
     command.args(["-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]);
-    command.args(["-cp", &classpath, "KafkaTests"]).args(choice.named());
+    command.args(["-cp", classpath, main]).args(choice.named());
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
 }
@@ -238,14 +254,19 @@ fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
 }
 
 /// It starts its own servers, of both kinds. Its tests build on each other.
-fn cluster(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
+fn cluster(
+    clients: &Clients,
+    against: &Against,
+    choice: Choice<'_>,
+    main: &str,
+) -> Result<Command> {
     if let Against::Running(address) = against {
         bail!("it needs nodes that it can kill, not {address}");
     }
-    let classpath = clients.classes(&["cluster", "java"])?;
+    let classpath = clients.cluster()?;
     let mut command = Command::new("java");
     command.args(["-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]);
-    command.args(["-cp", &classpath, "MixedCluster"]).args(choice.named());
+    command.args(["-cp", &classpath, main]).args(choice.named());
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     command.env("OTTLA_JUDGED", against.to_string());
