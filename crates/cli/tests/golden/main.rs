@@ -367,6 +367,11 @@ fn share_consumers_output_equals_apaches() {
 }
 
 #[test]
+fn share_groups_output_equals_apaches() {
+    compare("share-groups.txt");
+}
+
+#[test]
 fn streams_groups_output_equals_apaches() {
     compare("streams-groups.txt");
 }
