@@ -12,6 +12,7 @@
 //! - `cluster`: three nodes, of which one ends; `faults`: whatever else can happen to one of them under load
 //! - `voters`: controllers that join and leave; `elections`: leaders of partitions, also for want of a better one
 //! - `transactions`: several producers, while one of the nodes hangs
+//! - `queues`: share groups with order by key and dead letters, whose leader is killed
 //! - `connections`: many of them, and the limits on them; `descriptors`: none left, or fewer than files
 //! - `startup`: why a node does not start, and configurations of other days
 //! - `damage`: files that a crash or a disk has spoiled; `full_disk`: no room left
@@ -51,6 +52,7 @@ mod moves;
 mod mutations;
 mod new_topics;
 mod permissions;
+mod queues;
 mod quotas;
 mod schemas;
 mod secured;
