@@ -1,0 +1,26 @@
+//! The examples of `docs/queues.md`.
+
+#![expect(dead_code, reason = "each example has a `main`")]
+#![allow(clippy::duplicate_mod, reason = "each example names the module that they share")]
+
+use tokio::time::timeout;
+
+use crate::queue::{PATIENCE, start_node};
+
+#[path = "../../../../examples/queue-order.rs"]
+mod order;
+#[path = "../../../../examples/queue-retries.rs"]
+mod retries;
+#[path = "../../../../examples/queue-workers.rs"]
+mod workers;
+
+#[tokio::test]
+async fn pool_of_workers_does_each_job_once() {
+    let node = start_node().await;
+    let mut done =
+        timeout(PATIENCE, workers::run(&node.address)).await.expect("in time").expect("done");
+    assert_eq!(done.len(), workers::JOBS);
+    done.sort();
+    done.dedup();
+    assert_eq!(done.len(), workers::JOBS);
+}

@@ -1,0 +1,66 @@
+//! A node with share groups, a topic with one partition, and a group that begins at its first record.
+
+use std::time::{Duration, Instant};
+
+use ottla_client::admin::{
+    AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, FeatureUpdate,
+    FeatureUpgrade,
+};
+
+use crate::node::Node;
+
+pub const TOPIC: &str = "jobs";
+pub const GROUP: &str = "workers";
+/// Time for anything that must happen.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Starts a node that serves share groups, and assigns their partitions without delay.
+pub async fn start_node() -> Node {
+    let node = Node::start_with(&[
+        "group.share.assignment.interval.ms=0",
+        "group.share.min.record.lock.duration.ms=1000",
+        // The records have timestamps of 1970.
+        "log.retention.ms=-1",
+        "share.coordinator.state.topic.num.partitions=1",
+    ]);
+    let (admin, feature) = (node.admin(), "share.version".to_owned());
+    let finalized = admin.describe_features(None).await.expect("answered").finalized;
+    if !finalized.iter().any(|(name, levels)| *name == feature && levels.max > 0) {
+        let update = FeatureUpdate { feature, level: 1, upgrade: FeatureUpgrade::Upgrade };
+        let updated = admin.update_features(&[update], false).await.expect("answered");
+        updated[0].1.clone().expect("a level that the node supports");
+    }
+    node
+}
+
+/// Starts a node whose topic has the numbers up to `count`, each at the offset of its value.
+pub async fn start_with_records(count: u32) -> Node {
+    let node = start_node().await;
+    node.create(TOPIC, 1).await;
+    configure(&node, "share.auto.offset.reset", "earliest").await;
+    node.write(TOPIC, 0, 0..count).await;
+    node
+}
+
+/// Changes a setting of the group.
+pub async fn configure(node: &Node, key: &str, value: &str) {
+    let resource = ConfigResource { kind: ConfigResourceKind::Group, name: GROUP.to_owned() };
+    let changes = vec![(key.to_owned(), AlterConfigOp::Set(value.to_owned()))];
+    let admin = node.admin();
+    let altered = admin.alter_configs(&[ConfigAlteration { resource, changes }], false).await;
+    altered.expect("answered")[0].1.clone().expect("a valid setting");
+}
+
+/// Waits until the group has stored that all offsets are finished but `lag`.
+pub async fn await_lag(node: &Node, lag: i64) {
+    let (admin, started) = (node.admin(), Instant::now());
+    loop {
+        let listed = admin.list_share_group_offsets(GROUP, None).await.expect("answered");
+        let own = listed.into_iter().find(|(key, _)| &*key.topic == TOPIC);
+        let found = own.and_then(|(_, found)| found.ok()??.lag);
+        if found == Some(lag) {
+            return;
+        }
+        assert!(started.elapsed() < PATIENCE, "the lag is {found:?}, not {lag}");
+    }
+}
