@@ -24,3 +24,19 @@ async fn pool_of_workers_does_each_job_once() {
     done.dedup();
     assert_eq!(done.len(), workers::JOBS);
 }
+
+#[tokio::test]
+async fn jobs_that_fail_for_good_become_dead_letters() {
+    let node = start_node().await;
+    let letters = timeout(PATIENCE, retries::run(&node.address)).await.expect("in time");
+    let mut letters = letters.expect("done");
+    letters.sort();
+    assert_eq!(letters, ["eve@down.example", "no address"]);
+}
+
+#[tokio::test]
+async fn steps_of_each_key_are_done_in_order() {
+    let node = start_node().await;
+    let done = timeout(PATIENCE, order::run(&node.address)).await.expect("in time").expect("done");
+    assert_eq!(done.into_values().collect::<Vec<_>>(), [order::STEPS; order::ORDERS]);
+}
