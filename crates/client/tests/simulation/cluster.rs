@@ -88,6 +88,22 @@ pub struct FaultRates {
     pub throttle: u64,
 }
 
+impl FaultRates {
+    /// Draws the rates of the faults that consumers meet.
+    pub fn for_consumers(dice: &Dice) -> FaultRates {
+        let rate = |high: u64| if dice.in_thousand(500) { dice.below(high) } else { 0 };
+        FaultRates {
+            retriable_error: rate(200),
+            connection_loss: rate(60),
+            delay: rate(300),
+            hang: rate(10),
+            connect_failure: rate(200),
+            serves_closed_connections: dice.in_thousand(500),
+            ..FaultRates::default()
+        }
+    }
+}
+
 /// Loss of data or state, beside crashes and elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {

@@ -38,16 +38,7 @@ impl ConsumerScenario {
     fn draw(dice: &Dice) -> ConsumerScenario {
         let assigns_itself = dice.in_thousand(200);
         let mut config = ConsumerConfig::new("n1:9092", (!assigns_itself).then_some("g"));
-        let rate = |high: u64| if dice.in_thousand(500) { dice.below(high) } else { 0 };
-        let faults = FaultRates {
-            retriable_error: rate(200),
-            connection_loss: rate(60),
-            delay: rate(300),
-            hang: rate(10),
-            connect_failure: rate(200),
-            serves_closed_connections: dice.in_thousand(500),
-            ..FaultRates::default()
-        };
+        let faults = FaultRates::for_consumers(dice);
         config.client.request_timeout = dice.millis(300, 3000);
         config.client.connect_timeout = dice.millis(50, 2000);
         config.client.retry_backoff = dice.millis(1, 100);

@@ -34,16 +34,7 @@ pub fn simulate_seed(seed: u64) -> Vec<String> {
 }
 
 async fn simulate(dice: Dice) -> Vec<String> {
-    let rate = |high: u64| if dice.in_thousand(500) { dice.below(high) } else { 0 };
-    let faults = FaultRates {
-        retriable_error: rate(200),
-        connection_loss: rate(60),
-        delay: rate(300),
-        hang: rate(10),
-        connect_failure: rate(200),
-        serves_closed_connections: dice.in_thousand(500),
-        ..FaultRates::default()
-    };
+    let faults = FaultRates::for_consumers(&dice);
     let (nodes, partitions) = (dice.between(1, 3) as i32, dice.between(1, 4) as usize);
     let simulated = Arc::new(SimulatedCluster::new(dice.clone(), nodes, partitions, faults));
     let faults_end = Instant::now() + dice.millis(1000, 6000);
