@@ -98,6 +98,12 @@ public final class KafkaTests {
         List.of(
             "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithRejectAck",
             "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithReleaseAck"),
+        "expects that a standby task is closed before it becomes active, which Kafka 4.4 no longer has it do",
+        List.of("RestoreIntegrationTest.shouldRecycleStateFromStandbyTaskPromotedToActiveTaskAndNotRestore"),
+        "ends with a look at the client's log through log4j, which is not its logger here",
+        List.of(
+            "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownMultipleThreadApplication",
+            "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownSingleThreadApplication"),
         "has the broker load a class of Java",
         List.of("ConsumerIntegrationTest.testRackAwareAssignment"),
         "expects the default of a setting that this node is given",

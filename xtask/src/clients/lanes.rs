@@ -15,12 +15,16 @@ pub enum Program {
 }
 
 /// Classes of Kafka's tests that take longer than a minute or so: into how many lanes they are split, and the minutes of each.
-const SLOW_CLASSES: [(&str, u8, f64); 5] = [
+const SLOW_CLASSES: [(&str, u8, f64); 9] = [
+    ("DeleteStreamsGroupTest", 1, 1.5),
     ("DescribeConsumerGroupTest", 1, 3.0),
     ("EosIntegrationTest", 3, 4.5),
+    ("KStreamRepartitionIntegrationTest", 2, 3.5),
+    ("RestoreIntegrationTest", 1, 3.5),
     ("ShareConsumerTest", 8, 4.0),
     ("ShareFetchAcknowledgeRequestTest", 2, 3.5),
-    ("DeleteStreamsGroupTest", 1, 1.5),
+    ("SmokeTestDriverIntegrationTest", 1, 4.0),
+    ("StreamsUncaughtExceptionHandlerIntegrationTest", 1, 3.0),
 ];
 
 /// One command with nodes of its own.

@@ -10,7 +10,8 @@ use ottla_wire::messages::FindCoordinatorRequest;
 const SETTINGS: &str = "offsets.topic.num.partitions=1\nshare.coordinator.state.topic.num.partitions=1\n\
     group.share.assignment.interval.ms=0\ngroup.share.max.size=3\n\
     group.share.max.session.timeout.ms=600000\ngroup.share.session.timeout.ms=600000\n\
-    group.streams.assignment.interval.ms=0\ngroup.streams.max.size=3\ngroup.streams.initial.rebalance.delay.ms=0\n\
+    group.streams.assignment.interval.ms=0\ngroup.streams.max.size=3\ngroup.streams.num.standby.replicas=1\n\
+    group.streams.initial.rebalance.delay.ms=0\n\
     group.streams.max.session.timeout.ms=600000\ngroup.streams.session.timeout.ms=600000\n";
 
 /// Every case, in the order in which they are asked.

@@ -1,20 +1,23 @@
 //! Members of streams groups: their epochs, tasks, commits and endpoints.
 
 use super::streams_requests::{
-    Heartbeat, beat, described, epoch_of, goes_on, join, joins, later, owning, reading,
+    Heartbeat, beat, described, epoch_of, goes_on, internal, join, joins, later, owning, reading,
+    tasks,
 };
 use crate::differ::book::Case;
 use crate::differ::cases::terms::{some, text};
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use ottla_wire::messages::streams_group_heartbeat_request::{Endpoint, KeyValue, TaskOffset};
+use ottla_wire::messages::streams_group_heartbeat_request::{
+    Endpoint, KeyValue, Subtopology, TaskOffset,
+};
 use ottla_wire::messages::{OffsetCommitRequest, StreamsGroupTopologyDescriptionUpdateRequest};
 
 const TOPIC: &str = "streamed-tasks";
 
 pub fn cases() -> Vec<Case> {
-    vec![life(), static_member(), details(), descriptions()]
+    vec![life(), standby(), static_member(), details(), descriptions()]
 }
 
 fn first(group: &str, member: &str) -> Heartbeat {
@@ -74,6 +77,29 @@ fn life() -> Case {
     beat(&mut case, "a leaves", later(GROUP, "a", -1));
     described(&mut case, "without members", GROUP);
     joins(&mut case, "a begins anew", first(GROUP, "a"));
+    case
+}
+
+fn standby() -> Case {
+    const GROUP: &str = "spared";
+    let mut case = Case::new("standby tasks of streams groups");
+    case.topic("spared-input", 1, &[]);
+    case.topic("spared-changelog", 1, &[]);
+    let stateful = || Subtopology {
+        state_changelog_topics: vec![internal("spared-changelog", 0)],
+        ..reading("0", &["spared-input"])
+    };
+    let b = || later(GROUP, "b", 0);
+    joins(&mut case, "a joins", join(GROUP, "a", vec![stateful()]));
+    joins(&mut case, "b joins", join(GROUP, "b", vec![stateful()]));
+    goes_on(&mut case, "a runs the task", owning(later(GROUP, "a", 0), &[0]));
+    let standing_by = Heartbeat { standby_tasks: Some(tasks(&[0])), ..owning(b(), &[]) };
+    goes_on(&mut case, "b stands by", standing_by.clone());
+    described(&mut case, "with a standby task", GROUP);
+    beat(&mut case, "a leaves", later(GROUP, "a", -1));
+    goes_on(&mut case, "b takes the task over without giving it up first", standing_by);
+    goes_on(&mut case, "b runs the task", owning(b(), &[0]));
+    described(&mut case, "without a standby task", GROUP);
     case
 }
 
