@@ -31,10 +31,11 @@ use crate::forward::ControllerChannel;
 use crate::internal_topics::{COORDINATED, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator};
 use crate::log_levels::Logging;
 use crate::metrics;
+use crate::metrics::clients::ClientMetrics;
 use crate::metrics::requests::RequestMetrics;
 use crate::quotas::Quotas;
 use crate::settings::Settings;
-use crate::shares::{Persister, PersisterParts, ShareGroups};
+use crate::shares::{DeadLetterWriter, Persister, PersisterParts, ShareGroups};
 use crate::streams_topics::StreamsTopics;
 
 /// The parts of a [`Broker`].
@@ -77,6 +78,7 @@ pub struct Broker {
     /// The way to the state of share partitions.
     pub(crate) persister: Arc<Persister>,
     pub(crate) share_groups: Arc<ShareGroups>,
+    pub(crate) dead_letters: Arc<DeadLetterWriter>,
     /// Internal topics that are created for streams groups.
     pub(crate) streams_topics: StreamsTopics,
     /// The log levels of this process.
@@ -89,6 +91,8 @@ pub struct Broker {
     pub copiers: Copiers,
     /// Counters and times of requests.
     pub requests: RequestMetrics,
+    /// Metrics that clients push.
+    pub client_metrics: ClientMetrics,
     pub(crate) quotas: Quotas,
     pub(crate) permissions: Permissions,
     pub(crate) topics: TopicCreator,
@@ -111,6 +115,7 @@ impl Broker {
         let cleaner = Cleaner::new(Arc::clone(&parts.replicas), Arc::clone(&parts.clock));
         let copiers = Copiers::new(Arc::clone(&parts.replicas), Arc::clone(&parts.clock));
         let quotas = Quotas::new(&parts.settings.values);
+        let client_metrics = ClientMetrics::new(&parts.settings.values);
         let permissions = Permissions::new(parts.settings.values.file());
         let fetch_sessions = Arc::new(FetchSessions::new(parts.settings.fetch_sessions_max));
         let topics = TopicCreator {
@@ -126,6 +131,13 @@ impl Broker {
             topics: topics.clone(),
             random: Arc::clone(&parts.random),
         });
+        let dead_letters = DeadLetterWriter::new(
+            parts.node_id,
+            &parts.replicas,
+            topics.clone(),
+            Arc::clone(&parts.clock),
+            Arc::clone(&parts.random),
+        );
         Self {
             node_id: parts.node_id,
             cluster_id: parts.cluster_id,
@@ -135,6 +147,7 @@ impl Broker {
             transaction_partitions: GatheredRequests::new(Arc::clone(&parts.replicas)),
             persister: Arc::new(persister),
             share_groups: Arc::default(),
+            dead_letters: Arc::new(dead_letters),
             replicas: parts.replicas,
             fetch_sessions,
             producer_ids: ProducerIds::default(),
@@ -147,6 +160,7 @@ impl Broker {
             cleaner,
             copiers,
             requests: RequestMetrics::default(),
+            client_metrics,
             quotas,
             permissions,
             settings: Arc::clone(&topics.settings),
@@ -171,6 +185,9 @@ impl Broker {
         }
         if changes.client_quotas {
             self.quotas.publish(image);
+        }
+        if changes.configs.iter().any(|resource| resource.kind == ResourceType::ClientMetrics) {
+            self.client_metrics.publish(image);
         }
         self.permissions.publish(&image.security);
         self.replicas.reconcile(changes, image, self.clock.now_ms());
@@ -343,12 +360,13 @@ impl Broker {
         metrics::partitions::write(metrics, &self.replicas, &self.fetch_sessions)?;
         self.requests.write(metrics)?;
         metrics::quotas::write(metrics, &self.quotas, self.monotonic())?;
+        self.client_metrics.write(metrics, self.monotonic())?;
         metrics::text::cleaner(metrics, &self.cleaner.report())?;
         metrics::text::journals(metrics, &self.replicas)?;
         metrics::text::loading(metrics, &self.replicas)?;
         metrics::coordinators::groups(metrics, &snapshots.groups, &self.replicas)?;
         self.groups.write_metrics(metrics)?;
-        metrics::shares::write(metrics, &self.share_groups)?;
+        metrics::shares::write(metrics, &self.share_groups, &self.dead_letters)?;
         metrics::coordinators::transactions(metrics, &snapshots.transactions)?;
         self.transactions.write_metrics(metrics)?;
         self.transactions.markers().metrics().write(metrics)?;

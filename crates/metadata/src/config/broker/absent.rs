@@ -72,14 +72,11 @@ static READ_ONLY: &[&str] = &[
     "share.fetch.purgatory.purge.interval.requests",
     "socket.connection.setup.timeout.max.ms",
     "socket.connection.setup.timeout.ms",
-    "telemetry.max.bytes",
     "unstable.feature.versions.enable",
 ];
 
 /// Keys that Kafka lets change while a cluster runs, sorted.
 pub(super) static DYNAMIC: &[&str] = &[
-    "errors.deadletterqueue.auto.create.topics.enable",
-    "errors.deadletterqueue.topic.name.prefix",
     "follower.fetch.last.tiered.offset.enable",
     "group.consumer.assignor.offload.enable",
     "group.coordinator.cached.buffer.max.bytes",

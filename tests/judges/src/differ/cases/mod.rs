@@ -2,6 +2,7 @@
 
 mod access;
 mod batches;
+mod client_metrics;
 mod cluster;
 mod configs;
 mod create_topics;
@@ -66,6 +67,7 @@ pub fn all() -> Vec<Case> {
         groups::expiry::cases(FORGETFUL),
         groups::expiry::cases(LINGERING),
         transactions::worn_out(),
+        client_metrics::cases(),
         newer_groups::cases(),
         access::cases(),
     ];
