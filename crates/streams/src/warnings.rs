@@ -83,10 +83,10 @@ pub(crate) fn left_to_the_brokers(config: &StreamsConfig) -> Vec<String> {
         if find(name).is_some_and(|known| known.default == Some(value.trim())) {
             return None;
         }
-        let hint = of_group.map(|own| format!("; hint: set {own} for the group with kafka-configs.sh"));
+        let hint = |own| format!("; hint: set {own} for the group with kafka-configs.sh");
         Some(format!(
             "the configuration '{key}' does not apply to the group: with group.protocol=streams the brokers decide{}",
-            hint.unwrap_or_default()
+            of_group.map(hint).unwrap_or_default()
         ))
     });
     warnings.collect()

@@ -153,9 +153,12 @@ async fn kills_of_instances_and_of_the_node_count_exactly_once() {
     let dynamic = Instance::start(&config(&node, &two, &settings));
     let mut instance = Instance::start(&of_static);
     count_half(&node, &mut counts, &mut total).await;
+    let begun = Instant::now();
     while described(&node).await.members.len() < 2 {
-        count_half(&node, &mut counts, &mut total).await;
+        assert!(begun.elapsed() < PATIENCE);
+        counts.read_on().await;
     }
+    count_half(&node, &mut counts, &mut total).await;
     node.stop();
     node.start_again();
     count_half(&node, &mut counts, &mut total).await;
@@ -167,6 +170,37 @@ async fn kills_of_instances_and_of_the_node_count_exactly_once() {
     counts.read_to(&[("a", total), ("b", total)]).await;
     assert_counted_once(&counts, total);
     drop(instance);
+}
+
+#[tokio::test]
+async fn instances_that_were_fenced_join_again() {
+    let (node, [state]) = (node(&SHORT_SESSIONS).await, folders());
+    let instance = Instance::start(&config(&node, &state, &[STREAMS]));
+    let signal = |name: &str| {
+        let sent = Command::new("kill").args([name, &instance.0.id().to_string()]).status();
+        assert!(sent.expect("kill runs").success());
+    };
+    let mut counts = Counts::of(&node).await;
+    write(&node, ["a"]).await;
+    counts.read_to(&[("a", 1)]).await;
+    signal("-STOP");
+    await_no_members(&node, &mut counts).await;
+    signal("-CONT");
+    let begun = Instant::now();
+    while described(&node).await.members.is_empty() {
+        assert!(begun.elapsed() < PATIENCE);
+        counts.read_on().await;
+    }
+    write(&node, ["b"]).await;
+    counts.read_until(|words| words.contains_key("b")).await;
+}
+
+async fn await_no_members(node: &Node, counts: &mut Counts) {
+    let begun = Instant::now();
+    while !described(node).await.members.is_empty() {
+        assert!(begun.elapsed() < PATIENCE);
+        counts.read_on().await;
+    }
 }
 
 #[tokio::test]
@@ -185,11 +219,7 @@ async fn threads_that_lose_their_tasks_join_again() {
     let slow = started(&topology, slow_config).await;
     let mut counts = Counts::of(&node).await;
     write(&node, ["a b"; 10]).await;
-    let begun = Instant::now();
-    while !described(&node).await.members.is_empty() {
-        assert!(begun.elapsed() < PATIENCE);
-        counts.read_on().await;
-    }
+    await_no_members(&node, &mut counts).await;
     let other = running(&node, &two, &[STREAMS, EXACTLY_ONCE]).await;
     counts.read_to(&[("a", 10), ("b", 10)]).await;
 
