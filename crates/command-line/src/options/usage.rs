@@ -39,7 +39,8 @@ pub(super) fn usage(above: &[&Command], command: &Command) -> String {
         parts.push(choice(command));
         parts.push("...".to_owned());
     }
-    let mut width = indent;
+    // After a long program name argparse4j counts the line break as a column.
+    let mut width = indent + usize::from(text.contains('\n'));
     for (at, part) in parts.iter().enumerate() {
         if at > 0 && width + part.len() + 1 > WIDTH {
             text.push('\n');
