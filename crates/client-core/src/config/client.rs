@@ -77,6 +77,8 @@ pub struct ClientConfig {
     pub receive_buffer: i32,
     /// `client.rack`.
     pub rack: String,
+    /// `enable.metrics.push`; `None` for the default, by which producers and consumers push and admin clients do not.
+    pub metrics_push: Option<bool>,
 }
 
 impl ClientConfig {
@@ -107,6 +109,7 @@ impl ClientConfig {
             send_buffer: 131_072,
             receive_buffer: 65_536,
             rack: String::new(),
+            metrics_push: None,
         }
     }
 
@@ -134,9 +137,8 @@ impl ClientConfig {
                 bootstrap_controllers: controllers,
                 ..Self::read_shared(&mut properties, ClientConfig::new(""))?
             },
-            (_, true) => Self::read_for_brokers(&mut properties, ClientConfig::new(""))?,
+            (_, true) => Self::read(&mut properties, ClientConfig::new(""))?,
         };
-        let config = config.with_metrics_push(&mut properties, false)?;
         Ok(properties.finish(config))
     }
 
@@ -152,13 +154,6 @@ impl ClientConfig {
 
     /// Reads the common keys; `defaults` differ between producer, consumer and admin.
     pub fn read(
-        properties: &mut Properties<'_>,
-        defaults: ClientConfig,
-    ) -> Result<ClientConfig, ConfigError> {
-        Self::read_for_brokers(properties, defaults)?.with_metrics_push(properties, true)
-    }
-
-    fn read_for_brokers(
         properties: &mut Properties<'_>,
         defaults: ClientConfig,
     ) -> Result<ClientConfig, ConfigError> {
@@ -228,6 +223,10 @@ impl ClientConfig {
             send_buffer: properties.whole("send.buffer.bytes", defaults.send_buffer)?,
             receive_buffer: properties.whole("receive.buffer.bytes", defaults.receive_buffer)?,
             rack: properties.text("client.rack").unwrap_or_default().to_owned(),
+            metrics_push: match properties.text("enable.metrics.push") {
+                Some(_) => Some(properties.flag("enable.metrics.push", true)?),
+                None => defaults.metrics_push,
+            },
         })
     }
 }

@@ -6,7 +6,6 @@ mod client;
 /// Tables of keys, for those who describe them.
 #[doc(hidden)]
 pub mod keys;
-mod metrics_push;
 mod properties;
 
 pub use client::{AddressLookup, ClientConfig, MetadataRecovery};

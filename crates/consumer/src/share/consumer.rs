@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{Cluster, Error, TopicPartition};
 use tokio::time::{Instant, timeout};
 
@@ -74,6 +75,8 @@ impl ShareConsumer {
     /// Creates a share consumer that uses the connections of `cluster`, and ends them when it is closed.
     pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
         config.check()?;
+        let attributes = [("group_id", Some(config.group_id.as_str()))];
+        cluster.push_metrics(ClientKind::Consumer, &config.client, &attributes);
         Ok(Self {
             shared: Arc::new(Shared::new(cluster, config)),
             membership: Arc::new(Membership::new()),

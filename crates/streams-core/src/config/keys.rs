@@ -65,8 +65,8 @@ pub const KEYS: &[Key] = &[
         .or("DEFAULT").rule(OneOfAnyCase(&["HEADERS", "DEFAULT"])),
     Key::new("dsl.store.suppliers.class", Class, "Kafka's class for the type of stores without one of their own.")
         .or("org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$RocksDBDslStoreSuppliers"),
-    Key::new("enable.metrics.push", Boolean, "Sends metrics to brokers that ask for them.")
-        .or("true").effect(Effect::None("metrics are not pushed to the brokers")).idle(&["false"]),
+    Key::new("enable.metrics.push", Boolean, "Its clients send their metrics to brokers that ask for them.")
+        .or("true"),
     Key::new("enable.transactional.statestores", Boolean, "Writes the changes of stores with the commit.")
         .or("false").effect(Effect::None("stores always write their changes with the commit")).idle(&["true"]),
     Key::new("ensure.explicit.internal.resource.naming", Boolean, "Refuses internal topics with made-up names.")
