@@ -229,9 +229,9 @@ pub(crate) async fn in_range(admin: &Admin, wanted: Plan) -> Result<Plan, Failur
         };
         let (relation, limit) = fits;
         let told = format!(
-            "New offset ({offset}) is {relation} offset for topic partition {key}. Value will be set to {limit}"
+            "New offset ({offset}) is {relation} offset for topic partition {key}. Value will be set to {limit}."
         );
-        output::log_warn(told, "org.apache.kafka.tools.OffsetsUtils");
+        output::log_warn(told, "org.apache.kafka.tools.GroupOffsetsResetter");
         (key, limit)
     });
     Ok(fitted.collect())

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, OffsetSpec};
 use ottla_command_line::options::{Options, Stop};
-use ottla_command_line::output;
+use ottla_command_line::{connect, output};
 use ottla_java::order::sort_as_hash_map;
 use ottla_wire::ErrorCode;
 
@@ -34,11 +34,7 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Fa
     let mut plan = plan(admin, options, &group).await?;
     sort_as_hash_map(&mut plan, |(key, _)| key);
     if options.has("execute") && !plan.is_empty() {
-        let results = admin.alter_share_group_offsets(&group, &plan).await;
-        let results = results.map_err(Failure::plain)?.map_err(Failure::plain)?;
-        for (_, result) in results {
-            result.map_err(Failure::plain)?;
-        }
+        execute(admin, &group, &plan).await?;
     }
     let plans = if plan.is_empty() { Vec::new() } else { vec![(group, plan)] };
     output::line(match options.has("export") {
@@ -46,6 +42,25 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Fa
         false => table(&plans),
     })?;
     Ok(())
+}
+
+/// Sets the offsets. A failure has the first refusal, and all partitions that were refused.
+async fn execute(admin: &Admin, group: &str, plan: &Plan) -> Result<(), Failure> {
+    let results = admin.alter_share_group_offsets(group, plan).await.map_err(Failure::plain)?;
+    let mut refused: Vec<_> = match results {
+        Ok(results) => {
+            results.into_iter().filter_map(|(key, result)| Some((key, result.err()?))).collect()
+        }
+        Err(refusal) => plan.iter().map(|(key, _)| (key.clone(), refusal.clone())).collect(),
+    };
+    sort_as_hash_map(&mut refused, |(key, _)| key);
+    let Some((_, first)) = refused.first() else { return Ok(()) };
+    let message = connect::message(&first.clone().into());
+    let partitions: Vec<String> = refused.iter().map(|(key, _)| key.to_string()).collect();
+    let partitions = partitions.join(", ");
+    Err(Failure::Work(format!(
+        "{message} Failed altering group offsets for the following partitions: [{partitions}]"
+    )))
 }
 
 /// New offsets for the partitions that the command line names.
