@@ -44,7 +44,7 @@ const NAMING: [&str; 33] = [
 ];
 
 /// Lists that Kafka fills from a hash table: their order says nothing.
-const UNORDERED: [(ApiKey, &str); 50] = [
+const UNORDERED: [(ApiKey, &str); 51] = [
     (ApiKey::Fetch, WRITTEN),
     (ApiKey::Produce, "partitionResponses"),
     (ApiKey::Metadata, "topics"),
@@ -69,6 +69,7 @@ const UNORDERED: [(ApiKey, &str); 50] = [
     (ApiKey::ShareGroupDescribe, "groups"),
     (ApiKey::ShareGroupDescribe, "members"),
     (ApiKey::DescribeShareGroupOffsets, "topics"),
+    (ApiKey::AlterShareGroupOffsets, "responses"),
     (ApiKey::StreamsGroupDescribe, "groups"),
     (ApiKey::StreamsGroupDescribe, "members"),
     (ApiKey::AddPartitionsToTxn, "resultsByTopicV3AndBelow"),

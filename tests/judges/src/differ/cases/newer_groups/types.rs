@@ -3,7 +3,7 @@
 use super::streams_requests::{self as streams, reading};
 use super::{share_members as share, share_offsets};
 use crate::differ::book::Case;
-use crate::differ::cases::terms::{Coordinated, coordinated, text};
+use crate::differ::cases::terms::text;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -47,8 +47,8 @@ pub fn cases() -> Vec<Case> {
     deleted(&mut case, "with members");
 
     case.restart();
-    coordinated(&mut case, Coordinated::Group, SHARE);
-    share::beat(&mut case, "the share group goes on", share::later(SHARE, "a", 2)).patient();
+    case.ask(9, "the groups are loaded", |_| fetch(SIMPLE)).patient().is_setup = true;
+    share::beat(&mut case, "the share group goes on", share::later(SHARE, "a", 2));
     streams::beat(&mut case, "the streams group goes on", streams::later(STREAMS, "a", 2));
     streams::described(&mut case, "after a start", STREAMS);
     listed(&mut case);
