@@ -46,7 +46,7 @@ final class Counters {
             "default.key.serde", Serdes.StringSerde.class, "default.value.serde", Serdes.StringSerde.class,
             "state.dir", folder.resolve("instance-" + starts++).toString(), "commit.interval.ms", 300));
         // A transaction outlasts a broker that was killed.
-        settings.putAll(Map.of("transaction.timeout.ms", 60_000, "reconnect.backoff.max.ms", 200));
+        settings.putAll(Map.of("transaction.timeout.ms", 20_000, "reconnect.backoff.max.ms", 200));
         KafkaStreams instance = new KafkaStreams(builder.build(), new StreamsConfig(settings));
         instances.add(instance);
         instance.start();

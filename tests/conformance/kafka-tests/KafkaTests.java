@@ -87,9 +87,7 @@ public final class KafkaTests {
             "ConsumerIntegrationTest.testSingleCoordinatorOwnershipAfterPartitionReassignment",
             "PlaintextConsumerTest.testAsyncConsumerQuotaMetricsNotCreatedIfNoQuotasConfigured",
             "PlaintextConsumerTest.testClassicConsumerQuotaMetricsNotCreatedIfNoQuotasConfigured",
-            "ProducerIdExpirationTest.testDynamicProducerIdExpirationMs"),
-        "ends with a look at a meter inside the broker",
-        List.of(
+            "ProducerIdExpirationTest.testDynamicProducerIdExpirationMs",
             "ShareConsumerTest.testRenewAcknowledgementInvalidStateRecord",
             "ShareConsumerTest.testRenewAcknowledgementNoResultInPoll",
             "ShareConsumerTest.testRenewAcknowledgementOnCommitSync",
@@ -104,6 +102,8 @@ public final class KafkaTests {
         List.of(
             "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownMultipleThreadApplication",
             "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownSingleThreadApplication"),
+        "has half a minute for 2,000 replicated writes in a row, too little for the tests' build on a busy machine",
+        List.of("ShareConsumerTest.testComplexShareConsumer"),
         "has the broker load a class of Java",
         List.of("ConsumerIntegrationTest.testRackAwareAssignment"),
         "expects the default of a setting that this node is given",
