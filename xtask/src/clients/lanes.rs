@@ -22,7 +22,7 @@ const SLOW_CLASSES: [(&str, u8, f64); 9] = [
     ("KStreamRepartitionIntegrationTest", 2, 3.5),
     ("RestoreIntegrationTest", 1, 3.5),
     ("ShareConsumerTest", 8, 4.0),
-    ("ShareFetchAcknowledgeRequestTest", 2, 3.5),
+    ("ShareFetchAcknowledgeRequestTest", 2, 4.5),
     ("SmokeTestDriverIntegrationTest", 1, 4.0),
     ("StreamsUncaughtExceptionHandlerIntegrationTest", 1, 3.0),
 ];
