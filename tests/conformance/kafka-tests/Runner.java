@@ -81,7 +81,7 @@ final class Runner {
         return dealt.indexOf(test) % parts == part - 1;
     }
 
-    /** What a run of a test with parameters calls itself does not say which test it is. */
+    /** The name of a run of a test with parameters does not say which test it is. */
     private static String nameOf(TestIdentifier test) {
         boolean says = !test.getDisplayName().startsWith("[");
         if (says || !(test.getSource().orElse(null) instanceof MethodSource method)) return test.getDisplayName();
