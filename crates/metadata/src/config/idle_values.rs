@@ -106,9 +106,7 @@ mod tests {
         ] {
             assert!(set(kind, key, value).is_empty(), "{key}");
         }
-        for (kind, key, value) in [(ResourceType::Group, "streams.num.warmup.replicas", "1")] {
-            assert_eq!(set(kind, key, value).len(), 1, "{key}");
-        }
+        assert_eq!(set(ResourceType::Group, "streams.num.warmup.replicas", "1").len(), 1);
     }
 
     #[test]
