@@ -75,7 +75,7 @@ impl GatheredRequest for Parcels {
     type Part = Parcel;
     type Answer = ErrorCode;
 
-    /// Those that name topics.
+    /// Versions in which topics have names.
     const VERSIONS: RangeInclusive<i16> = 3..=12;
 
     fn add(request: &mut ProduceRequest, parcel: &Parcel) -> bool {
