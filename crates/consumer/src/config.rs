@@ -84,6 +84,7 @@ impl ConsumerConfig {
         Self {
             client: ClientConfig {
                 idle_timeout: Some(Duration::from_mins(9)),
+                metrics_push: true,
                 ..ClientConfig::new(bootstrap_servers)
             },
             group_id: group_id.map(str::to_owned),

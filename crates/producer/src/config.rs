@@ -95,6 +95,7 @@ impl ProducerConfig {
             client: ClientConfig {
                 idle_timeout: Some(Duration::from_mins(9)),
                 receive_buffer: 32_768,
+                metrics_push: true,
                 ..ClientConfig::new(bootstrap_servers)
             },
             acks: Acks::All,

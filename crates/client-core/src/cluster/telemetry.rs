@@ -70,7 +70,7 @@ impl Cluster {
         config: &ClientConfig,
         attributes: &[(&'static str, Option<&str>)],
     ) {
-        if !config.metrics_push.unwrap_or(kind != ClientKind::Admin) {
+        if !config.metrics_push {
             return;
         }
         let rack = [("client_rack", Some(config.rack.as_str()).filter(|rack| !rack.is_empty()))];

@@ -77,8 +77,8 @@ pub struct ClientConfig {
     pub receive_buffer: i32,
     /// `client.rack`.
     pub rack: String,
-    /// `enable.metrics.push`; `None` for the default, by which producers and consumers push and admin clients do not.
-    pub metrics_push: Option<bool>,
+    /// `enable.metrics.push`: brokers that ask for metrics get them (KIP-714). On for producers and consumers.
+    pub metrics_push: bool,
 }
 
 impl ClientConfig {
@@ -109,7 +109,7 @@ impl ClientConfig {
             send_buffer: 131_072,
             receive_buffer: 65_536,
             rack: String::new(),
-            metrics_push: None,
+            metrics_push: false,
         }
     }
 
@@ -223,10 +223,7 @@ impl ClientConfig {
             send_buffer: properties.whole("send.buffer.bytes", defaults.send_buffer)?,
             receive_buffer: properties.whole("receive.buffer.bytes", defaults.receive_buffer)?,
             rack: properties.text("client.rack").unwrap_or_default().to_owned(),
-            metrics_push: match properties.text("enable.metrics.push") {
-                Some(_) => Some(properties.flag("enable.metrics.push", true)?),
-                None => defaults.metrics_push,
-            },
+            metrics_push: properties.flag("enable.metrics.push", defaults.metrics_push)?,
         })
     }
 }

@@ -232,11 +232,12 @@ mod tests {
         ("segment.ms", "7"),
     ];
 
-    /// Levels that need a codec (see above), and keys of the controller and of several nodes.
-    const ELSEWHERE: [&str; 6] = [
+    /// Levels that need a codec (see above), and keys of the controller, of several nodes and of share groups.
+    const ELSEWHERE: [&str; 7] = [
         "compression.gzip.level",
         "compression.lz4.level",
         "compression.zstd.level",
+        "errors.deadletterqueue.group.enable",
         "follower.replication.throttled.replicas",
         "leader.replication.throttled.replicas",
         "unclean.leader.election.enable",

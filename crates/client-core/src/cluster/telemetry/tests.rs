@@ -110,7 +110,7 @@ impl Scene {
             ClientKind::Admin => ClientConfig::from_properties(&values).map(|read| read.config),
             _ => ClientConfig::read(
                 &mut crate::config::Properties::new(&values),
-                ClientConfig::new(""),
+                ClientConfig { metrics_push: true, ..ClientConfig::new("") },
             ),
         };
         let (sender, asked) = mpsc::unbounded_channel();
