@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ottla_java::order::HashCode;
 
 /// A topic and a partition index; cheap to clone, shown as Kafka shows it: `topic-0`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     /// Topic name.
     pub topic: Arc<str>,
@@ -25,6 +25,13 @@ impl TopicPartition {
 impl fmt::Display for TopicPartition {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}-{}", self.topic, self.partition)
+    }
+}
+
+impl fmt::Debug for TopicPartition {
+    /// Lists of partitions in log lines read `[orders-0, orders-1]`.
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, formatter)
     }
 }
 

@@ -62,7 +62,7 @@ impl Lab {
         Self::begun_with(Settings::new("cluster", 1, ServerConfig::default()))
     }
 
-    fn begun_with(settings: Settings) -> Self {
+    pub fn begun_with(settings: Settings) -> Self {
         let mut lab =
             Self { controller: Controller::new(settings), now: 1_000, offset: 0, seed: 0 };
         lab.run(Request::activate([0, 0]));
@@ -85,7 +85,7 @@ impl Lab {
         lab
     }
 
-    fn add_brokers(&mut self, brokers: &[i32]) {
+    pub fn add_brokers(&mut self, brokers: &[i32]) {
         for broker in brokers {
             self.register(*broker, 1, -1);
             self.heartbeat(*broker, false);

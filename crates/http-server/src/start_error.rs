@@ -25,8 +25,11 @@ impl StartError {
         let mut detail = error.to_string();
         let mut next = error.source();
         while let Some(source) = next {
-            detail.push_str(": ");
-            detail.push_str(&source.to_string());
+            // Some errors have their source in their own message.
+            let cause = source.to_string();
+            if !detail.ends_with(&cause) {
+                detail = format!("{detail}: {cause}");
+            }
             next = source.source();
         }
         Self::new(primary, detail)

@@ -1,11 +1,12 @@
 //! Start offsets of leader epochs (`leader-epoch-checkpoint`).
 //!
 //! Epochs and start offsets both ascend. The file can be rebuilt from the batches after the recovery
-//! point, so it is synced only before the recovery point moves.
+//! point, so it is synced only before the recovery point moves. That of a tiered log can't, and is synced at once.
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_world::Disk;
+use ottla_world::{Disk, lines};
 
 use crate::checkpoint::{Durability, read_lines, write_lines};
 use crate::error::Result;
@@ -31,6 +32,42 @@ pub struct EpochStart {
     pub start_offset: i64,
 }
 
+impl EpochStart {
+    /// The text of a `leader-epoch-checkpoint` with these entries.
+    pub fn checkpoint_text(entries: &[EpochStart]) -> String {
+        lines::text(entries.iter().map(EpochStart::line))
+    }
+
+    /// The entries of such a text; `None` unless it is whole and they ascend.
+    pub fn parse_checkpoint(text: &[u8]) -> Option<Vec<EpochStart>> {
+        let mut lines = std::str::from_utf8(text).ok()?.strip_prefix("0\n")?.lines();
+        let count: usize = lines.next()?.parse().ok()?;
+        let entries: Vec<EpochStart> = lines.map(EpochStart::parse_line).collect::<Option<_>>()?;
+        let ascends = entries.is_sorted_by(|one, next| {
+            one.leader_epoch < next.leader_epoch && one.start_offset <= next.start_offset
+        });
+        (entries.len() == count && ascends).then_some(entries)
+    }
+
+    fn line(&self) -> String {
+        format!("{} {}", self.leader_epoch, self.start_offset)
+    }
+
+    fn parse_line(line: &str) -> Option<EpochStart> {
+        let (epoch, offset) = line.split_once(' ')?;
+        Some(EpochStart { leader_epoch: epoch.parse().ok()?, start_offset: offset.parse().ok()? })
+    }
+}
+
+/// The epochs of these offsets; none starts before them.
+pub(crate) fn epochs_within(entries: &[EpochStart], offsets: Range<i64>) -> Vec<EpochStart> {
+    let after = entries.partition_point(|entry| entry.start_offset <= offsets.start);
+    (entries[after.saturating_sub(1)..].iter())
+        .map(|entry| EpochStart { start_offset: entry.start_offset.max(offsets.start), ..*entry })
+        .take_while(|entry| entry.start_offset < offsets.end)
+        .collect()
+}
+
 /// The leader epochs of a log, in order.
 #[derive(Debug)]
 pub(crate) struct LeaderEpochs {
@@ -41,24 +78,45 @@ pub(crate) struct LeaderEpochs {
     unsynced: bool,
     /// The file lacks a change: an epoch without records, or a truncation on a full disk.
     unwritten: bool,
+    /// The local records may lack some of the epochs.
+    is_irreplaceable: bool,
 }
 
 impl LeaderEpochs {
     /// Reads the file in a log's directory.
     pub(crate) fn open(disk: Arc<dyn Disk>, directory: &Path) -> Result<LeaderEpochs> {
         let path = directory.join(EPOCHS_FILE);
-        let entries = read_lines(disk.as_ref(), &path, |line| {
-            let (epoch, offset) = line.split_once(' ')?;
-            let (leader_epoch, start_offset) = (epoch.parse().ok()?, offset.parse().ok()?);
-            Some(EpochStart { leader_epoch, start_offset })
-        })?;
-        Ok(LeaderEpochs { disk, path, entries, unsynced: false, unwritten: false })
+        let entries = read_lines(disk.as_ref(), &path, EpochStart::parse_line)?;
+        Ok(LeaderEpochs {
+            disk,
+            path,
+            entries,
+            unsynced: false,
+            unwritten: false,
+            is_irreplaceable: false,
+        })
     }
 
     /// No epochs, whatever is in the file.
     pub(crate) fn empty(disk: Arc<dyn Disk>, directory: &Path) -> LeaderEpochs {
         let path = directory.join(EPOCHS_FILE);
-        LeaderEpochs { disk, path, entries: Vec::new(), unsynced: true, unwritten: false }
+        LeaderEpochs {
+            disk,
+            path,
+            entries: Vec::new(),
+            unsynced: true,
+            unwritten: false,
+            is_irreplaceable: false,
+        }
+    }
+
+    /// Has the file synced with every change, or no longer.
+    pub(crate) fn set_irreplaceable(&mut self, is_irreplaceable: bool) {
+        self.is_irreplaceable = is_irreplaceable;
+    }
+
+    pub(crate) fn entries(&self) -> &[EpochStart] {
+        &self.entries
     }
 
     pub(crate) fn latest(&self) -> Option<EpochStart> {
@@ -103,6 +161,22 @@ impl LeaderEpochs {
         }
         self.entries.push(EpochStart { leader_epoch, start_offset });
         self.unwritten = true;
+    }
+
+    /// Adds the epochs that come before the known ones. The first of all starts at `start_max` at the latest.
+    pub(crate) fn prepend(&mut self, earlier: &[EpochStart], start_max: i64) -> Result<()> {
+        for entry in earlier.iter().rev() {
+            match self.entries.first().copied() {
+                Some(first) if entry.start_offset >= first.start_offset => {}
+                Some(first) if entry.leader_epoch > first.leader_epoch => {}
+                Some(first) if entry.leader_epoch == first.leader_epoch => self.entries[0] = *entry,
+                _ => self.entries.insert(0, *entry),
+            }
+        }
+        if let Some(first) = self.entries.first_mut() {
+            first.start_offset = first.start_offset.min(start_max);
+        }
+        self.write_unless_full()
     }
 
     /// Writes the file if it lacks an announced epoch.
@@ -191,11 +265,10 @@ impl LeaderEpochs {
     }
 
     fn write(&mut self) -> Result<()> {
-        let lines = self
-            .entries
-            .iter()
-            .map(|entry| format!("{} {}", entry.leader_epoch, entry.start_offset));
-        write_lines(self.disk.as_ref(), &self.path, lines, Durability::Rebuildable)?;
+        let durability =
+            if self.is_irreplaceable { Durability::Synced } else { Durability::Rebuildable };
+        let lines = self.entries.iter().map(EpochStart::line);
+        write_lines(self.disk.as_ref(), &self.path, lines, durability)?;
         self.unsynced = true;
         self.unwritten = false;
         Ok(())

@@ -5,7 +5,7 @@
 //! lock.
 //!
 //! # Layout
-//! - [`log`]: one partition: append, read, roll, truncate, recover, retain
+//! - [`log`]: one partition: append, read, roll, truncate, recover, retain, tier
 //! - [`append`]: checking records before they are appended
 //! - `segment`: one file of records and its indexes
 //! - [`producers`]: state of idempotent and transactional producers
@@ -38,12 +38,13 @@ pub use directory::{
     FutureLog, Listing, LoadOptions, LoadedLogs, LogContents, LogDirectory, OffsetsByPartition,
     can_move,
 };
-pub use epochs::EpochEnd;
+pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, Error, ReadError, Result};
 pub use log::{
-    AbortedTransaction, Appended, DOUBT_FILE, FileSlice, FlushedTo, Isolation, LeaderAppend, Log,
-    LogRead, Offsets, OpenLog, PendingFlush, ReadOptions, RecoveryWatch, SliceBatch, SliceBatches,
-    TimestampOffset, UnopenedLog,
+    AbortedTransaction, Appended, ClosedSegment, DOUBT_FILE, FileSlice, FlushedTo, Isolation,
+    LeaderAppend, Log, LogRead, Offsets, OpenLog, PendingFlush, ReadOptions, RecoveryWatch,
+    RemotePart, SegmentIndexes, SegmentSummary, SliceBatch, SliceBatches, Tiering, TimestampOffset,
+    UnopenedLog,
 };
 pub use names::TopicPartition;
 pub use ottla_journal::{Commit, Committed, Journal, JournalSize, JournalStats, LogKey, Replay};

@@ -43,6 +43,9 @@ pub const SUPPORTED_FEATURES: [(&str, VersionRange); 7] = [
 pub const OWN_GROUP_KEYS_MARK: (&str, VersionRange) =
     ("ottla.group.keys", VersionRange { min: 0, max: 1 });
 
+/// The mark by which a broker of Ottla says that it has tiered storage switched on; as [`OWN_GROUP_KEYS_MARK`].
+pub const TIERING_MARK: (&str, VersionRange) = ("ottla.tiering", VersionRange { min: 0, max: 1 });
+
 /// The levels that a new cluster begins with, in the order in which Kafka writes them.
 pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [
     (METADATA_VERSION, MetadataVersion::LATEST.0),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ottla_security::Principal;
-use ottla_security::certificate::{Certificate, PrincipalRules};
+use ottla_security::certificate::{Certificate, Details, PrincipalRules};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::TlsAcceptor;
@@ -139,6 +139,16 @@ impl ServerTls {
     #[must_use]
     pub fn has_changed_files(&self) -> bool {
         self.state.load().stores.have_changed()
+    }
+
+    /// The time at which the first of the server's own certificates expires, in seconds since the Unix epoch.
+    #[must_use]
+    pub fn expires_at_s(&self) -> Option<i64> {
+        let state = self.state.load();
+        let entries = state.stores.keystore.as_ref()?.entries.iter();
+        entries
+            .filter_map(|entry| Some(Details::read(entry.chain.first()?.der())?.not_after_s))
+            .min()
     }
 
     /// Does the handshake with a client. The caller sets the time limit.

@@ -4,15 +4,11 @@
 //! content, in DescribeGroups (version 5 or later) or ConsumerGroupDescribe; an Ottla coordinator answers with the
 //! same tag in the described group. Other implementations skip the unknown tag (KIP-482).
 
-use bytes::Bytes;
-
+use crate::additions::Addition;
 use crate::codec::{DecodeError, EncodeError, RawTaggedField, Reader, Writer};
 
 /// The tag, far from those that Kafka counts up from zero.
 pub const TAG: u32 = 0x4f74;
-
-/// The version of the content. Additions of later versions are left unread.
-const VERSION: i8 = 0;
 
 /// The least sizes of elements: their lengths and numbers.
 const REBALANCE_BYTES_MIN: usize = 30;
@@ -86,13 +82,13 @@ impl GroupExplanation {
     /// The field of a request that asks for it.
     #[must_use]
     pub fn question() -> RawTaggedField {
-        RawTaggedField { tag: TAG, data: Bytes::new() }
+        <Self as Addition>::question()
     }
 
     /// True when a request asks for it.
     #[must_use]
     pub fn is_asked_for(fields: &[RawTaggedField]) -> bool {
-        fields.iter().any(|field| field.tag == TAG)
+        <Self as Addition>::is_asked_for(fields)
     }
 
     /// The explanation among the fields of an answer; `None` when the coordinator gives none.
@@ -100,8 +96,7 @@ impl GroupExplanation {
     /// # Errors
     /// [`DecodeError`], when it can't be read.
     pub fn find(fields: &[RawTaggedField]) -> Result<Option<Self>, DecodeError> {
-        let Some(field) = fields.iter().find(|field| field.tag == TAG) else { return Ok(None) };
-        Self::decode(&mut Reader::new(&field.data)).map(Some)
+        <Self as Addition>::find(fields)
     }
 
     /// The field of an answer.
@@ -109,15 +104,14 @@ impl GroupExplanation {
     /// # Errors
     /// [`EncodeError`], when a text is too long.
     pub fn field(&self) -> Result<RawTaggedField, EncodeError> {
-        let mut counter = Writer::counting();
-        self.encode(&mut counter)?;
-        let mut writer = Writer::contiguous(counter.len());
-        self.encode(&mut writer)?;
-        Ok(RawTaggedField { tag: TAG, data: writer.into_bytes() })
+        Addition::field(self)
     }
+}
 
-    fn encode(&self, writer: &mut Writer) -> Result<(), EncodeError> {
-        writer.i8(VERSION);
+impl Addition for GroupExplanation {
+    const TAG: u32 = TAG;
+
+    fn write(&self, writer: &mut Writer) -> Result<(), EncodeError> {
         writer.i64(self.known_since_ms);
         writer.array(true, &self.rebalances, |writer, rebalance| rebalance.encode(writer))?;
         writer.array(true, &self.topics, |writer, topic| {
@@ -129,8 +123,7 @@ impl GroupExplanation {
         })
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        reader.i8()?;
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
             known_since_ms: reader.i64()?,
             rebalances: reader.array(true, REBALANCE_BYTES_MIN, Rebalance::decode)?,
@@ -204,6 +197,8 @@ impl ExplainedOffset {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     fn sample() -> GroupExplanation {

@@ -6,9 +6,10 @@
 //! - `api`: the table of APIs with versions and listeners
 //! - `header`, `frame`: headers and lengths around messages on a connection
 //! - `records`: record batches, read and built without copies
-//! - `group_explanation`: Ottla's additions to described groups
+//! - `additions`: Ottla's own tagged fields; `group_explanation`: the one of described groups
 //! - `error_code`, `murmur2`, `uuid`: error codes, the hash behind keys, ids
 
+pub mod additions;
 pub mod api;
 pub mod codec;
 pub mod error_code;

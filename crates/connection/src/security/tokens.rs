@@ -1,4 +1,4 @@
-//! Tokens for OAUTHBEARER: from a file, without a signature, or from their issuer.
+//! Tokens for OAUTHBEARER: handed over, from a file, without a signature, or from their issuer.
 
 use std::sync::Arc;
 
@@ -17,6 +17,9 @@ const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// The system property of Java in which an administrator lists the URLs that clients may name.
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+
+/// Option of the login module with a token that its owner has got elsewhere. It counts where no endpoint is named.
+const READY_TOKEN: &str = "ottlaAccessToken";
 
 /// The way to the tokens of one login. Clones share the token.
 #[derive(Clone, Debug, Default)]
@@ -67,6 +70,9 @@ impl Tokens {
                 Some(issuer) => issuer.token().await,
                 None => Err(format!("no way to the token endpoint {url} is set up")),
             },
+            TokenSource::Unsecured(module) if module.option(READY_TOKEN).is_some() => {
+                return Ok(module.option(READY_TOKEN).map(str::to_owned));
+            }
             TokenSource::Unsecured(_) => match source.unsecured(SystemClock::new().now_ms()) {
                 Some(token) => token.map_err(|error| error.to_string()),
                 None => return Ok(None),

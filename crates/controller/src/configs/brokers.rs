@@ -30,20 +30,11 @@ const THREADS: [&str; 9] = [
 ];
 
 /// Keys without a part in this version that Kafka's brokers take at run time: their values are checked only.
-const ELSEWHERE: [Key; 14] = [
+const ELSEWHERE: [Key; 5] = [
     flag("group.consumer.assignor.offload.enable"),
     flag("group.share.assignor.offload.enable"),
     flag("group.streams.assignor.offload.enable"),
     number("max.connection.creation.rate", Kind::Int, 0, "2147483647"),
-    number("remote.fetch.max.wait.ms", Kind::Int, 1, "500"),
-    number("remote.list.offsets.request.timeout.ms", Kind::Long, 1, "30000"),
-    number("remote.log.index.file.cache.total.size.bytes", Kind::Long, 1, "1073741824"),
-    number("remote.log.manager.copier.thread.pool.size", Kind::Int, 1, "10"),
-    number("remote.log.manager.copy.max.bytes.per.second", Kind::Long, 1, "9223372036854775807"),
-    number("remote.log.manager.expiration.thread.pool.size", Kind::Int, 1, "10"),
-    number("remote.log.manager.fetch.max.bytes.per.second", Kind::Long, 1, "9223372036854775807"),
-    number("remote.log.manager.follower.thread.pool.size", Kind::Int, 1, "2"),
-    number("remote.log.reader.threads", Kind::Int, 1, "10"),
     class("metric.reporters", &["", "org.apache.kafka.common.metrics.JmxReporter"]),
 ];
 
@@ -109,7 +100,8 @@ pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Resul
     if let Some(first) = violations(|name| in_force(then, name)).into_iter().next() {
         return Err(Refusal::invalid_request(first.reason));
     }
-    Sizes { values, layers }.check_steps().map_err(|message| {
+    let steps = Sizes { values, layers }.check_steps();
+    steps.and_then(|()| super::tiering::check_broker(layers, then)).map_err(|message| {
         Refusal::invalid_request(format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: {message} for configuration \
              Invalid dynamic configuration"

@@ -6,6 +6,7 @@ mod groups;
 mod java_pattern;
 mod legacy;
 pub(crate) mod rules;
+mod tiering;
 mod write;
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(crate) fn validate(
             }
             crate::topics::validate_name(&resource.name)
                 .map_err(|message| Refusal::new(ErrorCode::InvalidTopicException, message))?;
-            validate_topic(server, values).map_err(invalid_config)
+            validate_topic(values).map_err(invalid_config)
         }
         ResourceType::Broker => super::brokers::validate(layers, &resource.name, values),
         ResourceType::ClientMetrics => super::client_metrics::validate(&resource.name, values),
@@ -72,7 +72,7 @@ pub(super) fn check_cordoned(server: &ServerConfig, values: &Values) -> Result<(
     }
 }
 
-fn validate_topic(server: &ServerConfig, values: &Values) -> Result<(), String> {
+fn validate_topic(values: &Values) -> Result<(), String> {
     for name in values.keys() {
         if topic::find(name).is_none() {
             return Err(format!("Unknown topic config name: {name}"));
@@ -83,11 +83,11 @@ fn validate_topic(server: &ServerConfig, values: &Values) -> Result<(), String> 
             entry.key.validate(value).map_err(|invalid| invalid.to_string())?;
         }
     }
-    validate_topic_as_a_whole(server, values)
+    validate_topic_as_a_whole(values)
 }
 
 /// Checks values that are valid one by one against each other.
-fn validate_topic_as_a_whole(server: &ServerConfig, values: &Values) -> Result<(), String> {
+fn validate_topic_as_a_whole(values: &Values) -> Result<(), String> {
     let text = |name: &str| -> Option<&str> {
         let own = values.get(name).map(String::as_str);
         own.or_else(|| topic::find(name).and_then(|entry| entry.key.default))
@@ -100,15 +100,6 @@ fn validate_topic_as_a_whole(server: &ServerConfig, values: &Values) -> Result<(
         return Err(format!(
             "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
         ));
-    }
-    let remote =
-        text("remote.storage.enable").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    if remote
-        && server.values().get("remote.log.storage.system.enable").is_none_or(|on| on != "true")
-    {
-        return Err("Tiered Storage functionality is disabled in the broker. Topic cannot be \
-                    configured with remote log storage."
-            .to_owned());
     }
     Ok(())
 }

@@ -48,6 +48,9 @@ impl Controller {
             };
         }
         rules::validate(&self.settings.server, self.layers(), resource, &values)?;
+        if resource.kind == ResourceType::Topic {
+            self.check_object_storage(&self.current(resource), &values)?;
+        }
         // Other brokers have judged theirs: this node does not know their directories.
         let is_elsewhere =
             !resource.name.is_empty() && resource.name != self.settings.node_id.to_string();

@@ -96,6 +96,7 @@ impl Controller {
         let configs = creation_configs(topic)?;
         let resource = ConfigResource::topic(&topic.name);
         rules::validate(&self.settings.server, self.layers(), &resource, &configs)?;
+        self.check_object_storage(&Values::new(), &configs)?;
         let partitions = if topic.assignments.is_empty() {
             self.placed_partitions(topic, draw)?
         } else {

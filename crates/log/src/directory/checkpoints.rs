@@ -33,8 +33,8 @@ impl LogDirectory {
         self.checkpoint(RECOVERY_POINTS, offsets)
     }
 
-    /// Writes `log-start-offset-checkpoint`. As in Kafka it lists only logs that start within their first
-    /// segment: see [`Log::log_start_is_within_segment`].
+    /// Writes `log-start-offset-checkpoint`. As in Kafka it lists only some logs: see
+    /// [`crate::Log::log_start_needs_checkpoint`].
     pub fn checkpoint_log_start_offsets(&self, offsets: &OffsetsByPartition) -> Result<()> {
         self.checkpoint(LOG_STARTS, offsets)
     }

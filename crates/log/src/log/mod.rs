@@ -10,12 +10,14 @@
 //! - `compact`: selection for the cleaner; `identity`: `partition.metadata`
 //! - `condition`: online, out of room or offline; `full_disk`: recovery from a full disk
 //! - `durability`: flushes, the journal, and records that a failed sync may have lost
+//! - `tiering`: records that are in remote storage; `memory_slice`: those that were read from there
 mod append;
 mod compact;
 mod condition;
 mod durability;
 mod full_disk;
 mod identity;
+mod memory_slice;
 mod offsets;
 mod open;
 mod read;
@@ -27,6 +29,7 @@ mod slice_batches;
 mod state;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod truncate;
 
 pub use append::{Appended, LeaderAppend};
@@ -36,5 +39,6 @@ pub use open::{OpenLog, RecoveryWatch, UnopenedLog};
 pub use read::{AbortedTransaction, FileSlice, Isolation, LogRead, ReadOptions};
 pub use slice_batches::{SliceBatch, SliceBatches};
 pub use state::Log;
+pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, Tiering};
 
 pub(crate) use identity::topic_id_in;

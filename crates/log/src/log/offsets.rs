@@ -44,16 +44,16 @@ impl Log {
     /// The four offsets.
     pub fn offsets(&self) -> Offsets {
         Offsets {
-            log_start: self.log_start,
+            log_start: self.log_start_offset(),
             high_watermark: self.high_watermark,
             last_stable: self.last_stable_offset(),
             log_end: self.log_end,
         }
     }
 
-    /// First offset a consumer may read.
+    /// First offset a consumer may read, remote records included.
     pub fn log_start_offset(&self) -> i64 {
-        self.log_start
+        self.remote.tiering.and(self.remote.start).unwrap_or(self.log_start)
     }
 
     /// Offset that the next record will get.
@@ -69,12 +69,12 @@ impl Log {
     /// First offset that an open transaction holds back, at most the high watermark.
     pub fn last_stable_offset(&self) -> i64 {
         match self.producers.first_unstable_offset() {
-            Some(unstable) => unstable.max(self.log_start).min(self.high_watermark),
+            Some(unstable) => unstable.max(self.log_start_offset()).min(self.high_watermark),
             None => self.high_watermark,
         }
     }
 
-    /// Sets the high watermark, kept within [log start, log end]; returns what it is now. A log that
+    /// Sets the high watermark, kept within [local log start, log end]; returns what it is now. A log that
     /// is offline commits nothing more.
     pub fn update_high_watermark(&mut self, offset: i64) -> Result<i64> {
         self.require(Needs::Records)?;
@@ -99,7 +99,7 @@ impl Log {
             );
             return Err(Refusal::new(ErrorCode::OffsetOutOfRange, message).into());
         }
-        if offset <= self.log_start {
+        if offset <= self.log_start_offset() {
             return Ok(false);
         }
         self.change(Needs::Names, |log| {
@@ -113,9 +113,12 @@ impl Log {
     pub(super) fn move_log_start(&mut self, offset: i64) -> Result<()> {
         self.log_start = self.log_start.max(offset);
         self.high_watermark = self.high_watermark.max(self.log_start);
-        self.epochs.truncate_from_start(self.log_start)?;
-        self.producers.log_start_moved(self.log_start);
-        self.tell_journal(Event::StartMoved(self.log_start));
+        let remote_start = self.remote.start.map(|start| start.max(offset));
+        self.remote.start = remote_start.filter(|start| *start < self.log_start);
+        let start = self.kept_start();
+        self.epochs.truncate_from_start(start)?;
+        self.producers.log_start_moved(start);
+        self.tell_journal(Event::StartMoved(start));
         Ok(())
     }
 
@@ -130,7 +133,7 @@ impl Log {
         self.segments.keys().next().is_some_and(|first| *first < offset)
     }
 
-    /// The first record with `timestamp` or a later one.
+    /// The first local record with `timestamp` or a later one.
     ///
     /// # Errors
     /// [`crate::Error::RecordTooLarge`] when `max.decompressed.message.bytes` was lowered below a record on the way.
@@ -148,7 +151,7 @@ impl Log {
         Ok(None)
     }
 
-    /// The record with the largest timestamp (the first, among equals).
+    /// The local record with the largest timestamp (the first, among equals).
     ///
     /// # Errors
     /// As [`Log::offset_for_timestamp`].
@@ -168,12 +171,21 @@ impl Log {
 
     /// End of a leader epoch; `None` when the log has no such epoch.
     pub fn end_offset_for_epoch(&self, leader_epoch: i32) -> Option<EpochEnd> {
-        self.epochs.end_of(leader_epoch, self.log_end)
+        let end = self.epochs.end_of(leader_epoch, self.log_end)?;
+        let first_shown = self.hides_remote_start().then(|| self.epochs.epoch_of(self.log_start));
+        Some(match first_shown.flatten() {
+            Some(first) if leader_epoch < first => {
+                EpochEnd { leader_epoch, end_offset: self.log_start }
+            }
+            _ => end,
+        })
     }
 
     /// The leader epoch that wrote `offset`.
     pub fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
-        self.epochs.epoch_of(offset)
+        self.epochs
+            .epoch_of(offset)
+            .filter(|_| offset >= self.log_start || !self.hides_remote_start())
     }
 
     /// The newest leader epoch in the log.
@@ -183,8 +195,7 @@ impl Log {
 
     /// The leader epoch that the log start offset is in, if the log knows it.
     pub fn earliest_epoch(&self) -> Option<i32> {
-        let earliest = self.epochs.earliest()?;
-        (earliest.start_offset <= self.log_start).then_some(earliest.leader_epoch)
+        self.epochs.epoch_of(self.log_start_offset())
     }
 
     /// Notes that `leader_epoch` starts at the log end (becoming leader).

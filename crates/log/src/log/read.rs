@@ -7,7 +7,7 @@ use ottla_world::disk::read_up_to;
 
 use super::{Log, Offsets};
 use crate::error::{ReadError, Result};
-use crate::segment::{FileName, LogPosition, Segment};
+use crate::segment::{AbortedRange, FileName, LogPosition, Segment};
 
 /// Upper bound of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +51,24 @@ pub struct AbortedTransaction {
     pub producer_id: i64,
     /// First offset of the transaction.
     pub first_offset: i64,
+}
+
+impl AbortedTransaction {
+    /// Adds the entries of a transaction index that overlap the offsets that were read. True when no later entry can.
+    pub(crate) fn collect(
+        ranges: &[AbortedRange],
+        read: std::ops::Range<i64>,
+        aborted: &mut Vec<AbortedTransaction>,
+    ) -> bool {
+        ranges.iter().any(|range| {
+            if range.last_offset >= read.start && range.first_offset < read.end {
+                let (producer_id, first_offset) = (range.producer_id, range.first_offset);
+                aborted.push(AbortedTransaction { producer_id, first_offset });
+            }
+            // Every later entry is of a transaction that began after what was read.
+            range.last_stable_offset >= read.end
+        })
+    }
 }
 
 /// A range of a file. Holding it keeps the file open, even when its segment is deleted.
@@ -124,11 +142,12 @@ impl FileSlice {
 }
 
 impl Log {
-    /// Finds records. Their bytes can be read without the lock.
+    /// Finds records. Their bytes can be read without the lock. Offsets before [`Log::local_log_start_offset`] are
+    /// out of range.
     pub fn read(&self, options: ReadOptions) -> std::result::Result<LogRead, ReadError> {
         let offsets = self.offsets();
         let start = options.start_offset;
-        if start < offsets.log_start || start > offsets.log_end {
+        if start < self.log_start || start > offsets.log_end {
             return Err(ReadError::OutOfRange {
                 offset: start,
                 log_start_offset: offsets.log_start,
@@ -222,19 +241,6 @@ impl Log {
         };
         let next = self.segments.range(base_offset + 1..).next().map(|(next, _)| *next);
         let bound = bound.or(next).unwrap_or(self.log_end);
-        let mut aborted = Vec::new();
-        for segment in self.segments.range(base_offset..).map(|(_, segment)| segment) {
-            for range in segment.aborted()? {
-                if range.last_offset >= start && range.first_offset < bound {
-                    let (producer_id, first_offset) = (range.producer_id, range.first_offset);
-                    aborted.push(AbortedTransaction { producer_id, first_offset });
-                }
-                // Every later entry is of a transaction that began after what was read.
-                if range.last_stable_offset >= bound {
-                    return Ok(aborted);
-                }
-            }
-        }
-        Ok(aborted)
+        self.aborted_transactions(start.max(base_offset), bound)
     }
 }

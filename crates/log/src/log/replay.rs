@@ -16,13 +16,14 @@ impl Log {
     /// complete up to the log end are kept: a snapshot has only the last batch of each, and a producer may
     /// repeat several after a crash.
     pub(super) fn reload_producers(&mut self, now_ms: i64) -> Result<()> {
+        let start = self.kept_start();
         if self.producers.end_offset() == self.log_end {
-            self.producers.remove_snapshots_outside(self.log_start, self.log_end)?;
-            self.producers.log_start_moved(self.log_start);
+            self.producers.remove_snapshots_outside(start, self.log_end)?;
+            self.producers.log_start_moved(start);
             self.producers.expire(now_ms);
             return Ok(());
         }
-        self.producers.reload(self.log_start, self.log_end, now_ms)?;
+        self.producers.reload(start, self.log_end, now_ms)?;
         if self.producers.end_offset() >= self.log_end {
             return Ok(());
         }

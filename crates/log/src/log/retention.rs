@@ -23,18 +23,25 @@ pub(super) struct Retired {
 
 /// Reason for a deletion.
 #[derive(Clone, Copy, Debug)]
-enum Reason {
+pub(super) enum Reason {
     LogStart,
     Size { excess_bytes: u64 },
-    Time { now_ms: i64 },
+    Time { now_ms: i64, retention_ms: i64 },
 }
 
 impl Log {
     /// Retention: drops segments that are too old, too many bytes, or before the log start offset.
     /// Their files are renamed now and removed by [`Log::remove_deleted_files`]. Returns how many.
+    ///
+    /// A log that is copied to remote storage goes by `local.retention.*`, drops only segments that are remote, and
+    /// keeps its start. It closes an active segment that is due, so that it can be copied.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize> {
         self.change(Needs::Names, |log| {
             let mut deleted = log.delete_for(Reason::LogStart, now_ms)?;
+            if let Some(tiering) = log.remote.tiering.filter(|tiering| !tiering.is_copy_disabled) {
+                deleted += log.delete_copied(&tiering, now_ms)?;
+                return log.free_room().map(|()| deleted);
+            }
             if !log.config.cleanup_policy.delete {
                 return Ok(deleted);
             }
@@ -44,8 +51,9 @@ impl Log {
             {
                 deleted += log.delete_for(Reason::Size { excess_bytes: size - kept }, now_ms)?;
             }
-            if log.config.retention_ms >= 0 {
-                deleted += log.delete_for(Reason::Time { now_ms }, now_ms)?;
+            let retention_ms = log.config.retention_ms;
+            if retention_ms >= 0 {
+                deleted += log.delete_for(Reason::Time { now_ms, retention_ms }, now_ms)?;
             }
             log.free_room()?;
             Ok(deleted)
@@ -73,6 +81,10 @@ impl Log {
         let next = self.segments.range(last + 1..).next().map(|(base_offset, _)| *base_offset);
         let new_start = next.expect("a segment was left or made after the deletable ones");
         self.move_log_start(new_start)?;
+        if self.remote.tiering.is_some() {
+            // A crash must not leave the log without a segment.
+            self.sync_names()?;
+        }
         for base_offset in &deletable {
             self.retire_segment(*base_offset, now_ms)?;
         }
@@ -96,7 +108,7 @@ impl Log {
     }
 
     /// Segments from the oldest on for which the reason holds; none that reaches the high watermark.
-    fn deletable(&self, reason: Reason) -> Result<Vec<i64>> {
+    pub(super) fn deletable(&self, reason: Reason) -> Result<Vec<i64>> {
         let mut deletable = Vec::new();
         let mut reason = reason;
         let mut segments = self.segments.iter().peekable();
@@ -126,14 +138,14 @@ impl Log {
                 }
                 None => false,
             },
-            Reason::Time { now_ms } => {
-                now_ms.saturating_sub(segment.age_timestamp()?) > self.config.retention_ms
+            Reason::Time { now_ms, retention_ms } => {
+                now_ms.saturating_sub(segment.age_timestamp()?) > *retention_ms
             }
         })
     }
 
     /// Takes a segment out of the log; its files stay under another name for a while.
-    fn retire_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
+    pub(super) fn retire_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
         // Else the next start would bring it back as a run of the cleaner has left it.
         discard(self.disk.as_ref(), &self.directory, base_offset, SWAP_SUFFIX)?;
         self.retire_compacted(base_offset, true, now_ms)
@@ -150,7 +162,12 @@ impl Log {
         let Some(segment) = self.segments.remove(&base_offset) else { return Ok(()) };
         self.unsynced.names_given_up = true;
         let mut paths = Vec::new();
-        for path in segment.paths() {
+        for (index, path) in segment.paths().into_iter().enumerate() {
+            // The records go first, and for good. A crash must not bring them back before a hole or without their
+            // aborted transactions: they would be read in place of the remote ones.
+            if index == 1 && self.remote.tiering.is_some() {
+                self.sync_names()?;
+            }
             let retired = with_suffix(&path, DELETED_SUFFIX);
             match self.disk.rename(&path, &retired) {
                 Ok(()) => paths.push(retired),

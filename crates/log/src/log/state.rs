@@ -10,6 +10,7 @@ use super::condition::Condition;
 use super::durability::{Doubt, Journaling, Unsynced};
 use super::recent::RecentBatches;
 use super::retention::Retired;
+use super::tiering::Remote;
 use crate::append::AppendPolicy;
 use crate::config::LogConfig;
 use crate::epochs::LeaderEpochs;
@@ -34,7 +35,9 @@ pub struct Log {
     pub(super) segments: BTreeMap<i64, Box<Segment>>,
     pub(super) epochs: LeaderEpochs,
     pub(super) producers: Producers,
+    /// The local log start. A tiered log may start before it.
     pub(super) log_start: i64,
+    pub(super) remote: Remote,
     pub(super) high_watermark: i64,
     pub(super) log_end: i64,
     /// End of the records: before the log end where a truncation left a gap.
@@ -82,7 +85,7 @@ impl Log {
         AppendPolicy { partition: Arc::clone(&self.name), config: Arc::clone(&self.config) }
     }
 
-    /// Bytes of records.
+    /// Bytes of local records.
     pub fn size(&self) -> u64 {
         self.segments.values().map(|segment| segment.bytes()).sum()
     }

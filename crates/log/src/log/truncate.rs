@@ -3,8 +3,8 @@ use std::sync::Arc;
 
 use ottla_journal::Event;
 
-use super::Log;
 use super::condition::Needs;
+use super::{Log, RemotePart};
 use crate::cleaner::discard;
 use crate::epochs::EPOCHS_FILE;
 use crate::error::{Error, Result};
@@ -13,6 +13,9 @@ use crate::segment::{Home, Segment};
 
 impl Log {
     /// Drops everything from `offset` on. False when there was nothing to drop.
+    ///
+    /// A tiered log that is cut within its remote records becomes empty at its start: it lacks the producers of that
+    /// offset, and has to begin after a remote segment again.
     ///
     /// On a full disk the truncation may not be synced; [`Log::try_resume`] does that before the next write.
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<bool> {
@@ -28,7 +31,7 @@ impl Log {
             }
             let first = log.segments.first_key_value().map(|(base_offset, _)| *base_offset);
             if first.is_some_and(|first| first > offset) {
-                log.start_over_at(offset, now_ms)?;
+                log.start_over_at(offset.min(log.log_start_offset()), now_ms)?;
             } else {
                 log.cut_at(offset, now_ms)?;
             }
@@ -66,7 +69,7 @@ impl Log {
 
     /// Syncs the truncation: a crash could bring back the removed records in place of those written next, or
     /// among them.
-    fn keep_cut(&mut self) -> Result<()> {
+    pub(super) fn keep_cut(&mut self) -> Result<()> {
         let kept = self.sync_everything().and_then(|flushed| self.flushed_to(flushed.offset));
         self.go_on_without_room(kept).map(drop)
     }
@@ -77,6 +80,7 @@ impl Log {
         self.recovery_point = self.recovery_point.min(offset);
         self.producers.set_synced_to(self.recovery_point);
         self.high_watermark = self.high_watermark.min(offset);
+        self.remote.highest_offset = None;
         self.truncations += 1;
         self.recent.clear();
     }
@@ -90,10 +94,20 @@ impl Log {
     }
 
     pub(super) fn start_over_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        self.start_over(offset, None, now_ms)
+    }
+
+    /// Empties the log. An interrupted run drops `remote` as well, and the log ends at its start.
+    pub(super) fn start_over(
+        &mut self,
+        offset: i64,
+        remote: Option<&RemotePart>,
+        now_ms: i64,
+    ) -> Result<()> {
         // A checkpoint may get this offset from now on.
         self.doubt.told(offset);
-        self.doubt.raise_for_start_over(offset)?;
-        let outcome = self.replace_all(offset, now_ms);
+        self.doubt.raise_for_start_over(remote.map_or(offset, |part| part.log_start))?;
+        let outcome = self.replace_all(offset, remote, now_ms);
         if outcome.is_err() {
             // Only a start can finish it, with or without room.
             self.go_offline();
@@ -108,7 +122,7 @@ impl Log {
 
     /// Replaces all segments by an empty one. `ottla-doubt` has the new start, so that the next start finishes
     /// an interrupted run.
-    fn replace_all(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+    fn replace_all(&mut self, offset: i64, remote: Option<&RemotePart>, now_ms: i64) -> Result<()> {
         let all: Vec<i64> = self.segments.keys().copied().collect();
         for base_offset in all.into_iter().rev() {
             // Otherwise the next start would install the result of an interrupted compaction.
@@ -124,7 +138,11 @@ impl Log {
         self.recovery_point = offset;
         self.log_start = offset;
         self.high_watermark = offset;
-        self.tell_journal(Event::StartedOver(offset));
+        self.remote.start = None;
+        if let Some(part) = remote {
+            self.take_remote_part(part, now_ms)?;
+        }
+        self.tell_journal(Event::StartedOver(self.remote.start.unwrap_or(offset)));
         // The new segment has to be synced before an append: the next start empties the log until then.
         self.sync_everything()?;
         self.doubt.has_started_over()

@@ -1,6 +1,7 @@
 //! The `.snapshot` files: the producers of a log, with a CRC32C that shows a torn file.
 use std::path::Path;
 
+use bytes::Bytes;
 use ottla_wire::codec::{decode_numbered, encode_numbered};
 use ottla_wire::messages::producer_snapshot::{ProducerEntry, ProducerSnapshot};
 use ottla_wire::records::crc32c;
@@ -22,6 +23,14 @@ pub(super) fn write<'a>(
     path: &Path,
     producers: impl Iterator<Item = &'a Producer>,
 ) -> Result<()> {
+    replace_file_unsynced(disk, path, &encode(path, producers)?).map_err(Error::io("write", path))
+}
+
+/// The bytes of the snapshot at `path`.
+pub(super) fn encode<'a>(
+    path: &Path,
+    producers: impl Iterator<Item = &'a Producer>,
+) -> Result<Vec<u8>> {
     let mut producer_entries: Vec<ProducerEntry> = producers.map(entry_of).collect();
     producer_entries.sort_unstable_by_key(|entry| entry.producer_id);
     let snapshot = ProducerSnapshot { crc: 0, producer_entries };
@@ -29,7 +38,7 @@ pub(super) fn write<'a>(
     let mut bytes = Vec::from(bytes.map_err(|error| Error::corrupt(path, error.to_string()))?);
     let crc = crc32c(&bytes[CRC.end..]);
     bytes[CRC].copy_from_slice(&crc.to_be_bytes());
-    replace_file_unsynced(disk, path, &bytes).map_err(Error::io("write", path))
+    Ok(bytes)
 }
 
 fn entry_of(producer: &Producer) -> ProducerEntry {
@@ -49,8 +58,13 @@ fn entry_of(producer: &Producer) -> ProducerEntry {
 /// Reads a snapshot; [`Error::Corrupt`] when it is not whole.
 pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<Producer>> {
     let bytes = read_file(disk, path, FILE_BYTES_MAX).map_err(Error::io("read", path))?.into();
+    decode(path, &bytes)
+}
+
+/// The producers in the bytes of the snapshot at `path`.
+pub(super) fn decode(path: &Path, bytes: &Bytes) -> Result<Vec<Producer>> {
     let snapshot: ProducerSnapshot =
-        decode_numbered(&bytes).map_err(|error| Error::corrupt(path, error.to_string()))?;
+        decode_numbered(bytes).map_err(|error| Error::corrupt(path, error.to_string()))?;
     if snapshot.crc != crc32c(&bytes[CRC.end..]) {
         return Err(Error::corrupt(path, "the CRC does not match"));
     }

@@ -4,7 +4,9 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_wire::records::BatchHeader;
+use ottla_world::disk::replace_file_unsynced;
 
 use super::entry::Producer;
 use super::snapshot;
@@ -25,20 +27,13 @@ impl Producers {
         self.log_start = log_start;
         self.end_offset = log_start;
         while let Some(offset) = self.snapshots.last().copied() {
-            let path = FileKind::ProducerSnapshot.path(&self.directory, offset);
+            let path = self.snapshot_path(offset);
             match snapshot::read(self.disk.as_ref(), &path) {
                 Ok(producers) => {
                     let alive =
                         producers.into_iter().filter(|producer| !self.is_expired(producer, now_ms));
                     let alive: Vec<Producer> = alive.collect();
-                    self.begin_unread_at(offset);
-                    self.unread_before = (!alive.is_empty()).then_some(offset);
-                    for producer in alive {
-                        if let Some(first) = producer.transaction_start {
-                            self.ongoing.insert(first, producer.producer_id);
-                        }
-                        self.producers.insert(producer.producer_id, producer);
-                    }
+                    self.load(offset, alive);
                     break;
                 }
                 Err(error @ Error::Corrupt { .. }) => {
@@ -49,6 +44,52 @@ impl Producers {
             }
         }
         Ok(())
+    }
+
+    fn load(&mut self, offset: i64, producers: Vec<Producer>) {
+        self.begin_unread_at(offset);
+        self.unread_before = (!producers.is_empty()).then_some(offset);
+        for producer in producers {
+            if let Some(first) = producer.transaction_start {
+                self.ongoing.insert(first, producer.producer_id);
+            }
+            self.producers.insert(producer.producer_id, producer);
+        }
+    }
+
+    /// Fills an empty state from the snapshot at `offset`, and changes no file. False when there is no whole one.
+    pub(crate) fn read_snapshot_at(&mut self, offset: i64) -> Result<bool> {
+        match snapshot::read(self.disk.as_ref(), &self.snapshot_path(offset)) {
+            Ok(producers) => self.load(offset, producers),
+            Err(Error::Corrupt { .. }) => return Ok(false),
+            Err(error) if error.blames_name() => return Ok(false),
+            Err(error) => return Err(error),
+        }
+        Ok(true)
+    }
+
+    /// This state as the bytes of a snapshot.
+    pub(crate) fn snapshot_bytes(&self) -> Result<Bytes> {
+        snapshot::encode(&self.snapshot_path(self.end_offset), self.producers.values())
+            .map(Bytes::from)
+    }
+
+    /// Checks that the bytes for the snapshot at `offset` are whole.
+    pub(crate) fn check_snapshot(&self, offset: i64, bytes: &Bytes) -> Result<()> {
+        snapshot::decode(&self.snapshot_path(offset), bytes).map(drop)
+    }
+
+    /// Writes the snapshot of another replica. Returns its path, to be synced.
+    pub(crate) fn add_snapshot(&mut self, offset: i64, bytes: &[u8]) -> Result<PathBuf> {
+        let path = self.snapshot_path(offset);
+        replace_file_unsynced(self.disk.as_ref(), &path, bytes)
+            .map_err(Error::io("write", &path))?;
+        self.snapshots.insert(offset);
+        Ok(path)
+    }
+
+    fn snapshot_path(&self, offset: i64) -> PathBuf {
+        FileKind::ProducerSnapshot.path(&self.directory, offset)
     }
 
     /// Offset of the loaded snapshot, if this may be a repeated batch from before it: a snapshot has only the
@@ -91,7 +132,7 @@ impl Producers {
         if self.end_offset <= self.snapshots.last().copied().unwrap_or(self.log_start) {
             return Ok(None);
         }
-        let path = FileKind::ProducerSnapshot.path(&self.directory, self.end_offset);
+        let path = self.snapshot_path(self.end_offset);
         snapshot::write(self.disk.as_ref(), &path, self.producers.values())?;
         self.snapshots.insert(self.end_offset);
         Ok(Some(path))
@@ -122,7 +163,7 @@ impl Producers {
         if !self.snapshots.remove(&offset) {
             return Ok(None);
         }
-        let path = FileKind::ProducerSnapshot.path(&self.directory, offset);
+        let path = self.snapshot_path(offset);
         let retired = with_suffix(&path, DELETED_SUFFIX);
         match self.disk.rename(&path, &retired) {
             Ok(()) => Ok(Some(retired)),
@@ -133,7 +174,7 @@ impl Producers {
 
     pub(super) fn remove_snapshot(&mut self, offset: i64) -> Result<()> {
         self.snapshots.remove(&offset);
-        let path = FileKind::ProducerSnapshot.path(&self.directory, offset);
+        let path = self.snapshot_path(offset);
         match self.disk.remove_file(&path) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

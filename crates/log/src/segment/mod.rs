@@ -3,7 +3,7 @@
 //! # Layout
 //! - `state`: fields and accessors; `write`: appending, closing, truncating
 //! - `file`: opened when needed; `entries`: fixed-size entries, below both indexes
-//! - `offset_index`, `time_index`, `transaction_index`: the three indexes
+//! - `offset_index`, `time_index`, `transaction_index`: the three indexes; `index_bytes`: the same in memory
 //! - `contents`: the records of a batch
 //! - `scan`: walking over batches; `search`: finding offsets and timestamps
 //!
@@ -11,6 +11,7 @@
 mod contents;
 mod entries;
 mod file;
+mod index_bytes;
 mod offset_index;
 mod scan;
 mod search;

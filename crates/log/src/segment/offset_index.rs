@@ -98,13 +98,17 @@ impl OffsetIndex {
     }
 
     fn decode(&self, entry: &[u8; ENTRY_BYTES]) -> OffsetPosition {
-        let (relative, position) = entry.split_at(4);
-        let number = |bytes: &[u8]| {
-            u32::from_be_bytes(bytes.try_into().expect("an entry is two times four bytes"))
-        };
-        OffsetPosition {
-            offset: self.base_offset.saturating_add(i64::from(number(relative))),
-            position: u64::from(number(position)),
-        }
+        decode(self.base_offset, entry)
+    }
+}
+
+pub(super) fn decode(base_offset: i64, entry: &[u8; ENTRY_BYTES]) -> OffsetPosition {
+    let (relative, position) = entry.split_at(4);
+    let number = |bytes: &[u8]| {
+        u32::from_be_bytes(bytes.try_into().expect("an entry is two times four bytes"))
+    };
+    OffsetPosition {
+        offset: base_offset.saturating_add(i64::from(number(relative))),
+        position: u64::from(number(position)),
     }
 }

@@ -1,6 +1,7 @@
 //! Fields and accessors of a segment.
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use ottla_world::room::Room;
 
 use super::file::{Home, LazyFile};
@@ -118,6 +119,32 @@ impl Segment {
             created_ms: now_ms,
             jitter_ms: 0,
         })
+    }
+
+    /// A second value for a closed segment, for readers without the log's lock.
+    pub(crate) fn duplicate(&self, home: &Arc<Home>, config: &LogConfig) -> Segment {
+        let mut duplicate = Segment::without_files(home, self.base_offset, config, self.created_ms);
+        duplicate.bytes = self.bytes;
+        duplicate
+    }
+
+    /// The offset index and the time index of a closed segment as bytes. Both are hints, so one that can't be right is
+    /// empty.
+    pub(crate) fn search_index_bytes(&self) -> Result<(Bytes, Bytes)> {
+        let read = |file: &LazyFile, is_plausible: bool| -> Result<Bytes> {
+            let mut bytes = vec![0; if is_plausible { file.len()? as usize } else { 0 }];
+            if !bytes.is_empty() {
+                file.read_exact(&mut bytes, 0)?;
+            }
+            Ok(bytes.into())
+        };
+        let offset = read(self.offset_index.file(), self.offset_index.is_plausible(self.bytes)?)?;
+        Ok((offset, read(self.time_index.file(), self.time_index.is_plausible()?)?))
+    }
+
+    /// The transaction index as bytes.
+    pub(crate) fn transaction_index_bytes(&self) -> Result<Bytes> {
+        self.transaction_index.read_bytes()
     }
 
     /// Notes that no transaction was aborted in the segment.

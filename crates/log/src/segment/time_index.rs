@@ -134,12 +134,16 @@ impl TimeIndex {
     }
 
     fn decode(&self, entry: &[u8; ENTRY_BYTES]) -> TimestampAt {
-        let (timestamp, relative) = entry.split_at(8);
-        let timestamp: [u8; 8] = timestamp.try_into().expect("split at eight");
-        let relative: [u8; 4] = relative.try_into().expect("four of twelve remain");
-        TimestampAt {
-            timestamp: i64::from_be_bytes(timestamp),
-            offset: self.base_offset.saturating_add(i64::from(u32::from_be_bytes(relative))),
-        }
+        decode(self.base_offset, entry)
+    }
+}
+
+pub(super) fn decode(base_offset: i64, entry: &[u8; ENTRY_BYTES]) -> TimestampAt {
+    let (timestamp, relative) = entry.split_at(8);
+    let timestamp: [u8; 8] = timestamp.try_into().expect("split at eight");
+    let relative: [u8; 4] = relative.try_into().expect("four of twelve remain");
+    TimestampAt {
+        timestamp: i64::from_be_bytes(timestamp),
+        offset: base_offset.saturating_add(i64::from(u32::from_be_bytes(relative))),
     }
 }

@@ -110,27 +110,32 @@ impl TransactionIndex {
 
     /// Every entry, in the order of their markers.
     pub(super) fn read(&self) -> Result<Vec<AbortedRange>> {
-        let bytes = self.bytes()?;
-        if bytes == 0 {
-            return Ok(Vec::new());
-        }
-        if !bytes.is_multiple_of(ENTRY_BYTES as u64) {
-            return Err(Error::corrupt(&self.file.path(), "its size is no multiple of an entry's"));
-        }
-        let mut entries = vec![0; bytes as usize];
-        self.file.read_exact(&mut entries, 0)?;
-        let entries = Bytes::from(entries);
-        let places = (0..entries.len()).step_by(ENTRY_BYTES);
-        places.map(|at| self.decode(&entries.slice(at..at + ENTRY_BYTES))).collect()
+        decode_all(&self.read_bytes()?).map_err(|detail| Error::corrupt(&self.file.path(), detail))
     }
 
-    fn decode(&self, entry: &Bytes) -> Result<AbortedRange> {
-        let corrupt = |detail: String| Error::corrupt(&self.file.path(), detail);
+    /// The file's bytes.
+    pub(super) fn read_bytes(&self) -> Result<Bytes> {
+        let mut entries = vec![0; self.bytes()? as usize];
+        if !entries.is_empty() {
+            self.file.read_exact(&mut entries, 0)?;
+        }
+        Ok(entries.into())
+    }
+}
+
+/// The entries in the bytes of an index, or their damage.
+pub(super) fn decode_all(entries: &Bytes) -> std::result::Result<Vec<AbortedRange>, String> {
+    if !entries.len().is_multiple_of(ENTRY_BYTES) {
+        return Err("its size is no multiple of an entry's".to_owned());
+    }
+    let decode = |at: usize| {
         let AbortedTxn { producer_id, first_offset, last_offset, last_stable_offset } =
-            decode_numbered(entry).map_err(|error| corrupt(error.to_string()))?;
+            decode_numbered(&entries.slice(at..at + ENTRY_BYTES))
+                .map_err(|error| error.to_string())?;
         if first_offset > last_offset {
-            return Err(corrupt("a transaction ends before it starts".to_owned()));
+            return Err("a transaction ends before it starts".to_owned());
         }
         Ok(AbortedRange { producer_id, first_offset, last_offset, last_stable_offset })
-    }
+    };
+    (0..entries.len()).step_by(ENTRY_BYTES).map(decode).collect()
 }

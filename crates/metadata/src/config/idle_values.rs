@@ -93,11 +93,8 @@ mod tests {
             delta = MetadataDelta::new(delta.next().clone());
             warnings
         };
-        let expected =
-            "local.retention.ms=5 of topic a has no effect: there is no tiered storage yet";
-        assert_eq!(set(ResourceType::Topic, "local.retention.ms", "5"), [expected]);
         for (kind, key, value) in [
-            (ResourceType::Topic, "retention.ms", "5"),
+            (ResourceType::Topic, "local.retention.ms", "5"),
             (ResourceType::Topic, "remote.storage.enable", "false"),
             (ResourceType::Group, "consumer.session.timeout.ms", "50000"),
             (ResourceType::Group, "share.isolation.level", "read_committed"),
@@ -128,14 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_several_topics_is_one_warning() {
+    fn a_value_of_several_groups_is_one_warning() {
         let mut delta = MetadataDelta::new(MetadataImage::empty());
-        for topic in ["a", "b", "c"] {
-            let set = config(ResourceType::Topic.code(), topic, "local.retention.ms", Some("5"));
+        let key = "streams.num.warmup.replicas";
+        for group in ["a", "b", "c"] {
+            let set = config(ResourceType::Group.code(), group, key, Some("1"));
             delta.apply(&set).expect("a known type");
         }
-        let expected =
-            "local.retention.ms=5 of 3 topics has no effect: there is no tiered storage yet";
-        assert_eq!(warnings(&delta), [expected]);
+        let (found, expected) = (warnings(&delta), format!("{key}=1 of 3 groups has no effect: "));
+        assert!(matches!(&found[..], [only] if only.starts_with(&expected)), "{found:?}");
     }
 }

@@ -14,6 +14,7 @@ use super::listener::{self, ListenerKey, ListenerValues};
 use super::properties::Property;
 use super::requirements::violations;
 use super::resolve::{Layers, Values};
+use super::tiering;
 use super::topic::TOPIC_KEYS;
 
 /// A remark about the given configuration, for the log.
@@ -65,6 +66,7 @@ impl ServerConfig {
                     }
                 }
                 None if absent::contains(name) => without_part.push(name.as_str()),
+                None if tiering::is_of_plug_in(&given, name) => {}
                 None if listener::is_of_mechanism(name) => {
                     // As in Kafka, a login module alone counts for all listeners.
                     if !name.ends_with(".sasl.jaas.config") {
@@ -197,6 +199,20 @@ impl ServerConfig {
     pub fn list(&self, name: &str) -> Vec<String> {
         list_items(self.text(name).unwrap_or_default()).map(str::to_owned).collect()
     }
+}
+
+/// The keys of a configuration that are warned of as unknown or without effect. Names of another shape than Kafka's are
+/// left out: they may be pieces of a password whose line was broken.
+pub fn ignored_keys(given: &Values) -> impl Iterator<Item = &str> {
+    given.keys().map(String::as_str).filter(|name| {
+        let is_plain =
+            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte);
+        let is_used = broker::find(name).is_some()
+            || name.ends_with(".sasl.jaas.config")
+            || tiering::is_of_plug_in(given, name)
+            || ListenerKey::parse(name).is_some();
+        !is_used && name.contains('.') && name.bytes().all(is_plain)
+    })
 }
 
 fn unknown(name: &str) -> Notice {

@@ -1,6 +1,6 @@
 //! The keys of a topic, each with the broker keys that give its default.
 
-use ottla_settings::{Effect, Key, Kind, Rule};
+use ottla_settings::{Key, Kind, Rule};
 
 use super::resolve::Values;
 
@@ -25,10 +25,12 @@ pub fn kafka_names() -> impl Iterator<Item = &'static str> {
 }
 
 /// The keys that a topic with these values of its own is described with. A key without a default appears once
-/// it is set.
+/// it is set, and so does one of tables.
 pub fn told_of(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
     TOPIC_KEYS.iter().filter(move |entry| {
-        entry.key.default.is_some() || own.is_some_and(|own| own.contains_key(entry.key.name))
+        let is_always =
+            entry.key.default.is_some() && !entry.key.name.starts_with("ottla.iceberg.");
+        is_always || own.is_some_and(|own| own.contains_key(entry.key.name))
     })
 }
 
@@ -76,16 +78,6 @@ const fn topic(
     doc: &'static str,
 ) -> TopicKey {
     TopicKey { key: Key::new(name, kind, doc).or(default).rule(rule), synonyms }
-}
-
-/// The key of a part that is missing.
-const fn without_effect(reason: &'static str, entry: TopicKey) -> TopicKey {
-    TopicKey { key: entry.key.effect(Effect::None(reason)), ..entry }
-}
-
-/// A key of tiered storage.
-const fn tiered(entry: TopicKey) -> TopicKey {
-    without_effect("there is no tiered storage yet", entry)
 }
 
 const MAX: &str = "9223372036854775807";
@@ -205,22 +197,22 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         &[],
         "The replicas whose serving as leaders is throttled, as partition:broker pairs, or * for all.",
     ),
-    tiered(topic(
+    topic(
         "local.retention.bytes",
         Kind::Long,
         "-2",
         Rule::AtLeast(-2),
         &[same("log.local.retention.bytes")],
         "How many bytes of a tiered partition stay on local disk; -2 follows retention.bytes.",
-    )),
-    tiered(topic(
+    ),
+    topic(
         "local.retention.ms",
         Kind::Long,
         "-2",
         Rule::AtLeast(-2),
         &[same("log.local.retention.ms")],
         "How long segments of a tiered partition stay on local disk; -2 follows retention.ms.",
-    )),
+    ),
     topic(
         "max.compaction.lag.ms",
         Kind::Long,
@@ -302,6 +294,30 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "What an acknowledgement means: os, the page cache has the records, as in Kafka; fsync, the disk has them.",
     ),
     topic(
+        "ottla.iceberg.commit.interval.ms",
+        Kind::Long,
+        "60000",
+        Rule::AtLeast(1),
+        &[],
+        "How old a record may be before the topic's table shows it.",
+    ),
+    topic(
+        "ottla.iceberg.mode",
+        Kind::String,
+        "off",
+        Rule::OneOf(&["off", "raw", "schema"]),
+        &[],
+        "Whether the topic is an Iceberg table too: raw, with values as bytes; schema, with their fields as columns.",
+    ),
+    topic(
+        "ottla.iceberg.write.mode",
+        Kind::String,
+        "append",
+        Rule::OneOf(&["append", "upsert", "debezium"]),
+        &[],
+        "The rows of the topic's table: append, one for each record; upsert, the newest of each key; debezium, those of the table whose changes the records are.",
+    ),
+    topic(
         "preallocate",
         Kind::Boolean,
         "false",
@@ -309,46 +325,46 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         &[same("log.preallocate")],
         "Whether a new segment's file is allocated in full when it is created.",
     ),
-    tiered(topic(
+    topic(
         "remote.copy.lag.bytes",
         Kind::Long,
         "-1",
         Rule::AtLeast(-1),
         &[same("log.remote.copy.lag.bytes")],
         "How many bytes of newer records a tiered segment waits for before it is copied; -1 follows local.retention.bytes.",
-    )),
-    tiered(topic(
+    ),
+    topic(
         "remote.copy.lag.ms",
         Kind::Long,
         "0",
         Rule::AtLeast(-1),
         &[same("log.remote.copy.lag.ms")],
         "How long a tiered segment waits before it is copied; -1 follows local.retention.ms.",
-    )),
-    tiered(topic(
+    ),
+    topic(
         "remote.log.copy.disable",
         Kind::Boolean,
         "false",
         Rule::Any,
         &[],
         "Whether a tiered topic has stopped copying segments to remote storage.",
-    )),
-    tiered(topic(
+    ),
+    topic(
         "remote.log.delete.on.disable",
         Kind::Boolean,
         "false",
         Rule::Any,
         &[],
         "Whether turning tiering off deletes what lies in remote storage.",
-    )),
-    tiered(topic(
+    ),
+    topic(
         "remote.storage.enable",
         Kind::Boolean,
         "false",
         Rule::Any,
         &[],
         "Whether old segments of the topic move to remote storage.",
-    )),
+    ),
     topic(
         "retention.bytes",
         Kind::Long,

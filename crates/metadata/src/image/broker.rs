@@ -59,6 +59,12 @@ impl BrokerImage {
         self.features.contains_key(crate::version::OWN_GROUP_KEYS_MARK.0)
     }
 
+    /// True for a broker of Ottla that reads no remote segments. One of Apache Kafka does not say whether it does.
+    #[must_use]
+    pub fn lacks_tiering(&self) -> bool {
+        self.serves_own_group_keys() && !self.features.contains_key(crate::version::TIERING_MARK.0)
+    }
+
     /// The broker that a record registers.
     #[must_use]
     pub fn from_record(record: &RegisterBrokerRecord) -> Self {

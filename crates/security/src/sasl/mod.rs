@@ -24,4 +24,4 @@ pub use client_config::{ClientLogin, TokenSource};
 pub use error::{LoginError, Step};
 pub use mechanism::Mechanism;
 pub use server::{Login, SaslServer};
-pub use session::{Answer, SaslSession, SessionSettings};
+pub use session::{Answer, Claim, SaslSession, SessionSettings};

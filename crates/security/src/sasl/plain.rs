@@ -9,6 +9,13 @@ pub(super) fn message(user: &str, password: &str) -> Vec<u8> {
     format!("\0{user}\0{password}").into_bytes()
 }
 
+/// The user that a well-formed message names. In any other the password might stand in that place.
+pub(super) fn claimed_user(message: &[u8]) -> Option<String> {
+    let parts: Vec<&[u8]> = message.splitn(4, |byte| *byte == 0).collect();
+    let [_, user, [_, ..]] = parts[..] else { return None };
+    Some(String::from_utf8_lossy(user).into_owned())
+}
+
 /// Checks a message and returns the user. `password_of` looks up a user's password.
 pub(super) fn verify(
     message: &[u8],

@@ -43,6 +43,15 @@ impl SaslServer {
         })
     }
 
+    /// The user that a message of the client names, if it names one.
+    pub(super) fn claimed_user(&self, message: &[u8]) -> Option<String> {
+        match self.0 {
+            Exchange::Plain => plain::claimed_user(message),
+            Exchange::Scram(..) => ScramServer::claimed_user(message),
+            Exchange::OAuthBearer(_) => None,
+        }
+    }
+
     /// Answers a message of the client.
     ///
     /// # Errors

@@ -17,6 +17,17 @@ use super::server::{Login, SaslServer};
 /// Clients that renew their login more often are refused.
 const RENEWAL_INTERVAL_MIN_MS: i64 = 1000;
 
+/// Characters that are kept of the name of a user who is not logged in.
+const CLAIMED_USER_CHARACTERS_MAX: usize = 128;
+
+/// The identity that a client claims in a login, which is not proved.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    pub mechanism: Mechanism,
+    /// `None` with tokens, and until the client has named one.
+    pub user: Option<String>,
+}
+
 /// The settings of a listener.
 #[derive(Clone, Debug, Default)]
 pub struct SessionSettings {
@@ -43,6 +54,7 @@ pub struct SaslSession {
     login: Option<(Mechanism, Login)>,
     expires_at_ms: Option<i64>,
     renewed_at_ms: Option<i64>,
+    claim: Option<Claim>,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +78,12 @@ impl SaslSession {
     pub fn login(&self) -> Option<&Login> {
         let (_, login) = self.login.as_ref().filter(|_| matches!(self.state, State::Idle))?;
         Some(login)
+    }
+
+    /// The claim of a login that is in progress or has failed.
+    #[must_use]
+    pub fn claim(&self) -> Option<&Claim> {
+        self.claim.as_ref()
     }
 
     /// The time by which the client must have renewed its login, in milliseconds since the Unix epoch.
@@ -124,6 +142,7 @@ impl SaslSession {
             let name: String = request.mechanism.chars().take(64).collect();
             return Answer::RespondAndClose(response, format!("Unsupported SASL mechanism {name}"));
         };
+        self.claim = Some(Claim { mechanism, user: None });
         self.state = match self.login.as_ref().map(|(own, _)| *own).filter(|own| *own != mechanism)
         {
             Some(own) => State::OtherMechanism(format!(
@@ -227,6 +246,10 @@ impl SaslSession {
                     ));
                 }
             };
+        if let Some(user) = server.claimed_user(message) {
+            let user = Some(user.chars().take(CLAIMED_USER_CHARACTERS_MAX).collect());
+            self.claim = Some(Claim { mechanism, user });
+        }
         let step = server.evaluate(message, accounts, now_ms);
         match step.map_err(|error| Failure::Login(mechanism, error))? {
             Step::Continue(bytes) => {
@@ -239,6 +262,7 @@ impl SaslSession {
                 self.expires_at_ms = lifetime_ms.map(|lifetime| now_ms.saturating_add(lifetime));
                 self.login = Some((mechanism, login));
                 self.state = State::Idle;
+                self.claim = None;
                 Ok((bytes, lifetime_ms.unwrap_or(0)))
             }
         }

@@ -72,6 +72,11 @@ impl ScramServer {
         }
     }
 
+    /// The user that a client's first message names; `None` for other messages, and for a delegation token.
+    pub(crate) fn claimed_user(message: &[u8]) -> Option<String> {
+        ClientFirst::parse(message).filter(|first| !first.is_token).map(|first| first.user)
+    }
+
     fn challenge(
         &mut self,
         message: &[u8],

@@ -2,6 +2,7 @@
 mod crashes;
 mod damage;
 mod room;
+mod tiering;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -12,6 +12,7 @@ use crate::error::{Error, Result};
 use crate::log::condition::Condition;
 use crate::log::durability::{Unsynced, raise_doubt};
 use crate::log::recent::RecentBatches;
+use crate::log::tiering::Remote;
 use crate::log::{Log, replay};
 use crate::producers::Producers;
 use crate::segment::Segment;
@@ -53,6 +54,7 @@ impl UnopenedLog {
             segments,
             epochs,
             log_start: options.log_start_offset.max(0),
+            remote: Remote::default(),
             high_watermark: 0,
             log_end: 0,
             records_end: 0,
@@ -224,7 +226,7 @@ impl Log {
     fn recover_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<u64> {
         tracing::debug!(partition = %self.name, base_offset, "recovering segment");
         if self.producers.end_offset() != base_offset {
-            let log_start = self.log_start.min(base_offset);
+            let log_start = self.kept_start().min(base_offset);
             self.producers.reload(log_start, base_offset, now_ms)?;
             let from = self.floor_base(self.producers.end_offset());
             for segment in self.segments.range(from..base_offset).map(|(_, segment)| segment) {
@@ -322,7 +324,8 @@ impl Log {
         };
         self.high_watermark = self.log_start;
         self.epochs.truncate_from_end(self.log_end)?;
-        self.epochs.truncate_from_start(self.log_start)
+        self.find_remote_start(options.log_start_offset);
+        self.epochs.truncate_from_start(self.kept_start())
     }
 }
 
@@ -335,7 +338,13 @@ fn open_epochs(
     let has_records = segments.values().any(|segment| segment.bytes() > 0);
     match LeaderEpochs::open(Arc::clone(disk), directory) {
         Ok(epochs) if epochs.latest().is_none() => Ok((epochs, has_records)),
-        Ok(epochs) => Ok((epochs, false)),
+        Ok(mut epochs) => {
+            let (earliest, first_base) = (epochs.earliest(), segments.keys().next());
+            let is_before =
+                earliest.zip(first_base).is_some_and(|(at, base)| at.start_offset < *base);
+            epochs.set_irreplaceable(is_before);
+            Ok((epochs, false))
+        }
         Err(error @ Error::Corrupt { .. }) => {
             tracing::warn!(%error, "leader epochs are rebuilt from the records");
             Ok((LeaderEpochs::empty(Arc::clone(disk), directory), has_records))

@@ -11,6 +11,7 @@ mod recovery;
 mod retention;
 mod room;
 mod simulated;
+mod tiering;
 mod transactions;
 
 use std::path::Path;

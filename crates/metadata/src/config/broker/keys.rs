@@ -4,8 +4,8 @@ use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::{
     absent, access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log,
-    network, quotas, replication, sasl, server, share_coordinators, share_groups, streams_groups,
-    tls, transactions,
+    network, quotas, remote_storage, replication, sasl, server, share_coordinators, share_groups,
+    streams_groups, tls, transactions,
 };
 use crate::config::topic::{Synonym, Unit};
 
@@ -52,7 +52,8 @@ pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
     let access = access::KEYS.iter().chain(authorizer::KEYS);
     let access = access.chain(quotas::KEYS).chain(delegation_tokens::KEYS);
     let security = tls::KEYS.iter().chain(sasl::KEYS).chain(access);
-    network::KEYS.iter().chain(log::KEYS).chain(groups).chain(cluster).chain(security)
+    let logs = log::KEYS.iter().chain(remote_storage::KEYS);
+    network::KEYS.iter().chain(logs).chain(groups).chain(cluster).chain(security)
 }
 
 /// The protocols that groups may use.

@@ -246,7 +246,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Long,
         Some("-2"),
         (Rule::AtLeast(-2), Update::ClusterWide),
-        Effect::None("there is no tiered storage yet"),
+        Effect::Full,
         "How many bytes of a tiered partition stay on local disk.",
     ),
     key(
@@ -254,7 +254,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Long,
         Some("-2"),
         (Rule::AtLeast(-2), Update::ClusterWide),
-        Effect::None("there is no tiered storage yet"),
+        Effect::Full,
         "How long segments of a tiered partition stay on local disk.",
     ),
     key(
@@ -294,7 +294,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Long,
         Some("-1"),
         (Rule::AtLeast(-1), Update::ClusterWide),
-        Effect::None("there is no tiered storage yet"),
+        Effect::Full,
         "How many bytes of newer records a tiered segment waits for before it is copied.",
     ),
     key(
@@ -302,7 +302,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Long,
         Some("0"),
         (Rule::AtLeast(-1), Update::ClusterWide),
-        Effect::None("there is no tiered storage yet"),
+        Effect::Full,
         "How long a tiered segment waits before it is copied.",
     ),
     key(

@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - [`network`], [`log`], [`groups`], [`consumer_groups`], [`share_groups`], [`streams_groups`],
-//!   [`transactions`], [`replication`],
+//!   [`transactions`], [`replication`], [`remote_storage`],
 //!   [`server`], [`tls`], [`sasl`], [`access`], [`quotas`], [`delegation_tokens`],
 //!   [`authorizer`], [`share_coordinators`], [`client_metrics`]: the tables, by subject
 //! - `keys`: the type of an entry, and the look-ups in all tables
@@ -18,6 +18,7 @@ mod keys;
 mod log;
 mod network;
 mod quotas;
+mod remote_storage;
 mod replication;
 mod sasl;
 mod server;

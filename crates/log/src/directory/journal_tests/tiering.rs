@@ -1,0 +1,94 @@
+//! Tiered logs with a journal, on a machine that stops at every operation.
+use super::{NOW, Place, everything, new_disk};
+use crate::{EpochStart, Log, Tiering};
+
+const TIERING: Tiering = Tiering {
+    local_retention_ms: -2,
+    local_retention_bytes: 0,
+    copy_lag_ms: 0,
+    copy_lag_bytes: -1,
+    is_copy_disabled: false,
+};
+
+/// A tiered log that starts at 1, with segments at 0, 3, 6 and 9, each of an epoch of its own. Only the journal has the
+/// records on disk.
+fn tiered(seed: u64) -> Place {
+    let mut place = Place::open(&new_disk(seed));
+    place.create(0);
+    place.logs[0].set_tiering(Some(TIERING)).unwrap();
+    for offset in 0..11 {
+        if offset % 3 == 0 {
+            place.logs[0].roll(NOW).unwrap();
+        }
+        place.append(0, offset / 3, "value");
+    }
+    place.logs[0].update_high_watermark(11).unwrap();
+    place.logs[0].increment_log_start_offset(1).unwrap();
+    place.commit();
+    place
+}
+
+fn restarted(place: Place, seed: u64) -> Place {
+    let mut place = if seed.is_multiple_of(4) { place.kill() } else { place.crash() };
+    place.logs[0].set_tiering(Some(TIERING)).unwrap();
+    place
+}
+
+fn epochs(log: &Log) -> Vec<(i32, i64)> {
+    let pair = |epoch: &EpochStart| (epoch.leader_epoch, epoch.start_offset);
+    log.leader_epochs().iter().map(pair).collect()
+}
+
+fn assert_has_no_hole(log: &Log, seed: u64) {
+    for offset in log.local_log_start_offset()..log.log_end_offset() {
+        let bytes = log.read(everything(offset)).unwrap().slice.read().unwrap();
+        assert_eq!(bytes[..8], offset.to_be_bytes(), "seed {seed}");
+    }
+}
+
+#[test]
+fn log_start_and_epochs_survive_a_crash_in_local_retention_without_checkpoints() {
+    let mut local_starts = std::collections::BTreeSet::new();
+    for seed in 0..240 {
+        let mut place = tiered(seed);
+        place.logs[0].set_highest_remote_offset(8);
+        place.disk.stop_after(seed / 8);
+        let _ = place.logs[0].delete_old_segments(NOW);
+        let place = restarted(place, seed);
+        let log = &place.logs[0];
+        assert_eq!((log.log_start_offset(), log.log_end_offset()), (1, 11), "seed {seed}");
+        assert_eq!(epochs(log), [(0, 1), (1, 3), (2, 6), (3, 9)], "seed {seed}");
+        assert_has_no_hole(log, seed);
+        local_starts.insert(log.local_log_start_offset());
+    }
+    assert_eq!(Vec::from_iter(local_starts), [1, 3, 6, 9]);
+}
+
+#[test]
+fn start_after_remote_records_is_whole_or_absent_after_a_crash() {
+    let mut leader = tiered(0);
+    leader.logs[0].set_highest_remote_offset(8);
+    leader.logs[0].delete_old_segments(NOW).unwrap();
+    let part = leader.logs[0].remote_part().unwrap().unwrap();
+    let mut ends = std::collections::BTreeSet::new();
+    for seed in 0..400 {
+        let mut place = Place::open(&new_disk(seed));
+        place.create(0);
+        place.put(0, 0..2);
+        place.commit();
+        place.disk.stop_after(seed / 4);
+        let is_done = place.logs[0].start_after_remote(&part, NOW).is_ok();
+        let _ = place.journal.commit();
+        let place = restarted(place, seed);
+        let log = &place.logs[0];
+        let offsets = (log.log_start_offset(), log.local_log_start_offset(), log.log_end_offset());
+        if is_done || offsets.2 > 2 {
+            assert_eq!(log.remote_part().unwrap().as_ref(), Some(&part), "seed {seed}");
+        } else {
+            assert!(offsets.1 <= 1, "seed {seed}: {offsets:?}");
+        }
+        assert_has_no_hole(log, seed);
+        ends.insert(offsets.2);
+    }
+    assert!(ends.contains(&2) && ends.contains(&9), "{ends:?}");
+}

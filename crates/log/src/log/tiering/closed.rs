@@ -1,0 +1,150 @@
+//! A closed segment with all that is copied to remote storage.
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_world::File;
+use ottla_world::disk::read_exact_at;
+
+use crate::epochs::{EpochStart, epochs_within};
+use crate::error::Result;
+use crate::log::Log;
+use crate::log::replay::replay;
+use crate::producers::Producers;
+use crate::segment::Segment;
+
+/// Offsets and size of a closed segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SegmentSummary {
+    /// Offset in the names of its files.
+    pub base_offset: i64,
+    /// Base offset of the next segment.
+    pub next_offset: i64,
+    /// Bytes of records.
+    pub bytes: u64,
+}
+
+/// The five files that go with the records of a remote segment, in Kafka's formats.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SegmentIndexes {
+    /// `.index`.
+    pub offset: Bytes,
+    /// `.timeindex`.
+    pub time: Bytes,
+    /// `.snapshot` at the base offset of the next segment.
+    pub producer_snapshot: Bytes,
+    /// `leader-epoch-checkpoint` from the log start to the end of the segment.
+    pub leader_epochs: Bytes,
+    /// `.txnindex`; empty when no transaction was aborted.
+    pub transaction: Bytes,
+}
+
+/// A closed segment, read without the log's lock. Its bytes are the log's unless the log was truncated meanwhile.
+#[derive(Debug)]
+pub struct ClosedSegment {
+    summary: SegmentSummary,
+    max_timestamp: i64,
+    /// From the log start to the end of the segment.
+    epochs: Vec<EpochStart>,
+    transaction_index: Bytes,
+    records: Arc<dyn File>,
+    /// This segment after all before it: a missing snapshot is made from their batches.
+    segments: Vec<Segment>,
+    /// No producers.
+    producers: Producers,
+}
+
+impl Log {
+    /// The closed segments that hold `offset` or later ones, oldest first.
+    pub fn closed_segments(&self, offset: i64) -> impl Iterator<Item = SegmentSummary> {
+        let segments = self.segments.range(self.floor_base(offset)..);
+        segments.clone().zip(segments.skip(1)).map(|((base_offset, segment), (next_offset, _))| {
+            SegmentSummary {
+                base_offset: *base_offset,
+                next_offset: *next_offset,
+                bytes: segment.bytes(),
+            }
+        })
+    }
+
+    /// The first of [`Log::closed_segments`].
+    pub fn closed_segment(&self, offset: i64) -> Result<Option<ClosedSegment>> {
+        let Some(summary) = self.closed_segments(offset).next() else { return Ok(None) };
+        let segment = &self.segments[&summary.base_offset];
+        let segments = self.segments.range(..=summary.base_offset);
+        Ok(Some(ClosedSegment {
+            summary,
+            max_timestamp: segment.age_timestamp()?,
+            epochs: epochs_within(self.epochs.entries(), 0..summary.next_offset),
+            transaction_index: segment.transaction_index_bytes()?,
+            records: segment.records().handle()?,
+            segments: segments
+                .map(|(_, segment)| segment.duplicate(&self.home, &self.config))
+                .collect(),
+            producers: self.producers.beginning_at(0),
+        }))
+    }
+}
+
+impl ClosedSegment {
+    /// Offsets and size.
+    pub fn summary(&self) -> SegmentSummary {
+        self.summary
+    }
+
+    /// The largest timestamp, or the file's time when no record has one.
+    pub fn max_timestamp(&self) -> i64 {
+        self.max_timestamp
+    }
+
+    /// The leader epochs of this segment; none starts before it.
+    pub fn leader_epochs(&self) -> Vec<EpochStart> {
+        epochs_within(&self.epochs, self.summary.base_offset..self.summary.next_offset)
+    }
+
+    /// True when the segment has the marker of an aborted transaction.
+    pub fn has_aborted(&self) -> bool {
+        !self.transaction_index.is_empty()
+    }
+
+    /// Reads a range of the records. Blocks.
+    pub fn read(&self, range: Range<u64>) -> Result<Bytes> {
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        read_exact_at(self.records.as_ref(), &mut bytes, range.start)
+            .map_err(self.segment().records().name().fault("read"))?;
+        Ok(bytes.into())
+    }
+
+    /// Reads the indexes. Blocks.
+    pub fn read_indexes(&self) -> Result<SegmentIndexes> {
+        let (offset, time) = self.segment().search_index_bytes()?;
+        Ok(SegmentIndexes {
+            offset,
+            time,
+            producer_snapshot: self.producer_snapshot()?,
+            leader_epochs: EpochStart::checkpoint_text(&self.epochs).into(),
+            transaction: self.transaction_index.clone(),
+        })
+    }
+
+    fn segment(&self) -> &Segment {
+        self.segments.last().expect("the segment itself is among them")
+    }
+
+    /// The newest whole snapshot, with the batches from there to the end of the segment.
+    fn producer_snapshot(&self) -> Result<Bytes> {
+        let end = self.summary.next_offset;
+        let mut producers = self.producers.beginning_at(0);
+        for offset in [end].into_iter().chain(self.segments.iter().rev().map(Segment::base_offset))
+        {
+            if producers.read_snapshot_at(offset)? {
+                break;
+            }
+        }
+        let start = producers.end_offset();
+        for segment in self.segments.iter().filter(|segment| segment.base_offset() >= start) {
+            replay(&mut producers, segment, end)?;
+        }
+        producers.snapshot_bytes()
+    }
+}

@@ -1,0 +1,80 @@
+//! Local retention: copied segments leave the disk, and the log start stays.
+use std::io::ErrorKind;
+use std::path::Path;
+
+use ottla_world::OpenMode;
+
+use crate::error::{Error, Result};
+use crate::log::durability::raise_doubt;
+use crate::log::retention::Reason;
+use crate::log::{Log, Tiering};
+use crate::names::FileKind;
+
+impl Log {
+    /// Deletes segments beyond `local.retention.*` that are remote. Returns how many.
+    pub(in crate::log) fn delete_copied(
+        &mut self,
+        tiering: &Tiering,
+        now_ms: i64,
+    ) -> Result<usize> {
+        let Some(highest) = self.remote.highest_offset else { return Ok(0) };
+        let mut deleted = 0;
+        if let Ok(kept) = u64::try_from(tiering.effective_local_retention_bytes(&self.config))
+            && let Some(excess_bytes) = self.size().checked_sub(kept)
+        {
+            deleted += self.delete_copied_for(Reason::Size { excess_bytes }, highest, now_ms)?;
+        }
+        let retention_ms = tiering.effective_local_retention_ms(&self.config);
+        if retention_ms >= 0 {
+            let reason = Reason::Time { now_ms, retention_ms };
+            deleted += self.delete_copied_for(reason, highest, now_ms)?;
+        }
+        Ok(deleted)
+    }
+
+    fn delete_copied_for(&mut self, reason: Reason, highest: i64, now_ms: i64) -> Result<usize> {
+        let mut deleted = 0;
+        for base_offset in self.deletable(reason)? {
+            let Some((&next, _)) = self.segments.range(base_offset + 1..).next() else {
+                // Only a closed segment is copied.
+                if !self.is_out_of_room() {
+                    self.roll_at(self.next_base(), now_ms)?;
+                }
+                break;
+            };
+            if next - 1 > highest {
+                break;
+            }
+            if deleted == 0 {
+                self.sync_small_file(self.epochs.path())?;
+                self.sync_names()?;
+            }
+            self.sync_small_file(&FileKind::ProducerSnapshot.path(&self.directory, next))?;
+            self.remote.start = Some(self.log_start_offset());
+            self.log_start = next;
+            self.retire_segment(base_offset, now_ms)?;
+            deleted += 1;
+        }
+        if deleted > 0 {
+            tracing::info!(
+                partition = %self.name, ?reason, segments = deleted, local_log_start_offset = self.log_start,
+                "segments that are in remote storage deleted from the disk"
+            );
+        }
+        Ok(deleted)
+    }
+
+    /// Syncs a file that can't be rebuilt once the records before it are gone.
+    fn sync_small_file(&self, path: &Path) -> Result<()> {
+        let file = match self.disk.open(path, OpenMode::Write) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            opened => opened.map_err(Error::io("open", path))?,
+        };
+        let synced = file.sync_all().map_err(Error::io("sync", path));
+        synced.inspect_err(|_| raise_doubt(self.disk.as_ref(), &self.directory))
+    }
+
+    pub(in crate::log) fn sync_names(&self) -> Result<()> {
+        self.disk.sync_dir(&self.directory).map_err(Error::io("sync", &self.directory))
+    }
+}

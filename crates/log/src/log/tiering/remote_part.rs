@@ -1,0 +1,87 @@
+//! Epochs and producers of the records that are remote only.
+use bytes::Bytes;
+
+use crate::epochs::{EpochStart, epochs_within};
+use crate::error::Result;
+use crate::log::Log;
+use crate::log::condition::Needs;
+
+/// The beginning of a tiered log, without its records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemotePart {
+    /// Log start offset.
+    pub log_start: i64,
+    /// Local log start offset.
+    pub local_start: i64,
+    /// Leader epochs of the records between both, ascending.
+    pub leader_epochs: Vec<EpochStart>,
+    /// Producers at the local start, as a `.snapshot` file has them.
+    pub producer_snapshot: Bytes,
+}
+
+impl Log {
+    /// The part before the local log start, for the copy in another directory; `None` when all records are local.
+    pub fn remote_part(&self) -> Result<Option<RemotePart>> {
+        let (log_start, local_start) = (self.log_start_offset(), self.log_start);
+        if log_start == local_start {
+            return Ok(None);
+        }
+        let mut producers = self.producers.beginning_at(local_start);
+        producers.read_snapshot_at(local_start)?;
+        Ok(Some(RemotePart {
+            log_start,
+            local_start,
+            leader_epochs: epochs_within(self.epochs.entries(), log_start..local_start),
+            producer_snapshot: producers.snapshot_bytes()?,
+        }))
+    }
+
+    /// Drops everything and goes on after `part`, which is shown once the log is tiered. A crash leaves the old log,
+    /// the new one, or an empty one at the new log start.
+    ///
+    /// # Errors
+    /// [`crate::Error::Corrupt`] for a damaged snapshot, which changes nothing; faults of the disk.
+    pub fn start_after_remote(&mut self, part: &RemotePart, now_ms: i64) -> Result<()> {
+        if part.log_start >= part.local_start {
+            return self.truncate_fully_and_start_at(part.local_start, now_ms);
+        }
+        self.producers.check_snapshot(part.local_start, &part.producer_snapshot)?;
+        self.change(Needs::Records, |log| {
+            log.start_over(part.local_start, Some(part), now_ms)?;
+            log.keep_cut()
+        })
+    }
+
+    /// True when the leader epochs of the remote records are unknown, since their file was lost.
+    pub fn lacks_remote_epochs(&self) -> bool {
+        self.log_start_offset() < self.log_start && !self.has_remote_epochs()
+    }
+
+    /// Takes the epochs that the log lacks from the checkpoint of a remote segment.
+    pub fn restore_remote_epochs(&mut self, epochs: &[EpochStart]) -> Result<()> {
+        let epochs = epochs_within(epochs, self.log_start_offset()..self.log_start);
+        let Some(start) = epochs.first().map(|first| first.start_offset) else { return Ok(()) };
+        self.change(Needs::Names, |log| {
+            log.epochs.prepend(&epochs, start)?;
+            log.move_log_start(start)
+        })
+    }
+
+    /// Gives an emptied log its remote part.
+    pub(in crate::log) fn take_remote_part(
+        &mut self,
+        part: &RemotePart,
+        now_ms: i64,
+    ) -> Result<()> {
+        let RemotePart { log_start, local_start, .. } = *part;
+        self.remote.start = Some(log_start);
+        self.epochs.set_irreplaceable(true);
+        let epochs = epochs_within(&part.leader_epochs, log_start..local_start);
+        self.epochs.prepend(&epochs, local_start)?;
+        // On a full disk that has not written the file.
+        self.epochs.write_announced()?;
+        let snapshot = self.producers.add_snapshot(local_start, &part.producer_snapshot)?;
+        self.unsynced.paths.push(snapshot);
+        self.producers.reload(log_start, local_start, now_ms)
+    }
+}

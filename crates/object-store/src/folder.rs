@@ -1,0 +1,248 @@
+//! A directory as a store: an object is a file, which is written aside and gets its name when it is on disk.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::ops::Range;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use ottla_world::{OsRandom, Random as _};
+
+use crate::store::{PAGE_OBJECTS, check_key, within};
+use crate::{Object, ObjectStore, StoreError};
+
+/// Directory of the unfinished writes, with a directory for each key.
+const UPLOADS: &str = ".uploads";
+
+#[derive(Debug)]
+pub(crate) struct Folder {
+    root: PathBuf,
+}
+
+/// The places of one key.
+struct Paths {
+    object: PathBuf,
+    uploads: PathBuf,
+}
+
+impl Folder {
+    pub(crate) fn new(root: PathBuf) -> Self {
+        Self { root }
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        key: &str,
+        work: impl FnOnce(&Paths) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        check_key(self, key)?;
+        let paths =
+            Paths { object: self.root.join(key), uploads: self.root.join(UPLOADS).join(key) };
+        beside(self.url(key), move || work(&paths)).await
+    }
+}
+
+/// Runs work on the disk beside the runtime's workers.
+async fn beside<T: Send + 'static>(
+    url: String,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, StoreError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|error| match error.kind() {
+        ErrorKind::NotFound => StoreError::NotFound { url },
+        ErrorKind::AlreadyExists => StoreError::AlreadyExists { url },
+        ErrorKind::PermissionDenied | ErrorKind::InvalidFilename | ErrorKind::NotADirectory => {
+            StoreError::Refused { url, detail: error.to_string() }
+        }
+        _ => StoreError::Failed { url, detail: error.to_string() },
+    })
+}
+
+impl Paths {
+    /// Creates the directory of a new upload, and returns its id.
+    fn begin(&self) -> io::Result<String> {
+        let id = format!("{:016x}", OsRandom.next_u64());
+        match fs::create_dir_all(self.uploads.join(&id)) {
+            // Another writer of the key has just ended, and removed the directory between.
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                fs::create_dir_all(self.uploads.join(&id))?;
+            }
+            created => created?,
+        }
+        Ok(id)
+    }
+
+    /// Ends an upload: its content is written to a file, which `name` makes the object.
+    fn finish(
+        &self,
+        id: &str,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+        name: fn(PathBuf, PathBuf) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let upload = self.uploads.join(id);
+        let mut file = File::create(upload.join("whole"))?;
+        write(&mut file)?;
+        file.sync_all()?;
+        let parent = self.object.parent().unwrap_or(&self.object);
+        create_durably(parent)?;
+        let named = name(upload.join("whole"), self.object.clone());
+        File::open(parent)?.sync_all()?;
+        unless_absent(fs::remove_dir_all(upload))?;
+        // It stays while the key has other uploads.
+        let _ = fs::remove_dir(&self.uploads);
+        named
+    }
+}
+
+fn create_durably(directory: &Path) -> io::Result<()> {
+    let Some(parent) = directory.parent().filter(|_| !directory.is_dir()) else { return Ok(()) };
+    create_durably(parent)?;
+    match fs::create_dir(directory) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
+        _ => File::open(parent)?.sync_all(),
+    }
+}
+
+fn unless_absent<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+    match outcome {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        outcome => outcome.map(Some),
+    }
+}
+
+/// One page of a listing.
+struct Page {
+    root: PathBuf,
+    prefix: String,
+    after: String,
+    objects: Vec<Object>,
+}
+
+impl Page {
+    /// Adds the objects below `directory`, which is empty or ends with `/`, in the order of their keys.
+    fn fill(&mut self, directory: &str) -> io::Result<()> {
+        let mut keys = Vec::new();
+        for entry in unless_absent(fs::read_dir(self.root.join(directory)))?.into_iter().flatten() {
+            let entry = entry?;
+            let end = if entry.file_type()?.is_dir() { "/" } else { "" };
+            let name = entry.file_name();
+            let name = name.to_str().filter(|name| !(directory.is_empty() && *name == UPLOADS));
+            keys.extend(name.map(|name| format!("{directory}{name}{end}")));
+        }
+        keys.retain(|key| key.starts_with(&self.prefix) || self.prefix.starts_with(key.as_str()));
+        keys.sort_unstable();
+        for key in keys {
+            if self.objects.len() == PAGE_OBJECTS {
+                break;
+            } else if key.ends_with('/') {
+                if key > self.after || self.after.starts_with(&key) {
+                    self.fill(&key)?;
+                }
+            } else if key > self.after
+                && key.starts_with(&self.prefix)
+                && let Some(file) = unless_absent(fs::metadata(self.root.join(&key)))?
+            {
+                let modified_ms = file.mtime() * 1000 + file.mtime_nsec() / 1_000_000;
+                self.objects.push(Object { key, bytes: file.len(), modified_ms });
+            }
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Folder {
+    fn url(&self, key: &str) -> String {
+        format!("file://{}", self.root.join(key).display())
+    }
+
+    async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
+        let write = move |file: &mut File| file.write_all(&bytes);
+        self.with(key, |paths| paths.finish(&paths.begin()?, write, fs::rename)).await
+    }
+
+    async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
+        let write = move |file: &mut File| file.write_all(&bytes);
+        self.with(key, |paths| paths.finish(&paths.begin()?, write, fs::hard_link)).await
+    }
+
+    async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
+        self.with(key, |paths| fs::read(&paths.object).map(Bytes::from)).await
+    }
+
+    async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, StoreError> {
+        let url = self.url(key);
+        self.with(key, move |paths| {
+            let file = File::open(&paths.object)?;
+            let range = match within(&range, file.metadata()?.len(), url) {
+                Ok(range) => range,
+                Err(refusal) => return Ok(Err(refusal)),
+            };
+            let mut bytes = vec![0; (range.end - range.start) as usize];
+            file.read_exact_at(&mut bytes, range.start)?;
+            Ok(Ok(bytes.into()))
+        })
+        .await?
+    }
+
+    async fn size(&self, key: &str) -> Result<u64, StoreError> {
+        self.with(key, |paths| Ok(fs::metadata(&paths.object)?.len())).await
+    }
+
+    async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
+        let (root, after) = (self.root.clone(), after.unwrap_or_default().to_owned());
+        let mut page = Page { root, prefix: prefix.to_owned(), after, objects: Vec::new() };
+        beside(self.url(prefix), move || page.fill("").map(|()| page.objects)).await
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), StoreError> {
+        self.with(key, |paths| {
+            match (unless_absent(fs::remove_file(&paths.object))?, paths.object.parent()) {
+                (Some(()), Some(parent)) => File::open(parent)?.sync_all(),
+                _ => Ok(()),
+            }
+        })
+        .await
+    }
+
+    async fn begin_upload(&self, key: &str) -> Result<String, StoreError> {
+        self.with(key, Paths::begin).await
+    }
+
+    async fn put_part(
+        &self,
+        key: &str,
+        upload: &str,
+        index: usize,
+        bytes: Bytes,
+    ) -> Result<String, StoreError> {
+        let part = format!("{upload}/{index}");
+        self.with(key, move |paths| fs::write(paths.uploads.join(part), bytes)).await?;
+        Ok(index.to_string())
+    }
+
+    async fn complete_upload(
+        &self,
+        key: &str,
+        upload: &str,
+        tags: &[String],
+    ) -> Result<(), StoreError> {
+        let (upload, tags) = (upload.to_owned(), tags.to_vec());
+        self.with(key, move |paths| {
+            let join = |file: &mut File| {
+                for tag in tags {
+                    io::copy(&mut File::open(paths.uploads.join(&upload).join(tag))?, file)?;
+                }
+                Ok(())
+            };
+            paths.finish(&upload, join, fs::rename)
+        })
+        .await
+    }
+
+    async fn abort_uploads(&self, key: &str) -> Result<(), StoreError> {
+        self.with(key, |paths| unless_absent(fs::remove_dir_all(&paths.uploads)).map(drop)).await
+    }
+}

@@ -1,0 +1,31 @@
+//! The contract of a store, on a folder and in memory. The tests of the binary put a real bucket to the same.
+
+mod contract;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_object_store::{Environment, Faults, MemoryStore, ObjectStore as _, StoreSettings};
+
+#[tokio::test]
+async fn a_folder_and_the_memory_keep_the_contract() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let url = format!("file://{}/not/there/yet", folder.path().display());
+    let store = StoreSettings::new(&url, Environment::default()).open().expect("a folder");
+    contract::check(store, 3).await;
+    // More objects than a page of a listing has.
+    contract::check(MemoryStore::new(0, 0), 1500).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_write_outlives_the_deletion_that_followed_it() {
+    let (store, late_max) = (MemoryStore::new(1, 0), Duration::from_secs(3600));
+    store.set_faults(Faults { late: 1, late_max, ..Faults::default() });
+    store.put("a", Bytes::new()).await.expect_err("no answer");
+    store.set_faults(Faults::default());
+    store.delete("a").await.expect("deleted");
+    store.go_away(late_max);
+    store.get("a").await.expect_err("away");
+    tokio::time::advance(late_max).await;
+    assert_eq!(store.get("a").await, Ok(Bytes::new()));
+}

@@ -1,0 +1,41 @@
+//! Pure. The time to copy a segment, and the log start that retention leaves.
+use ottla_log::{LogConfig, Tiering};
+
+use crate::lineage::Piece;
+
+/// True when a closed, stable segment of this age, with so many bytes behind it, has waited for its copy lag (KIP-1241).
+pub(super) fn is_due(tiering: &Tiering, config: &LogConfig, age_ms: i64, newer_bytes: u64) -> bool {
+    let or = |lag: i64, local_retention: i64| if lag < 0 { local_retention } else { lag };
+    let lag_ms = or(tiering.copy_lag_ms, tiering.effective_local_retention_ms(config));
+    let lag_bytes = or(tiering.copy_lag_bytes, tiering.effective_local_retention_bytes(config));
+    // A timestamp in the future would keep this and all later segments from being copied.
+    (lag_ms >= 0 && (age_ms >= lag_ms || age_ms < 0))
+        || u64::try_from(lag_bytes).is_ok_and(|lag_bytes| newer_bytes >= lag_bytes)
+}
+
+/// The end of the oldest pieces that `retention.ms` and `retention.bytes` do not keep. `local_bytes` follow the last piece.
+pub(super) fn retained_from(
+    pieces: &[Piece],
+    local_bytes: u64,
+    config: &LogConfig,
+    now_ms: i64,
+) -> Option<i64> {
+    if !config.cleanup_policy.delete {
+        return None;
+    }
+    let mut bytes = local_bytes + pieces.iter().map(bytes_of).sum::<u64>();
+    let expired = pieces.iter().take_while(|piece| {
+        bytes -= bytes_of(piece);
+        let age_ms = now_ms.saturating_sub(piece.segment.max_timestamp_ms);
+        (config.retention_ms >= 0 && age_ms > config.retention_ms)
+            || u64::try_from(config.retention_bytes).is_ok_and(|kept| bytes >= kept)
+    });
+    expired.last().map(|piece| piece.offsets.end)
+}
+
+/// Bytes of a piece, by its share of the segment's offsets: records that two segments hold count once.
+fn bytes_of(piece: &Piece) -> u64 {
+    let own = piece.offsets.end.abs_diff(piece.offsets.start);
+    let all = piece.segment.end_offset.abs_diff(piece.segment.start_offset) + 1;
+    (u128::from(piece.segment.bytes) * u128::from(own) / u128::from(all)) as u64
+}

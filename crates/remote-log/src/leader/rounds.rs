@@ -1,0 +1,245 @@
+//! The rounds of a partition's leader.
+use std::sync::Arc;
+
+use ottla_log::{AppendError, ClosedSegment, Log};
+
+use super::decisions::{is_due, retained_from};
+use super::upload::SegmentCopy;
+use crate::deletion::Deleter;
+use crate::error::{Error, Result};
+use crate::lineage::{Lineage, Piece};
+use crate::metadata::{Entry, PartitionId, SegmentIndex, SegmentState};
+use crate::seams::LockedLog;
+use crate::storage::{RemoteStorage, with_tiered};
+
+/// Segments that one round copies at most, so that expiry and other partitions have their turn.
+const ROUND_SEGMENTS_MAX: usize = 16;
+
+/// The work on one partition in one leader epoch. A round is [`Leader::copy`], then [`Leader::expire`], whatever the
+/// outcome of the first. Run one at once after an election: local retention and ListOffsets wait for it.
+#[derive(Debug)]
+pub struct Leader {
+    storage: Arc<RemoteStorage>,
+    partition: PartitionId,
+    leader_epoch: i32,
+    deleter: Deleter,
+    /// The catalogue has all events of earlier leaders, and no append of this one is in doubt.
+    is_caught_up: bool,
+    /// The last copy failed at the store.
+    is_store_in_doubt: bool,
+}
+
+/// Outcome of [`Leader::copy`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Copied {
+    pub segments: usize,
+    /// More may be due: the next round should not wait for its interval.
+    pub has_more: bool,
+}
+
+/// Gauges of a partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// `RemoteCopyLagSegments`: closed segments that are not remote.
+    pub copy_lag_segments: u64,
+    /// `RemoteCopyLagBytes`.
+    pub copy_lag_bytes: u64,
+    /// `RemoteDeleteLagSegments`: segments whose objects are to be deleted.
+    pub delete_lag_segments: u64,
+    /// `RemoteDeleteLagBytes`.
+    pub delete_lag_bytes: u64,
+    /// `RemoteLogMetadataCount`: segments in any state whose objects were not deleted.
+    pub segments: u64,
+    /// `RemoteLogSizeBytes`: the finished ones among them.
+    pub remote_bytes: u64,
+}
+
+impl Leader {
+    /// The work of a replica that leads in `leader_epoch`, which its log has been told.
+    #[must_use]
+    pub fn new(storage: Arc<RemoteStorage>, partition: PartitionId, leader_epoch: i32) -> Self {
+        let deleter = Deleter::new(Arc::clone(&storage), partition.clone(), leader_epoch);
+        Self {
+            storage,
+            partition,
+            leader_epoch,
+            deleter,
+            is_caught_up: false,
+            is_store_in_doubt: false,
+        }
+    }
+
+    /// Sets the log's highest remote offset, and raises a log start that no segment holds. The first call waits for the
+    /// end of `__remote_log_metadata`. Copying and expiry begin with it.
+    ///
+    /// # Errors
+    /// [`Error::Over`] once this is no leader of a tiered log; failures of the topic, the store and the log.
+    pub async fn seed(&mut self, log: &impl LockedLog) -> Result<()> {
+        self.catch_up().await?;
+        self.storage.restore_epochs(&self.partition, log).await?;
+        let lineage = with_tiered(log, |log| Ok(Lineage::of(log)))?;
+        let first = self.with_index(|index| lineage.first_readable(index));
+        if first > lineage.log_start {
+            tracing::info!(partition = %self.partition, log_start_offset = lineage.log_start, first, "remote storage has no records at the log start");
+            raise_log_start(log, first)?;
+        }
+        self.storage.seed(&self.partition, log)
+    }
+
+    /// Copies the closed segments below the last stable offset that are due, oldest first.
+    ///
+    /// # Errors
+    /// As [`Leader::seed`]. [`Leader::expire`] deletes what a failed copy has left.
+    pub async fn copy(&mut self, log: &impl LockedLog) -> Result<Copied> {
+        self.seed(log).await?;
+        for segments in 0..ROUND_SEGMENTS_MAX {
+            let now_ms = self.storage.now_ms();
+            let Some(closed) = with_tiered(log, |log| next_to_copy(log, now_ms))? else {
+                return Ok(Copied { segments, has_more: false });
+            };
+            let copy = SegmentCopy::new(&self.storage, &self.partition, self.leader_epoch, closed);
+            let copied = copy.run(log, self.is_store_in_doubt).await;
+            self.is_store_in_doubt = matches!(copied, Err(Error::Store(_)));
+            self.note(copied)?;
+            self.storage.seed(&self.partition, log)?;
+        }
+        Ok(Copied { segments: ROUND_SEGMENTS_MAX, has_more: true })
+    }
+
+    /// Raises the log start by `retention.ms` and `retention.bytes`. Then deletes the segments before it, and the copies
+    /// that this or an earlier leader did not finish.
+    ///
+    /// # Errors
+    /// As [`Leader::seed`].
+    pub async fn expire(&mut self, log: &impl LockedLog) -> Result<()> {
+        self.seed(log).await?;
+        let (lineage, config) =
+            with_tiered(log, |log| Ok((Lineage::of(log), Arc::clone(log.config()))))?;
+        let pieces: Vec<Piece> =
+            self.with_index(|index| lineage.pieces(index, lineage.log_start).collect());
+        if let Some(last) = pieces.last() {
+            let local_bytes = with_tiered(log, |log| Ok(log.bytes_from(last.offsets.end)?))?;
+            if let Some(start) = retained_from(&pieces, local_bytes, &config, self.storage.now_ms())
+            {
+                raise_log_start(log, start)?;
+            }
+        }
+        let lineage = with_tiered(log, |log| Ok(Lineage::of(log)))?;
+        for entry in self.deleter.select(|entry| is_to_delete(entry, &lineage)) {
+            with_tiered(log, |_| Ok(()))?;
+            let deleted = self.deleter.delete(&entry, !lineage.has_passed(&entry.segment)).await;
+            self.note(deleted)?;
+        }
+        Ok(())
+    }
+
+    /// The round of a topic whose tiering was turned off with `remote.log.delete.on.disable=true` (KIP-950): drops the
+    /// log's remote records, and deletes all segments. Needed while [`crate::Catalogue::segment_count`] is above 0.
+    ///
+    /// # Errors
+    /// [`Error::Over`] once this is no leader, or the log is tiered again; failures of the topic, the store and the log.
+    pub async fn delete_disabled(&mut self, log: &impl LockedLog) -> Result<()> {
+        let forget = || -> Result<()> {
+            let forgotten =
+                log.with_log(|log| log.tiering().is_none().then(|| log.forget_remote_records()));
+            Ok(forgotten.flatten().ok_or(Error::Over)??)
+        };
+        self.catch_up().await?;
+        forget()?;
+        for entry in self.deleter.select(|_| true) {
+            forget()?;
+            let deleted = self.deleter.delete(&entry, false).await;
+            self.note(deleted)?;
+        }
+        Ok(())
+    }
+
+    /// The gauges as of now; `None` once this is no leader of a tiered log. It walks all segments: once a round is enough.
+    pub fn status(&self, log: &impl LockedLog) -> Option<Status> {
+        let mut status = Status::default();
+        let lineage = with_tiered(log, |log| {
+            for segment in log.closed_segments(first_uncopied(log)) {
+                status.copy_lag_segments += 1;
+                status.copy_lag_bytes += segment.bytes;
+            }
+            Ok(Lineage::of(log))
+        });
+        let lineage = lineage.ok()?;
+        self.with_index(|index| {
+            for entry in index.entries().filter(|entry| self.deleter.has_objects(entry)) {
+                status.segments += 1;
+                if entry.state == SegmentState::CopyFinished {
+                    status.remote_bytes += entry.segment.bytes;
+                }
+                if is_to_delete(entry, &lineage) {
+                    status.delete_lag_segments += 1;
+                    status.delete_lag_bytes += entry.segment.bytes;
+                }
+            }
+        });
+        Some(status)
+    }
+
+    async fn catch_up(&mut self) -> Result<()> {
+        if !self.is_caught_up {
+            self.storage.catch_up(&self.partition).await?;
+            self.is_caught_up = true;
+        }
+        if self.with_index(SegmentIndex::leader_epoch) > self.leader_epoch {
+            Err(Error::Over)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Takes note of an append whose outcome is unknown.
+    fn note(&mut self, outcome: Result<()>) -> Result<()> {
+        self.is_caught_up &= !matches!(outcome, Err(Error::Metadata(_)));
+        outcome
+    }
+
+    fn with_index<T>(&self, work: impl FnOnce(&SegmentIndex) -> T) -> T {
+        self.storage.catalogue().with_index(&self.partition, work)
+    }
+}
+
+/// No copy of this leader is under way while it deletes.
+fn is_to_delete(entry: &Entry, lineage: &Lineage) -> bool {
+    entry.state != SegmentState::CopyFinished || lineage.has_passed(&entry.segment)
+}
+
+fn first_uncopied(log: &Log) -> i64 {
+    (log.highest_remote_offset().unwrap_or(-1) + 1).max(log.local_log_start_offset())
+}
+
+/// The oldest segment that is not remote, if it is due. It holds no open transaction, and nothing that is not committed.
+fn next_to_copy(log: &Log, now_ms: i64) -> Result<Option<ClosedSegment>> {
+    let Some(tiering) = log.tiering().filter(|tiering| !tiering.is_copy_disabled) else {
+        return Ok(None);
+    };
+    let offset = first_uncopied(log);
+    let Some(next) = log.closed_segments(offset).next() else { return Ok(None) };
+    // The cleaner would replace a segment under its copy.
+    if next.next_offset > log.last_stable_offset() || log.config().cleanup_policy.compact {
+        return Ok(None);
+    }
+    let newer_bytes = log.bytes_from(next.next_offset)?;
+    Ok(log.closed_segment(offset)?.filter(|closed| {
+        is_due(tiering, log.config(), now_ms.saturating_sub(closed.max_timestamp()), newer_bytes)
+    }))
+}
+
+fn raise_log_start(log: &impl LockedLog, offset: i64) -> Result<()> {
+    // A new leader's high watermark may be behind the remote segments; a later round raises the rest.
+    let is_raised = with_tiered(log, |log| {
+        match log.increment_log_start_offset(offset.min(log.high_watermark())) {
+            Ok(is_raised) => Ok(is_raised),
+            Err(AppendError::Refused(_)) => Ok(false),
+            Err(AppendError::Fault(error)) => Err(error.into()),
+        }
+    })?;
+    if is_raised {
+        log.log_start_raised();
+    }
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! The copy of one segment: an event, three objects, an event.
+use std::sync::Arc;
+
+use ottla_log::ClosedSegment;
+use ottla_object_store::{StoreError, Upload};
+use ottla_wire::Uuid;
+use tokio::time::timeout;
+
+use crate::deletion::COPY_TIME_MAX;
+use crate::error::{Error, Result};
+use crate::metadata::{Change, PartitionId, RemoteSegment, SegmentState, Writer};
+use crate::objects::{Keys, pack};
+use crate::seams::{Activity, LockedLog};
+use crate::storage::{RemoteStorage, with_tiered};
+
+/// One try to copy a segment.
+pub(super) struct SegmentCopy<'a> {
+    storage: &'a RemoteStorage,
+    partition: &'a PartitionId,
+    writer: Writer,
+    closed: Arc<ClosedSegment>,
+    segment: RemoteSegment,
+    keys: Keys,
+}
+
+impl<'a> SegmentCopy<'a> {
+    pub(super) fn new(
+        storage: &'a RemoteStorage,
+        partition: &'a PartitionId,
+        leader_epoch: i32,
+        closed: ClosedSegment,
+    ) -> Self {
+        let mut id = [0; 16];
+        storage.parts.random.fill(&mut id);
+        let summary = closed.summary();
+        let segment = RemoteSegment {
+            id: Uuid::from_random(id),
+            start_offset: summary.base_offset,
+            end_offset: summary.next_offset - 1,
+            max_timestamp_ms: closed.max_timestamp(),
+            leader_epochs: closed.leader_epochs(),
+            bytes: summary.bytes,
+            is_transaction_index_empty: !closed.has_aborted(),
+        };
+        let (keys, writer) =
+            (Keys::of(partition, &segment), Writer { leader_epoch, spares_finished: false });
+        Self { storage, partition, writer, closed: Arc::new(closed), segment, keys }
+    }
+
+    /// Copies the segment. A store in doubt is asked first, so that an outage does not fill `__remote_log_metadata` with
+    /// tries.
+    pub(super) async fn run(&self, log: &impl LockedLog, is_store_in_doubt: bool) -> Result<()> {
+        let observer = &self.storage.parts.observer;
+        observer.count(self.partition, Activity::CopyBegun);
+        let copied = self.copy_in_time(log, is_store_in_doubt).await;
+        let RemoteSegment { id, start_offset, end_offset, bytes, .. } = self.segment;
+        match &copied {
+            Ok(()) => {
+                observer.count(self.partition, Activity::Copied { bytes });
+                tracing::info!(partition = %self.partition, start_offset, end_offset, bytes, segment = %id, "segment copied to remote storage");
+            }
+            Err(Error::Over) => {}
+            Err(_) => observer.count(self.partition, Activity::CopyFailed),
+        }
+        copied
+    }
+
+    async fn copy_in_time(&self, log: &impl LockedLog, is_store_in_doubt: bool) -> Result<()> {
+        let (storage, key) = (self.storage, &self.keys.manifest);
+        if self.segment.leader_epochs.is_empty() {
+            return Err(self.not_copied("its records have no leader epoch"));
+        }
+        if is_store_in_doubt {
+            let asked = storage.request(key, storage.parts.store.size(key)).await;
+            if let Err(error @ Error::Store(StoreError::Failed { .. })) = asked {
+                return Err(error);
+            }
+        }
+        storage.parts.observer.before_copy(self.segment.bytes).await;
+        let copied = timeout(COPY_TIME_MAX, self.copy(log)).await;
+        copied.unwrap_or_else(|_| Err(self.not_copied("it took more than an hour")))
+    }
+
+    async fn copy(&self, log: &impl LockedLog) -> Result<()> {
+        let (storage, store, keys) = (self.storage, &self.storage.parts.store, &self.keys);
+        with_tiered(log, |_| Ok(()))?;
+        let closed = Arc::clone(&self.closed);
+        let indexes = storage.blocking(move || closed.read_indexes()).await??;
+        let (indexes, manifest) = pack(
+            self.partition,
+            &self.segment,
+            &indexes,
+            storage.parts.broker_id,
+            storage.now_ms(),
+        );
+        storage.append(self.partition, Change::Added(self.segment.clone()), self.writer).await?;
+        self.upload_records(log).await?;
+        storage.request(&keys.indexes, store.put(&keys.indexes, indexes)).await?;
+        storage.request(&keys.manifest, store.put(&keys.manifest, manifest)).await?;
+        // A leader never truncates: if it still is one, the bytes that were read are those of the segment.
+        self.require(log, SegmentState::CopyStarted)?;
+        let finished =
+            Change::Updated { segment_id: self.segment.id, state: SegmentState::CopyFinished };
+        storage.append(self.partition, finished, self.writer).await?;
+        self.require(log, SegmentState::CopyFinished)
+    }
+
+    async fn upload_records(&self, log: &impl LockedLog) -> Result<()> {
+        let (storage, key, bytes) = (self.storage, &self.keys.records, self.segment.bytes);
+        let mut upload =
+            Upload::new(Arc::clone(&storage.parts.store), key.clone(), storage.part_bytes);
+        for start in (0..bytes).step_by(storage.part_bytes) {
+            self.require(log, SegmentState::CopyStarted)?;
+            let (closed, end) =
+                (Arc::clone(&self.closed), bytes.min(start + storage.part_bytes as u64));
+            let part = storage.blocking(move || closed.read(start..end)).await??;
+            storage.request(key, upload.write(&part)).await?;
+        }
+        storage.request(key, upload.finish()).await
+    }
+
+    /// Checks that this still is the leader, and that no other has given the copy up.
+    fn require(&self, log: &impl LockedLog, state: SegmentState) -> Result<()> {
+        with_tiered(log, |_| Ok(()))?;
+        let found = (self.storage.catalogue()).with_index(self.partition, |index| {
+            index.get(self.segment.id).map(|entry| entry.state)
+        });
+        if found == Some(state) {
+            Ok(())
+        } else {
+            Err(self.not_copied("another broker has deleted the copy"))
+        }
+    }
+
+    fn not_copied(&self, reason: &'static str) -> Error {
+        Error::NotCopied { base_offset: self.segment.start_offset, reason }
+    }
+}

@@ -1,0 +1,199 @@
+//! Pure. Records of `__remote_log_metadata`, in Kafka's format.
+//!
+//! Ottla adds one tagged field, which Kafka passes over: the leader epoch of the writer, and whether a deletion is meant
+//! for an unfinished copy alone. With it every reader of the topic ignores the same deletions of a deposed leader.
+use bytes::{BufMut, Bytes};
+use ottla_log::EpochStart;
+use ottla_wire::codec::RawTaggedField;
+use ottla_wire::messages::{
+    RemoteLogMetadataRecord, RemoteLogSegmentMetadataRecord, RemoteLogSegmentMetadataUpdateRecord,
+    remote_log_segment_metadata_record as added,
+    remote_log_segment_metadata_update_record as updated,
+};
+use ottla_wire::{EncodeError, Uuid};
+
+use super::{PartitionId, RemoteSegment, SegmentState};
+
+/// Name of the topic.
+pub const METADATA_TOPIC: &str = "__remote_log_metadata";
+
+/// Far from the tags that Kafka counts up from 0.
+const WRITER_TAG: u32 = 0x4f74;
+
+/// A change of one remote segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    pub partition: PartitionId,
+    pub broker_id: i32,
+    pub timestamp_ms: i64,
+    pub change: Change,
+    /// `None` in the records of Apache Kafka.
+    pub writer: Option<Writer>,
+}
+
+/// The subject of an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// A copy starts.
+    Added(RemoteSegment),
+    /// A segment has a new state.
+    Updated { segment_id: Uuid, state: SegmentState },
+}
+
+/// The leader that wrote an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Writer {
+    pub leader_epoch: i32,
+    /// The deletion does not apply if the copy has finished meanwhile.
+    pub spares_finished: bool,
+}
+
+impl Event {
+    /// The value of its record.
+    ///
+    /// # Errors
+    /// The topic's name is longer than a string of the protocol.
+    pub fn encode(&self) -> Result<Bytes, EncodeError> {
+        let record: RemoteLogMetadataRecord = match &self.change {
+            Change::Added(segment) => self.added_record(segment).into(),
+            Change::Updated { segment_id, state } => {
+                self.updated_record(*segment_id, *state).into()
+            }
+        };
+        record.encode(0)
+    }
+
+    /// Reads the value of a record; `None` for the two types that no broker writes.
+    ///
+    /// # Errors
+    /// The reason why it is no valid record.
+    pub fn decode(value: &Bytes) -> Result<Option<Event>, String> {
+        use RemoteLogMetadataRecord as Record;
+        match Record::decode(value).map_err(|error| error.to_string())?.0 {
+            Record::RemoteLogSegmentMetadataRecord(record) => Self::from_added(record).map(Some),
+            Record::RemoteLogSegmentMetadataUpdateRecord(record) => {
+                Self::from_updated(record).map(Some)
+            }
+            Record::RemotePartitionDeleteMetadataRecord(_)
+            | Record::RemoteLogSegmentMetadataSnapshotRecord(_) => Ok(None),
+        }
+    }
+
+    fn added_record(&self, segment: &RemoteSegment) -> RemoteLogSegmentMetadataRecord {
+        let epoch = |epoch: &EpochStart| added::SegmentLeaderEpochEntry {
+            leader_epoch: epoch.leader_epoch,
+            offset: epoch.start_offset,
+            ..Default::default()
+        };
+        let mut id = added::RemoteLogSegmentIdEntry { id: segment.id, ..Default::default() };
+        let topic = &mut id.topic_id_partition;
+        PartitionId { topic_id: topic.id, partition: topic.partition, topic: topic.name } =
+            self.partition.clone();
+        RemoteLogSegmentMetadataRecord {
+            remote_log_segment_id: id,
+            start_offset: segment.start_offset,
+            end_offset: segment.end_offset,
+            broker_id: self.broker_id,
+            max_timestamp_ms: segment.max_timestamp_ms,
+            event_timestamp_ms: self.timestamp_ms,
+            segment_leader_epochs: segment.leader_epochs.iter().map(epoch).collect(),
+            segment_size_in_bytes: i32::try_from(segment.bytes).unwrap_or(i32::MAX),
+            custom_metadata: None,
+            remote_log_segment_state: SegmentState::CopyStarted as i8,
+            txn_index_empty: segment.is_transaction_index_empty,
+            unknown_tagged_fields: self.writer.iter().map(Writer::field).collect(),
+        }
+    }
+
+    fn updated_record(
+        &self,
+        id: Uuid,
+        state: SegmentState,
+    ) -> RemoteLogSegmentMetadataUpdateRecord {
+        let mut id = updated::RemoteLogSegmentIdEntry { id, ..Default::default() };
+        let topic = &mut id.topic_id_partition;
+        PartitionId { topic_id: topic.id, partition: topic.partition, topic: topic.name } =
+            self.partition.clone();
+        RemoteLogSegmentMetadataUpdateRecord {
+            remote_log_segment_id: id,
+            broker_id: self.broker_id,
+            event_timestamp_ms: self.timestamp_ms,
+            custom_metadata: None,
+            remote_log_segment_state: state as i8,
+            unknown_tagged_fields: self.writer.iter().map(Writer::field).collect(),
+        }
+    }
+
+    fn from_added(record: RemoteLogSegmentMetadataRecord) -> Result<Event, String> {
+        let (start_offset, end_offset) = (record.start_offset, record.end_offset);
+        if record.remote_log_segment_state != SegmentState::CopyStarted as i8 {
+            return Err(format!("a segment begins in state {}", record.remote_log_segment_state));
+        }
+        if start_offset < 0 || end_offset < start_offset {
+            return Err(format!("a segment has the offsets {start_offset} to {end_offset}"));
+        }
+        let mut leader_epochs: Vec<EpochStart> = (record.segment_leader_epochs.iter())
+            .map(|epoch| EpochStart {
+                leader_epoch: epoch.leader_epoch,
+                start_offset: epoch.offset,
+            })
+            .collect();
+        leader_epochs.sort_by_key(|epoch| epoch.leader_epoch);
+        let topic = record.remote_log_segment_id.topic_id_partition;
+        Ok(Event {
+            partition: PartitionId {
+                topic_id: topic.id,
+                partition: topic.partition,
+                topic: topic.name,
+            },
+            broker_id: record.broker_id,
+            timestamp_ms: record.event_timestamp_ms,
+            change: Change::Added(RemoteSegment {
+                id: record.remote_log_segment_id.id,
+                start_offset,
+                end_offset,
+                max_timestamp_ms: record.max_timestamp_ms,
+                leader_epochs,
+                bytes: u64::try_from(record.segment_size_in_bytes).unwrap_or(0),
+                is_transaction_index_empty: record.txn_index_empty,
+            }),
+            writer: Writer::among(&record.unknown_tagged_fields),
+        })
+    }
+
+    fn from_updated(record: RemoteLogSegmentMetadataUpdateRecord) -> Result<Event, String> {
+        let id = record.remote_log_segment_state;
+        let state =
+            SegmentState::from_id(id).ok_or_else(|| format!("{id} is no state of a segment"))?;
+        let topic = record.remote_log_segment_id.topic_id_partition;
+        Ok(Event {
+            partition: PartitionId {
+                topic_id: topic.id,
+                partition: topic.partition,
+                topic: topic.name,
+            },
+            broker_id: record.broker_id,
+            timestamp_ms: record.event_timestamp_ms,
+            change: Change::Updated { segment_id: record.remote_log_segment_id.id, state },
+            writer: Writer::among(&record.unknown_tagged_fields),
+        })
+    }
+}
+
+impl Writer {
+    fn field(&self) -> RawTaggedField {
+        let mut data = Vec::new();
+        data.put_i32(self.leader_epoch);
+        data.put_u8(u8::from(self.spares_finished));
+        RawTaggedField { tag: WRITER_TAG, data: data.into() }
+    }
+
+    fn among(fields: &[RawTaggedField]) -> Option<Writer> {
+        let field = fields.iter().find(|field| field.tag == WRITER_TAG)?;
+        let (epoch, rest) = field.data.split_first_chunk()?;
+        Some(Writer {
+            leader_epoch: i32::from_be_bytes(*epoch),
+            spares_finished: *rest.first()? != 0,
+        })
+    }
+}

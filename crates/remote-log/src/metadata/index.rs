@@ -1,0 +1,122 @@
+//! Pure. The remote segments of one partition, as its events leave them.
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use ottla_wire::Uuid;
+
+use super::{Change, Event, RemoteSegment, SegmentState};
+
+const LAST_ID: Uuid = Uuid::from_bytes([u8::MAX; 16]);
+
+/// A segment that is not deleted to the end.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) segment: Arc<RemoteSegment>,
+    pub(crate) state: SegmentState,
+    /// Time of the event that started the copy.
+    pub(crate) started_ms: i64,
+    /// Time of the event that finished it.
+    pub(crate) finished_ms: Option<i64>,
+}
+
+/// Segments by start offset. They may overlap, since replicas cut their logs at different offsets.
+#[derive(Debug, Default)]
+pub(crate) struct SegmentIndex {
+    entries: BTreeMap<(i64, Uuid), Entry>,
+    start_offsets: HashMap<Uuid, i64>,
+    /// Largest distance between the first and the last offset of a segment.
+    span_max: i64,
+    /// Largest leader epoch among the writers.
+    leader_epoch: i32,
+}
+
+impl SegmentIndex {
+    /// Applies an event, or says why it is ignored.
+    pub(crate) fn apply(&mut self, event: &Event) -> Result<(), &'static str> {
+        if let Some(writer) = event.writer {
+            self.leader_epoch = self.leader_epoch.max(writer.leader_epoch);
+        }
+        match &event.change {
+            Change::Added(segment) => {
+                self.add(segment, event.timestamp_ms);
+                Ok(())
+            }
+            Change::Updated { segment_id, state } => self.update(*segment_id, *state, event),
+        }
+    }
+
+    fn add(&mut self, segment: &RemoteSegment, started_ms: i64) {
+        if self.start_offsets.contains_key(&segment.id) {
+            return;
+        }
+        self.start_offsets.insert(segment.id, segment.start_offset);
+        self.span_max = self.span_max.max(segment.end_offset - segment.start_offset);
+        let (key, segment) = ((segment.start_offset, segment.id), Arc::new(segment.clone()));
+        let state = SegmentState::CopyStarted;
+        self.entries.insert(key, Entry { segment, state, started_ms, finished_ms: None });
+    }
+
+    fn update(&mut self, id: Uuid, state: SegmentState, event: &Event) -> Result<(), &'static str> {
+        let key = (*self.start_offsets.get(&id).ok_or("the segment is unknown")?, id);
+        let entry = self.entries.get_mut(&key).expect("both maps have the same segments");
+        if !entry.state.may_become(state) {
+            return Err("the segment's state does not lead to it");
+        }
+        if let Some(writer) = event.writer.filter(|_| state == SegmentState::DeleteStarted) {
+            if writer.leader_epoch < self.leader_epoch {
+                return Err("a newer leader has written");
+            }
+            if writer.spares_finished && entry.state == SegmentState::CopyFinished {
+                return Err("the copy has finished meanwhile");
+            }
+        }
+        entry.state = state;
+        match state {
+            SegmentState::CopyFinished => entry.finished_ms = Some(event.timestamp_ms),
+            SegmentState::DeleteFinished => {
+                self.entries.remove(&key);
+                self.start_offsets.remove(&id);
+            }
+            SegmentState::CopyStarted | SegmentState::DeleteStarted => {}
+        }
+        Ok(())
+    }
+
+    pub(crate) fn leader_epoch(&self) -> i32 {
+        self.leader_epoch
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(crate) fn get(&self, id: Uuid) -> Option<&Entry> {
+        self.entries.get(&(*self.start_offsets.get(&id)?, id))
+    }
+
+    /// All segments, by start offset.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values()
+    }
+
+    /// The finished segments that hold `offset`.
+    pub(crate) fn finished_at(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
+        let keys = (offset.saturating_sub(self.span_max), Uuid::ZERO)..=(offset, LAST_ID);
+        let around = self.entries.range(keys).filter_map(finished);
+        around.filter(move |segment| segment.end_offset >= offset)
+    }
+
+    /// The finished segments that start after `offset`, by start offset.
+    pub(crate) fn finished_after(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
+        self.entries.range((offset.saturating_add(1), Uuid::ZERO)..).filter_map(finished)
+    }
+
+    /// The finished segments that start before `offset`, the latest first.
+    pub(crate) fn finished_before(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
+        self.entries.range(..(offset, Uuid::ZERO)).rev().filter_map(finished)
+    }
+}
+
+fn finished<'a>((_, entry): (&'a (i64, Uuid), &'a Entry)) -> Option<&'a Arc<RemoteSegment>> {
+    (entry.state == SegmentState::CopyFinished).then_some(&entry.segment)
+}

@@ -1,0 +1,30 @@
+//! Pure. The fewest events that rebuild an index, for snapshots.
+use ottla_wire::Uuid;
+
+use super::{Change, Event, PartitionId, SegmentIndex, SegmentState, Writer};
+
+/// Events that leave an empty index as `index` is.
+pub(super) fn events_of(partition: &PartitionId, index: &SegmentIndex) -> Vec<Event> {
+    let writer = Some(Writer { leader_epoch: index.leader_epoch(), spares_finished: false });
+    let event = |timestamp_ms, change| Event {
+        partition: partition.clone(),
+        broker_id: -1,
+        timestamp_ms,
+        change,
+        writer,
+    };
+    let updated = |segment_id, state| Change::Updated { segment_id, state };
+    // No segment has this id: the event keeps the leader epoch, also of an index without segments.
+    let mut events = vec![event(0, updated(Uuid::ZERO, SegmentState::DeleteFinished))];
+    for entry in index.entries() {
+        let id = entry.segment.id;
+        events.push(event(entry.started_ms, Change::Added(entry.segment.as_ref().clone())));
+        if let Some(finished_ms) = entry.finished_ms {
+            events.push(event(finished_ms, updated(id, SegmentState::CopyFinished)));
+        }
+        if entry.state == SegmentState::DeleteStarted {
+            events.push(event(0, updated(id, entry.state)));
+        }
+    }
+    events
+}

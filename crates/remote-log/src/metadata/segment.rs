@@ -1,0 +1,86 @@
+//! Pure. A remote segment, its partition and its states.
+use std::fmt;
+
+use ottla_log::EpochStart;
+use ottla_wire::Uuid;
+use ottla_wire::murmur2::partition_for_key;
+
+/// A partition of a topic with its id. The id selects segments; the name is a part of their objects' keys.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct PartitionId {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    pub topic: String,
+}
+
+impl PartitionId {
+    /// The partition of `__remote_log_metadata` that has its events, among `partition_count` (at least 1).
+    #[must_use]
+    pub fn metadata_partition(&self, partition_count: i32) -> i32 {
+        let id = u128::from_be_bytes(*self.topic_id.as_bytes());
+        let of_long = |half: u64| (half ^ (half >> 32)) as i32;
+        // Java's `Objects.hash`.
+        let parts = [of_long(id as u64), of_long((id >> 64) as u64), self.partition];
+        let hash = parts.iter().fold(1_i32, |hash, part| hash.wrapping_mul(31).wrapping_add(*part));
+        partition_for_key(&hash.to_be_bytes(), partition_count)
+    }
+}
+
+impl fmt::Display for PartitionId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}-{}", self.topic, self.partition)
+    }
+}
+
+/// State of a remote segment, with Kafka's numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SegmentState {
+    CopyStarted = 0,
+    /// The only state in which a segment is read.
+    CopyFinished = 1,
+    DeleteStarted = 2,
+    DeleteFinished = 3,
+}
+
+impl SegmentState {
+    pub(super) fn from_id(id: i8) -> Option<Self> {
+        [Self::CopyStarted, Self::CopyFinished, Self::DeleteStarted, Self::DeleteFinished]
+            .into_iter()
+            .find(|state| *state as i8 == id)
+    }
+
+    pub(super) fn may_become(self, next: Self) -> bool {
+        (0..=1).contains(&(next as i8 - self as i8))
+            || (self, next) == (Self::CopyStarted, Self::DeleteStarted)
+    }
+}
+
+/// One try to copy a segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemoteSegment {
+    /// Random, and new with every try.
+    pub id: Uuid,
+    /// Base offset.
+    pub start_offset: i64,
+    /// The offset before the base offset of the next segment.
+    pub end_offset: i64,
+    pub max_timestamp_ms: i64,
+    /// Epochs of its records, ascending.
+    pub leader_epochs: Vec<EpochStart>,
+    /// Bytes of records.
+    pub bytes: u64,
+    /// True when it is known to have no marker of an aborted transaction.
+    pub is_transaction_index_empty: bool,
+}
+
+impl RemoteSegment {
+    /// The offset after it.
+    #[must_use]
+    pub fn next_offset(&self) -> i64 {
+        self.end_offset.saturating_add(1)
+    }
+
+    pub(crate) fn last_epoch(&self) -> i32 {
+        self.leader_epochs.last().map_or(-1, |last| last.leader_epoch)
+    }
+}

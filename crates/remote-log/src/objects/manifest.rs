@@ -1,0 +1,137 @@
+//! `.rsm-manifest`: JSON that says how the records are cut into chunks, and where `.indexes` has each index.
+use bytes::Bytes;
+use ottla_java::json::Json;
+use ottla_log::SegmentIndexes;
+
+use super::Chunks;
+use crate::metadata::{PartitionId, RemoteSegment};
+
+/// Size of the ranges in which the plugin reads a segment of Ottla's.
+const CHUNK_BYTES: u64 = 4 << 20;
+
+/// The indexes, in their order in `.indexes`. The last one may be null.
+const INDEX_NAMES: [&str; 5] =
+    ["offset", "timestamp", "producerSnapshot", "leaderEpoch", "transaction"];
+
+/// A manifest, with the indexes that it points to.
+#[derive(Debug)]
+pub(crate) struct Manifest {
+    pub(crate) indexes: SegmentIndexes,
+    /// `None` when `.log` is the segment's file as it is.
+    pub(crate) chunks: Option<Chunks>,
+}
+
+impl Manifest {
+    /// Reads the objects `.rsm-manifest` and `.indexes`, or says why they can't be read.
+    pub(crate) fn parse(manifest: &[u8], indexes: &Bytes) -> Result<Self, String> {
+        let manifest = Json::parse(manifest)?;
+        if manifest.get("version").and_then(Json::as_str) != Some("1") {
+            return Err("only version 1 of manifests is read".to_owned());
+        }
+        if manifest.get("encryption").is_some_and(|encryption| !encryption.is_null()) {
+            return Err("the segment is encrypted (rsm.config.encryption.enabled), which Ottla does not read".to_owned());
+        }
+        let places = member(&manifest, "segmentIndexes")?;
+        let [offset, time, producer_snapshot, leader_epochs, transaction] =
+            INDEX_NAMES.map(|name| {
+                let place = member(places, name)?;
+                if place.is_null() {
+                    return Ok(Bytes::new());
+                }
+                let (position, size) =
+                    (number(place, "position")? as usize, number(place, "size")? as usize);
+                let index =
+                    indexes.get(position..position + size).map(|index| indexes.slice_ref(index));
+                index.ok_or_else(|| format!("the index {name} ends beyond its object"))
+            });
+        let indexes = SegmentIndexes {
+            offset: offset?,
+            time: time?,
+            producer_snapshot: producer_snapshot?,
+            leader_epochs: leader_epochs?,
+            transaction: transaction?,
+        };
+        let chunks = match member(&manifest, "compression")? {
+            Json::Boolean(false) => None,
+            _ => Some(Chunks::parse(member(&manifest, "chunkIndex")?)?),
+        };
+        Ok(Self { indexes, chunks })
+    }
+}
+
+/// The objects `.indexes` and `.rsm-manifest` of a segment whose records are stored as they are.
+pub(crate) fn pack(
+    partition: &PartitionId,
+    segment: &RemoteSegment,
+    indexes: &SegmentIndexes,
+    broker_id: i32,
+    now_ms: i64,
+) -> (Bytes, Bytes) {
+    let SegmentIndexes { offset, time, producer_snapshot, leader_epochs, transaction } = indexes;
+    let all = [
+        Some(offset),
+        Some(time),
+        Some(producer_snapshot),
+        Some(leader_epochs),
+        Some(transaction).filter(|index| !index.is_empty()),
+    ];
+    let mut joined = Vec::with_capacity(indexes.bytes());
+    let places = Json::object(INDEX_NAMES.into_iter().zip(all).map(|(name, index)| {
+        let Some(index) = index else { return (name, Json::Null) };
+        let place = [("position", joined.len()), ("size", index.len())];
+        joined.extend_from_slice(index);
+        (name, Json::object(place.map(|(name, value)| (name, Json::Integer(value as i64)))))
+    }));
+    let final_bytes = segment.bytes.checked_sub(1).map_or(0, |last| last % CHUNK_BYTES + 1);
+    let chunks = Json::object([
+        ("type", Json::from("fixed")),
+        ("originalChunkSize", Json::Integer(CHUNK_BYTES as i64)),
+        ("originalFileSize", Json::Integer(segment.bytes as i64)),
+        ("transformedChunkSize", Json::Integer(CHUNK_BYTES as i64)),
+        ("finalTransformedChunkSize", Json::Integer(final_bytes as i64)),
+    ]);
+    let manifest = Json::object([
+        ("version", Json::from("1")),
+        ("chunkIndex", chunks),
+        ("segmentIndexes", places),
+        ("compression", Json::Boolean(false)),
+        ("remoteLogSegmentMetadata", describe(partition, segment, broker_id, now_ms)),
+    ]);
+    (joined.into(), manifest.to_string().into())
+}
+
+/// The segment's metadata, which the plugin writes and does not read.
+fn describe(partition: &PartitionId, segment: &RemoteSegment, broker_id: i32, now_ms: i64) -> Json {
+    let name = Json::object([
+        ("topic", Json::from(partition.topic.as_str())),
+        ("partition", Json::Integer(partition.partition.into())),
+    ]);
+    let partition = Json::object([
+        ("topicId", Json::from(partition.topic_id.to_string())),
+        ("topicPartition", name),
+    ]);
+    let id =
+        Json::object([("topicIdPartition", partition), ("id", Json::from(segment.id.to_string()))]);
+    let epochs = (segment.leader_epochs.iter())
+        .map(|epoch| (epoch.leader_epoch.to_string(), Json::Integer(epoch.start_offset)));
+    Json::object([
+        ("remoteLogSegmentId", id),
+        ("startOffset", Json::Integer(segment.start_offset)),
+        ("endOffset", Json::Integer(segment.end_offset)),
+        ("maxTimestampMs", Json::Integer(segment.max_timestamp_ms)),
+        ("brokerId", Json::Integer(broker_id.into())),
+        ("eventTimestampMs", Json::Integer(now_ms)),
+        ("segmentLeaderEpochs", Json::object(epochs)),
+    ])
+}
+
+pub(super) fn member<'a>(object: &'a Json, name: &str) -> Result<&'a Json, String> {
+    object.get(name).ok_or_else(|| format!("it lacks {name}"))
+}
+
+/// A size or position, which is an `int` of Java's.
+pub(super) fn number(object: &Json, name: &str) -> Result<u64, String> {
+    let value =
+        member(object, name)?.as_i64().filter(|value| (0..=i64::from(i32::MAX)).contains(value));
+    value.map(i64::unsigned_abs).ok_or_else(|| format!("its {name} is no size"))
+}

@@ -1,0 +1,106 @@
+//! Manifests and indexes of the segments that were read last.
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use ottla_wire::Uuid;
+
+use crate::error::Result;
+use crate::metadata::RemoteSegment;
+use crate::objects::{Chunks, Keys, Manifest};
+use crate::storage::RemoteStorage;
+
+/// Memory for indexes at most: those of some 25 segments of 1 GiB. Kafka's larger default is meant for a disk.
+pub const INDEX_CACHE_BYTES_MAX: u64 = 128 << 20;
+
+/// Memory of an entry besides its indexes.
+const ENTRY_BYTES: usize = 512;
+
+/// Manifests by segment id. The one that was used least recently goes first.
+#[derive(Debug)]
+pub(crate) struct IndexCache {
+    /// With the number of the last use.
+    manifests: HashMap<Uuid, (Arc<Manifest>, u64)>,
+    by_use: BTreeMap<u64, Uuid>,
+    uses: u64,
+    bytes: u64,
+    bytes_max: u64,
+}
+
+impl Default for IndexCache {
+    fn default() -> Self {
+        let (manifests, by_use) = Default::default();
+        Self { manifests, by_use, uses: 0, bytes: 0, bytes_max: INDEX_CACHE_BYTES_MAX }
+    }
+}
+
+impl IndexCache {
+    fn get(&mut self, id: Uuid) -> Option<Arc<Manifest>> {
+        let manifest = self.remove(id)?;
+        self.insert(id, Arc::clone(&manifest));
+        Some(manifest)
+    }
+
+    fn insert(&mut self, id: Uuid, manifest: Arc<Manifest>) {
+        self.remove(id);
+        self.uses += 1;
+        self.bytes += bytes_of(&manifest);
+        self.by_use.insert(self.uses, id);
+        self.manifests.insert(id, (manifest, self.uses));
+        self.shrink();
+    }
+
+    pub(crate) fn remove(&mut self, id: Uuid) -> Option<Arc<Manifest>> {
+        let (manifest, used) = self.manifests.remove(&id)?;
+        self.by_use.remove(&used);
+        self.bytes -= bytes_of(&manifest);
+        Some(manifest)
+    }
+
+    fn shrink(&mut self) {
+        while self.bytes > self.bytes_max
+            && let Some((_, id)) = self.by_use.pop_first()
+        {
+            self.remove(id);
+        }
+    }
+}
+
+fn bytes_of(manifest: &Manifest) -> u64 {
+    (ENTRY_BYTES + manifest.indexes.bytes() + manifest.chunks.as_ref().map_or(0, Chunks::bytes))
+        as u64
+}
+
+impl RemoteStorage {
+    /// Sets `remote.log.index.file.cache.total.size.bytes`. The cache is in memory, and never larger than
+    /// [`INDEX_CACHE_BYTES_MAX`].
+    pub fn set_index_cache_bytes(&self, bytes: u64) {
+        let mut cache = self.cache.lock();
+        cache.bytes_max = bytes.min(INDEX_CACHE_BYTES_MAX);
+        cache.shrink();
+    }
+
+    /// The manifest and indexes of a segment, from the cache if it has them.
+    pub(super) async fn manifest(
+        &self,
+        segment: &RemoteSegment,
+        keys: &Keys,
+    ) -> Result<Arc<Manifest>> {
+        let cached = self.cache.lock().get(segment.id);
+        if let Some(manifest) = cached {
+            return Ok(manifest);
+        }
+        let manifest = Arc::new(self.download(keys).await?);
+        self.cache.lock().insert(segment.id, Arc::clone(&manifest));
+        Ok(manifest)
+    }
+
+    pub(crate) async fn download(&self, keys: &Keys) -> Result<Manifest> {
+        let store = &self.parts.store;
+        let (manifest, indexes) = tokio::try_join!(
+            self.request(&keys.manifest, store.get(&keys.manifest)),
+            self.request(&keys.indexes, store.get(&keys.indexes))
+        )?;
+        Manifest::parse(&manifest, &indexes)
+            .map_err(|detail| self.unreadable(&keys.manifest, detail))
+    }
+}

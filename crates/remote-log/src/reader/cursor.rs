@@ -1,0 +1,143 @@
+//! The batches of a remote segment, read range by range.
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use ottla_wire::records::{BatchHeader, HEADER_BYTES};
+
+use crate::error::{Error, Result};
+use crate::lineage::Piece;
+use crate::metadata::PartitionId;
+use crate::objects::{Keys, Manifest};
+use crate::storage::RemoteStorage;
+
+/// Bytes that are read for the way from an index entry to the wanted batch: four times `index.interval.bytes` by default.
+const APPROACH_BYTES: usize = 16 << 10;
+
+/// A position at a batch of a piece.
+pub(super) struct Cursor<'a> {
+    storage: &'a RemoteStorage,
+    keys: Keys,
+    manifest: Arc<Manifest>,
+    base_offset: i64,
+    segment_bytes: u64,
+    offsets: Range<i64>,
+    position: u64,
+    /// The segment's bytes from `position` on, as far as they were read.
+    buffer: Bytes,
+    /// Bytes that a request asks for at least.
+    request_bytes: usize,
+}
+
+impl<'a> Cursor<'a> {
+    /// A cursor before the first batch of a piece, for a reader that wants about so many bytes.
+    pub(super) async fn new(
+        storage: &'a RemoteStorage,
+        partition: &PartitionId,
+        piece: &Piece,
+        wanted_bytes: usize,
+    ) -> Result<Self> {
+        let keys = Keys::of(partition, &piece.segment);
+        Ok(Self {
+            storage,
+            manifest: storage.manifest(&piece.segment, &keys).await?,
+            keys,
+            base_offset: piece.segment.start_offset,
+            segment_bytes: piece.segment.bytes,
+            offsets: piece.offsets.clone(),
+            position: 0,
+            buffer: Bytes::new(),
+            request_bytes: wanted_bytes.saturating_add(APPROACH_BYTES),
+        })
+    }
+
+    /// Leaves out the beginning of the piece that has no record at `timestamp` or later.
+    pub(super) fn skip_to_time(&mut self, timestamp: i64) {
+        let offset = self.manifest.indexes.offset_before(self.base_offset, timestamp);
+        self.offsets.start = self.offsets.start.max(offset);
+    }
+
+    /// Moves to the first batch of the piece.
+    pub(super) async fn seek(&mut self) -> Result<()> {
+        let offset = self.offsets.start;
+        self.position = self.manifest.indexes.position_before(self.base_offset, offset);
+        let is_right = match self.any_header().await {
+            Ok(header) => header
+                .is_some_and(|header| (self.base_offset..=offset).contains(&header.base_offset)),
+            Err(Error::Unreadable { .. }) => false,
+            Err(error) => return Err(error),
+        };
+        // The index is a hint.
+        if !is_right && self.position > 0 {
+            (self.position, self.buffer) = (0, Bytes::new());
+        }
+        while let Some(header) = self.any_header().await?
+            && header.last_offset() < offset
+        {
+            self.skip(header.size());
+        }
+        Ok(())
+    }
+
+    /// The header at the cursor; `None` at the end of the piece.
+    pub(super) async fn header(&mut self) -> Result<Option<BatchHeader>> {
+        Ok(self.any_header().await?.filter(|header| header.base_offset < self.offsets.end))
+    }
+
+    /// The bytes from the cursor on: at least so many, unless the segment ends before.
+    pub(super) async fn peek(&mut self, bytes: usize) -> Result<Bytes> {
+        let wanted_end = self.segment_bytes.min(self.position.saturating_add(bytes as u64));
+        let mut end = self.position + self.buffer.len() as u64;
+        let mut ranges = vec![self.buffer.clone()];
+        while end < wanted_end {
+            let range = self
+                .read(end..wanted_end.max(end.saturating_add(self.request_bytes as u64)))
+                .await?;
+            end += range.len() as u64;
+            ranges.push(range);
+        }
+        ranges.retain(|range| !range.is_empty());
+        self.buffer = if ranges.len() == 1 { ranges.remove(0) } else { ranges.concat().into() };
+        Ok(self.buffer.clone())
+    }
+
+    pub(super) fn skip(&mut self, bytes: usize) {
+        self.position += bytes as u64;
+        self.buffer.advance(bytes.min(self.buffer.len()));
+    }
+
+    pub(super) fn damaged(&self, detail: impl std::fmt::Display) -> Error {
+        self.storage.unreadable(&self.keys.records, format!("batch at {}: {detail}", self.position))
+    }
+
+    async fn any_header(&mut self) -> Result<Option<BatchHeader>> {
+        if self.position >= self.segment_bytes {
+            return Ok(None);
+        }
+        let bytes = self.peek(HEADER_BYTES).await?;
+        let header = BatchHeader::read(&bytes).map_err(|error| self.damaged(error))?;
+        if self.position + header.size() as u64 > self.segment_bytes {
+            return Err(self.damaged("it ends beyond the segment"));
+        }
+        Ok(Some(header))
+    }
+
+    /// Reads some bytes from the start of a range: all of it, or the rest of a compressed chunk.
+    async fn read(&self, range: Range<u64>) -> Result<Bytes> {
+        let (storage, key, start) = (self.storage, &self.keys.records, range.start);
+        let stored = match &self.manifest.chunks {
+            None => start..range.end.min(self.segment_bytes),
+            Some(chunks) => {
+                chunks.stored_range(start).ok_or_else(|| self.damaged("no chunk holds it"))?
+            }
+        };
+        let mut bytes = storage.request(key, storage.parts.store.get_range(key, stored)).await?;
+        if self.manifest.chunks.is_some() {
+            let manifest = Arc::clone(&self.manifest);
+            let unpack =
+                move || manifest.chunks.as_ref().expect("seen above").unpack(&bytes, start);
+            bytes = storage.blocking(unpack).await?.map_err(|detail| self.damaged(detail))?;
+        }
+        if bytes.is_empty() { Err(self.damaged("the object ends too early")) } else { Ok(bytes) }
+    }
+}

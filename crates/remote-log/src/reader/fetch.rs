@@ -1,0 +1,199 @@
+//! Batches for a fetch, and the aborted transactions among them.
+use bytes::Bytes;
+use ottla_log::{AbortedTransaction, Isolation, Log, ReadError, ReadOptions};
+use ottla_wire::records::{BatchHeader, BatchViews};
+
+use super::cursor::Cursor;
+use super::search::Next;
+use crate::error::{Error, Result};
+use crate::lineage::{Lineage, Piece};
+use crate::metadata::PartitionId;
+use crate::objects::Keys;
+use crate::seams::LockedLog;
+use crate::storage::{RemoteStorage, with_tiered};
+
+/// Result of a read: whole batches of one segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemoteRecords {
+    /// The first batch holds the offset, or is the next one after it.
+    pub records: Bytes,
+    /// Aborted transactions among them, for [`Isolation::TransactionCommitted`] only.
+    pub aborted_transactions: Option<Vec<AbortedTransaction>>,
+}
+
+impl RemoteStorage {
+    /// Reads from an offset before the local log start, as [`Log::read`] does from there on. After the node's start it waits
+    /// until the partition's segments are known. An offset that is local after all is read from the disk.
+    ///
+    /// # Errors
+    /// [`Error::OutOfRange`] before the log start, also when the segment expired during the read.
+    pub async fn read(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+        options: ReadOptions,
+    ) -> Result<RemoteRecords> {
+        self.loaded(partition).await?;
+        let (read, offset) = (self.read_from(partition, log, options).await, options.start_offset);
+        // Segments are deleted after the log start has passed them.
+        if offset < with_tiered(log, |log| Ok(log.log_start_offset()))? {
+            return Err(Error::OutOfRange { offset });
+        }
+        read
+    }
+
+    async fn read_from(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+        options: ReadOptions,
+    ) -> Result<RemoteRecords> {
+        let mut offset = options.start_offset;
+        loop {
+            let (lineage, bound) =
+                with_tiered(log, |log| Ok((Lineage::of(log), bound(log, options.isolation))))?;
+            if offset < lineage.log_start {
+                return Err(Error::OutOfRange { offset });
+            }
+            if offset >= lineage.local_start {
+                return self.read_local(log, ReadOptions { start_offset: offset, ..options }).await;
+            }
+            let Some(mut piece) = self.piece_at(partition, &lineage, offset) else {
+                offset = self.end_of_gap(partition, &lineage, offset).await?;
+                continue;
+            };
+            // Compaction may have emptied the end of a segment before the topic was tiered.
+            offset = piece.offsets.end;
+            piece.offsets.end = piece.offsets.end.min(bound);
+            let records = match self.read_piece(partition, &piece, options).await? {
+                Some(records) => records,
+                None if offset < bound => continue,
+                None => Bytes::new(),
+            };
+            let aborted_transactions = match options.isolation {
+                Isolation::TransactionCommitted => {
+                    Some(self.aborted_in(partition, log, &records).await?)
+                }
+                Isolation::LogEnd | Isolation::HighWatermark => None,
+            };
+            return Ok(RemoteRecords { records, aborted_transactions });
+        }
+    }
+
+    fn piece_at(&self, partition: &PartitionId, lineage: &Lineage, offset: i64) -> Option<Piece> {
+        let piece =
+            self.catalogue().with_index(partition, |index| lineage.piece_from(index, offset));
+        piece.filter(|piece| piece.offsets.start == offset)
+    }
+
+    /// The next readable offset from one that no known segment holds. At the log start that is an error, until the leader
+    /// raises it; further on a consumer that starts over would never get past.
+    async fn end_of_gap(
+        &self,
+        partition: &PartitionId,
+        lineage: &Lineage,
+        offset: i64,
+    ) -> Result<i64> {
+        self.catch_up(partition).await?;
+        let (first, next) = (self.catalogue()).with_index(partition, |index| {
+            (lineage.first_readable(index), lineage.piece_from(index, offset))
+        });
+        if offset < first {
+            return Err(Error::OutOfRange { offset });
+        }
+        let next =
+            next.map_or(lineage.local_start, |piece| piece.offsets.start.min(lineage.local_start));
+        if next > offset {
+            tracing::warn!(%partition, offset, next, "records are missing in remote storage: the read goes on after them");
+        }
+        Ok(next)
+    }
+
+    /// Whole batches from the start of a piece; `None` when it has none.
+    async fn read_piece(
+        &self,
+        partition: &PartitionId,
+        piece: &Piece,
+        options: ReadOptions,
+    ) -> Result<Option<Bytes>> {
+        if piece.offsets.is_empty() {
+            return Ok(None);
+        }
+        let mut cursor = Cursor::new(self, partition, piece, options.max_bytes).await?;
+        cursor.seek().await?;
+        let Some(first) = cursor.header().await? else { return Ok(None) };
+        let bytes_max = options.max_bytes.max(if options.min_one_batch { first.size() } else { 0 });
+        // Another request is not worth the bytes that the way from the index entry has cost.
+        let bytes = cursor.peek(first.size().max(bytes_max / 2).min(bytes_max)).await?;
+        let bytes = bytes.slice(..bytes.len().min(bytes_max));
+        let within = headers(&bytes).take_while(|header| header.base_offset < piece.offsets.end);
+        Ok(Some(bytes.slice(..within.map(|header| header.size()).sum::<usize>())))
+    }
+
+    async fn read_local(
+        &self,
+        log: &impl LockedLog,
+        options: ReadOptions,
+    ) -> Result<RemoteRecords> {
+        let read = with_tiered(log, |log| {
+            log.read(options).map_err(|error| match error {
+                ReadError::OutOfRange { offset, .. } => Error::OutOfRange { offset },
+                ReadError::Fault(error) => error.into(),
+            })
+        })?;
+        let slice = read.slice;
+        let bytes = self.blocking(move || slice.read()).await??;
+        let records = bytes.slice(..headers(&bytes).map(|header| header.size()).sum::<usize>());
+        Ok(RemoteRecords { records, aborted_transactions: read.aborted_transactions })
+    }
+
+    /// Finds the markers in the segment of these records, in the following ones, and on the disk.
+    async fn aborted_in(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+        records: &[u8],
+    ) -> Result<Vec<AbortedTransaction>> {
+        let mut aborted = Vec::new();
+        let transactional: Vec<BatchHeader> =
+            headers(records).filter(BatchHeader::is_transactional).collect();
+        let Some((first, last)) = transactional.first().zip(transactional.last()) else {
+            return Ok(aborted);
+        };
+        let (mut offset, bound) = (first.base_offset, last.next_offset());
+        loop {
+            let may_have = |piece: &Piece| !piece.segment.is_transaction_index_empty;
+            let local = |log: &Log| log.aborted_transactions(offset, bound);
+            let Piece { segment, offsets } =
+                match self.search(partition, log, offset, may_have, local)? {
+                    Next::Remote(piece) => piece,
+                    Next::Local(local) => return Ok([aborted, local].concat()),
+                };
+            offset = offsets.end;
+            let keys = Keys::of(partition, &segment);
+            let collected = self.manifest(&segment, &keys).await?.indexes.collect_aborted(
+                offsets,
+                bound,
+                &mut aborted,
+            );
+            if collected.map_err(|detail| {
+                self.unreadable(&keys.indexes, format!("transaction index: {detail}"))
+            })? {
+                return Ok(aborted);
+            }
+        }
+    }
+}
+
+fn bound(log: &Log, isolation: Isolation) -> i64 {
+    match isolation {
+        Isolation::LogEnd => log.log_end_offset(),
+        Isolation::HighWatermark => log.high_watermark(),
+        Isolation::TransactionCommitted => log.last_stable_offset(),
+    }
+}
+
+/// The headers of the whole batches at the start of `bytes`.
+fn headers(bytes: &[u8]) -> impl Iterator<Item = BatchHeader> {
+    BatchViews::new(bytes).map_while(|batch| batch.ok().map(|batch| *batch.header()))
+}

@@ -1,0 +1,148 @@
+//! Offsets by timestamp, among remote and local records.
+use ottla_log::{Log, TimestampOffset};
+use ottla_wire::records::BatchView;
+
+use super::cursor::Cursor;
+use super::search::Next;
+use crate::error::Result;
+use crate::lineage::{Lineage, Piece};
+use crate::metadata::PartitionId;
+use crate::seams::LockedLog;
+use crate::storage::{RemoteStorage, with_tiered};
+
+/// Bytes that a search reads at once.
+const SEARCH_BYTES: usize = 256 << 10;
+
+impl RemoteStorage {
+    /// The first record of the whole log with `timestamp` or a later one: [`Log::offset_for_timestamp`] with the remote
+    /// records. The caller holds the answer against the high watermark.
+    ///
+    /// # Errors
+    /// As [`RemoteStorage::read`].
+    pub async fn offset_for_timestamp(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+        timestamp: i64,
+    ) -> Result<Option<TimestampOffset>> {
+        self.loaded(partition).await?;
+        let mut offset = 0;
+        loop {
+            let may_have = |piece: &Piece| piece.segment.max_timestamp_ms >= timestamp;
+            let local = |log: &Log| log.offset_for_timestamp(timestamp);
+            let piece = match self.search(partition, log, offset, may_have, local)? {
+                Next::Local(found) => return Ok(found),
+                Next::Remote(piece) => piece,
+            };
+            if let Some(found) = self.find(partition, log, &piece, timestamp).await? {
+                return Ok(Some(found));
+            }
+            offset = piece.offsets.end;
+        }
+    }
+
+    /// The first record of the whole log with the largest timestamp: [`Log::max_timestamp_offset`] with the remote records.
+    ///
+    /// # Errors
+    /// As [`RemoteStorage::read`].
+    pub async fn max_timestamp_offset(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+    ) -> Result<Option<TimestampOffset>> {
+        self.loaded(partition).await?;
+        let (lineage, mut best) =
+            with_tiered(log, |log| Ok((Lineage::of(log), log.max_timestamp_offset()?)))?;
+        let mut pieces: Vec<Piece> = self.catalogue().with_index(partition, |index| {
+            let pieces = lineage.pieces(index, lineage.log_start);
+            pieces.take_while(|piece| piece.offsets.start < lineage.local_start).collect()
+        });
+        pieces.sort_by_key(|piece| std::cmp::Reverse(piece.segment.max_timestamp_ms));
+        let rank = |found: &TimestampOffset| (found.timestamp, -found.offset);
+        for piece in pieces {
+            let at_best = (piece.segment.max_timestamp_ms, -piece.offsets.start);
+            if best.as_ref().is_some_and(|best| rank(best) >= at_best) {
+                break;
+            }
+            best = best
+                .into_iter()
+                .chain(self.largest_in(partition, log, &piece).await?)
+                .max_by_key(rank);
+        }
+        Ok(best)
+    }
+
+    /// The first record of a piece with its largest timestamp. The segment's may lie outside of the piece.
+    async fn largest_in(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+        piece: &Piece,
+    ) -> Result<Option<TimestampOffset>> {
+        let found = self.find(partition, log, piece, piece.segment.max_timestamp_ms).await?;
+        if found.is_some() {
+            return Ok(found);
+        }
+        let mut cursor = Cursor::new(self, partition, piece, SEARCH_BYTES).await?;
+        cursor.seek().await?;
+        let (mut largest, record_bytes_max) = (None::<TimestampOffset>, record_bytes_max(log)?);
+        while let Some(header) = cursor.header().await? {
+            let is_larger = |largest: Option<TimestampOffset>, timestamp| {
+                timestamp > largest.map_or(-1, |found| found.timestamp)
+            };
+            if is_larger(largest, header.max_timestamp) {
+                let (bytes, leader_epoch) =
+                    (cursor.peek(header.size()).await?, header.partition_leader_epoch);
+                let note = |offset, timestamp| {
+                    if offset >= piece.offsets.start && is_larger(largest, timestamp) {
+                        largest = Some(TimestampOffset { timestamp, offset, leader_epoch });
+                    }
+                    false
+                };
+                let walked = BatchView::first(&bytes)
+                    .and_then(|batch| batch.find_record(record_bytes_max, note));
+                walked.map_err(|error| cursor.damaged(error))?;
+            }
+            cursor.skip(header.size());
+        }
+        Ok(largest)
+    }
+
+    /// The first record of a piece with `timestamp` or a later one.
+    async fn find(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+        piece: &Piece,
+        timestamp: i64,
+    ) -> Result<Option<TimestampOffset>> {
+        let record_bytes_max = record_bytes_max(log)?;
+        let mut cursor = Cursor::new(self, partition, piece, SEARCH_BYTES).await?;
+        cursor.skip_to_time(timestamp);
+        cursor.seek().await?;
+        while let Some(header) = cursor.header().await? {
+            if header.max_timestamp >= timestamp {
+                let bytes = cursor.peek(header.size()).await?;
+                let is_wanted = |offset, found| offset >= piece.offsets.start && found >= timestamp;
+                let found = BatchView::first(&bytes)
+                    .and_then(|batch| batch.find_record(record_bytes_max, is_wanted));
+                if let Some((offset, timestamp)) = found.map_err(|error| cursor.damaged(error))? {
+                    return Ok(Some(TimestampOffset {
+                        timestamp,
+                        offset,
+                        leader_epoch: header.partition_leader_epoch,
+                    }));
+                }
+            }
+            cursor.skip(header.size());
+        }
+        Ok(None)
+    }
+}
+
+/// `max.decompressed.message.bytes`.
+fn record_bytes_max(log: &impl LockedLog) -> Result<usize> {
+    with_tiered(log, |log| {
+        Ok(usize::try_from(log.config().max_decompressed_message_bytes).unwrap_or(usize::MAX))
+    })
+}

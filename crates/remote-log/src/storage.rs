@@ -1,0 +1,152 @@
+//! The parts that all rounds and reads of a node share, and their deadlines.
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_log::Log;
+use ottla_object_store::{ObjectStore, StoreError};
+use ottla_world::{Clock, Random};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use crate::error::{Error, MetadataError, Result};
+use crate::metadata::{Catalogue, Change, Event, PartitionId, Writer};
+use crate::reader::IndexCache;
+use crate::seams::{LockedLog, MetadataLog, Observer};
+
+/// Longest wait for one request to the store.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
+/// Longest wait for `__remote_log_metadata`: Kafka's `remote.log.metadata.consume.wait.ms`.
+const METADATA_TIME_MAX: Duration = Duration::from_secs(120);
+/// Size of the parts in which a segment is uploaded. A copy holds about three of them in memory.
+const PART_BYTES: usize = 8 << 20;
+
+/// The surroundings of tiered storage on one node.
+pub struct Parts {
+    pub store: Arc<dyn ObjectStore>,
+    pub catalogue: Arc<Catalogue>,
+    pub metadata: Arc<dyn MetadataLog>,
+    pub observer: Arc<dyn Observer>,
+    pub clock: Arc<dyn Clock>,
+    pub random: Arc<dyn Random>,
+    pub broker_id: i32,
+}
+
+/// Tiered storage of one node. Its methods are in `follower` and `reader`; a [`crate::Leader`] and a
+/// [`crate::Deleter`] hold it.
+pub struct RemoteStorage {
+    pub(crate) parts: Parts,
+    pub(crate) cache: Mutex<IndexCache>,
+    pub(crate) part_bytes: usize,
+    has_threads: bool,
+}
+
+impl std::fmt::Debug for RemoteStorage {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter
+            .debug_struct("RemoteStorage")
+            .field("store", &self.parts.store)
+            .finish_non_exhaustive()
+    }
+}
+
+impl RemoteStorage {
+    /// Tiered storage that reads segments and unpacks chunks on tokio's threads for blocking work.
+    #[must_use]
+    pub fn new(parts: Parts) -> Self {
+        Self { parts, cache: Mutex::default(), part_bytes: PART_BYTES, has_threads: true }
+    }
+
+    /// Tiered storage for simulations: it uses no other thread, and uploads in parts of this size.
+    #[must_use]
+    pub fn simulated(parts: Parts, part_bytes: usize) -> Self {
+        Self { part_bytes: part_bytes.max(1), has_threads: false, ..Self::new(parts) }
+    }
+
+    /// The node's catalogue.
+    #[must_use]
+    pub fn catalogue(&self) -> &Arc<Catalogue> {
+        &self.parts.catalogue
+    }
+
+    /// Waits for a request about one object, within the deadline.
+    pub(crate) async fn request<T>(
+        &self,
+        key: &str,
+        request: impl Future<Output = std::result::Result<T, StoreError>>,
+    ) -> Result<T> {
+        match timeout(REQUEST_TIME_MAX, request).await {
+            Ok(outcome) => Ok(outcome?),
+            Err(_) => {
+                let detail = format!("no answer within {} s", REQUEST_TIME_MAX.as_secs());
+                Err(StoreError::Failed { url: self.parts.store.url(key), detail }.into())
+            }
+        }
+    }
+
+    /// Appends an event, and waits until the catalogue has applied or ignored it.
+    pub(crate) async fn append(
+        &self,
+        partition: &PartitionId,
+        change: Change,
+        writer: Writer,
+    ) -> Result<()> {
+        let event = Event {
+            partition: partition.clone(),
+            broker_id: self.parts.broker_id,
+            timestamp_ms: self.now_ms(),
+            change,
+            writer: Some(writer),
+        };
+        in_time(self.parts.metadata.append(&event)).await
+    }
+
+    pub(crate) async fn catch_up(&self, partition: &PartitionId) -> Result<()> {
+        in_time(self.parts.metadata.catch_up(partition)).await
+    }
+
+    /// Waits until the segments of a partition are known after the node's start.
+    pub(crate) async fn loaded(&self, partition: &PartitionId) -> Result<()> {
+        in_time(async {
+            self.catalogue().loaded(partition).await;
+            Ok(())
+        })
+        .await
+    }
+
+    /// Runs work that waits for a disk, or takes long.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
+        if !self.has_threads {
+            return Ok(work());
+        }
+        tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            // The runtime shuts down.
+            Err(_) => Error::Over,
+        })
+    }
+
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.parts.clock.now_ms()
+    }
+
+    pub(crate) fn unreadable(&self, key: &str, detail: impl ToString) -> Error {
+        Error::Unreadable { url: self.parts.store.url(key), detail: detail.to_string() }
+    }
+}
+
+/// Runs `work` under the lock of a log that is still tiered.
+pub(crate) fn with_tiered<T>(
+    log: &impl LockedLog,
+    work: impl FnOnce(&mut Log) -> Result<T>,
+) -> Result<T> {
+    let outcome = log.with_log(|log| log.tiering().is_some().then(|| work(log)));
+    outcome.flatten().unwrap_or(Err(Error::Over))
+}
+
+async fn in_time(wait: impl Future<Output = std::result::Result<(), MetadataError>>) -> Result<()> {
+    let late = |_| MetadataError(format!("no answer within {} s", METADATA_TIME_MAX.as_secs()));
+    Ok(timeout(METADATA_TIME_MAX, wait).await.map_err(late)??)
+}

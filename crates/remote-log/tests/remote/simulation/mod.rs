@@ -1,0 +1,62 @@
+//! Three replicas of a partition, with elections, crashes and a store that fails.
+//!
+//! `OTTLA_TEST_ROUNDS=20000` runs more seeds; `OTTLA_TEST_SEED` runs one, and prints the logs before each step.
+//!
+//! # Layout
+//! - `cluster`: the steps; `replication`: a follower's fetch
+//! - `history`: the records that were written; `checks`: reads and the store against them
+mod checks;
+mod cluster;
+mod history;
+mod replication;
+
+use ottla_sim::{Seed, seeds};
+
+use cluster::Cluster;
+
+const SEEDS: u64 = 200;
+const STEPS: usize = 90;
+
+/// Numbers of the cases that a run has met.
+#[derive(Debug, Default)]
+struct Seen {
+    remote_batches: u64,
+    remote_aborted: u64,
+    starts_from_store: u64,
+    unclean_elections: u64,
+    expiries: u64,
+    crashes: u64,
+}
+
+#[test]
+fn no_record_is_lost_doubled_or_reordered_and_no_object_is_left() {
+    let mut seen = Seen::default();
+    for seed in seeds(SEEDS) {
+        let _seed = Seed(seed);
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+        runtime.unwrap().block_on(async {
+            let mut cluster = Cluster::new(seed, &mut seen);
+            cluster.is_told = seeds(SEEDS).count() == 1;
+            for _ in 0..STEPS {
+                cluster.step().await;
+            }
+            cluster.finish().await;
+        });
+    }
+    println!("{} seeds: {seen:?}", seeds(SEEDS).count());
+    let Seen {
+        remote_batches,
+        remote_aborted,
+        starts_from_store,
+        unclean_elections,
+        expiries,
+        crashes,
+    } = seen;
+    let counts =
+        [remote_batches, remote_aborted, starts_from_store, unclean_elections, expiries, crashes];
+    assert!(
+        seeds(SEEDS).count() < SEEDS as usize || counts.iter().all(|count| *count > 20),
+        "too tame: {counts:?}"
+    );
+}
