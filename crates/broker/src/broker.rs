@@ -24,6 +24,7 @@ use ottla_world::{Clock, Random};
 use parking_lot::Mutex;
 
 use crate::accounts::Accounts;
+use crate::activity::Activity;
 use crate::api::configs::ValuesCheck;
 use crate::api::transactions::{ProducerIds, TransactionPartitions};
 use crate::authorization::Permissions;
@@ -32,6 +33,7 @@ use crate::internal_topics::{COORDINATED, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Top
 use crate::log_levels::Logging;
 use crate::metrics;
 use crate::metrics::clients::ClientMetrics;
+use crate::metrics::history::{CertificateSource, History};
 use crate::metrics::requests::RequestMetrics;
 use crate::quotas::Quotas;
 use crate::settings::Settings;
@@ -93,6 +95,11 @@ pub struct Broker {
     pub requests: RequestMetrics,
     /// Metrics that clients push.
     pub client_metrics: ClientMetrics,
+    pub(crate) history: Mutex<History>,
+    /// Set by a process that has listeners.
+    pub certificates: OnceLock<CertificateSource>,
+    /// The last changes and refusals.
+    pub activity: Arc<Activity>,
     pub(crate) quotas: Quotas,
     pub(crate) permissions: Permissions,
     pub(crate) topics: TopicCreator,
@@ -116,13 +123,18 @@ impl Broker {
         let copiers = Copiers::new(Arc::clone(&parts.replicas), Arc::clone(&parts.clock));
         let quotas = Quotas::new(&parts.settings.values);
         let client_metrics = ClientMetrics::new(&parts.settings.values);
-        let permissions = Permissions::new(parts.settings.values.file());
+        let activity = Arc::new(Activity::new(Arc::clone(&parts.clock)));
+        let history = Mutex::new(History::new(parts.clock.monotonic()));
+        let permissions =
+            Permissions::new(parts.settings.values.file()).noting(Arc::clone(&activity));
         let fetch_sessions = Arc::new(FetchSessions::new(parts.settings.fetch_sessions_max));
         let topics = TopicCreator {
             controller: Arc::clone(&parts.controller),
+            activity: Arc::clone(&activity),
             in_cluster: parts.in_cluster,
             settings: Arc::new(ArcSwap::from_pointee(parts.settings)),
             image: Arc::new(ArcSwap::from_pointee(MetadataImage::empty())),
+            remote_metadata: Arc::default(),
         };
         let persister = Persister::new(PersisterParts {
             node_id: parts.node_id,
@@ -161,6 +173,9 @@ impl Broker {
             copiers,
             requests: RequestMetrics::default(),
             client_metrics,
+            history,
+            certificates: OnceLock::new(),
+            activity,
             quotas,
             permissions,
             settings: Arc::clone(&topics.settings),
@@ -358,6 +373,7 @@ impl Broker {
         snapshots: &CoordinatorSnapshots,
     ) -> fmt::Result {
         metrics::partitions::write(metrics, &self.replicas, &self.fetch_sessions)?;
+        metrics::remote::write(metrics, &self.replicas)?;
         self.requests.write(metrics)?;
         metrics::quotas::write(metrics, &self.quotas, self.monotonic())?;
         self.client_metrics.write(metrics, self.monotonic())?;

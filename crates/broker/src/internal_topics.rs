@@ -1,14 +1,18 @@
 //! Creation of topics: internal ones, and those that a client names while auto-creation is on.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 pub(crate) use ottla_coordinator_runtime::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use ottla_metadata::MetadataImage;
+use ottla_remote_log::METADATA_TOPIC;
+use ottla_wire::ApiKey;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody};
 
+use crate::activity::{Activity, Asked, Changes};
 use crate::forward::{ControllerChannel, Requester};
+use crate::remote_metadata::MetadataTopicShape;
 use crate::settings::Settings;
 
 /// The topics whose leaders are coordinators.
@@ -34,10 +38,13 @@ pub(crate) fn is_internal(topic: &str) -> bool {
 #[derive(Clone)]
 pub(crate) struct TopicCreator {
     pub controller: Arc<dyn ControllerChannel>,
+    pub activity: Arc<Activity>,
     /// True for a node of a cluster, where internal topics wait for as many brokers as they need replicas.
     pub in_cluster: bool,
     pub settings: Arc<ArcSwap<Settings>>,
     pub image: Arc<ArcSwap<MetadataImage>>,
+    /// Set where tiered storage is on.
+    pub remote_metadata: Arc<OnceLock<MetadataTopicShape>>,
 }
 
 impl TopicCreator {
@@ -47,7 +54,8 @@ impl TopicCreator {
             let (settings, image) = (self.settings.load(), self.image.load());
             let active = image.brokers.values().filter(|known| known.is_active()).count();
             let most = if self.in_cluster { usize::MAX } else { active };
-            names.iter().map(|name| wanted(name, &settings, most)).collect()
+            let shape = self.remote_metadata.get();
+            names.iter().map(|name| wanted(name, &settings, shape, most)).collect()
         };
         self.create_as(topics, requester).await;
     }
@@ -62,8 +70,13 @@ impl TopicCreator {
         let request =
             CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
         let body = RequestBody::CreateTopics(Box::new(request));
-        if let Err(code) = self.controller.ask(body, CREATE_TOPICS_VERSION, requester).await {
-            tracing::warn!(?names, ?code, "cannot create topics");
+        match self.controller.ask(body, CREATE_TOPICS_VERSION, requester).await {
+            Err(code) => tracing::warn!(?names, ?code, "cannot create topics"),
+            Ok(_) if requester.is_node || names.iter().all(|name| is_internal(name)) => {}
+            Ok(response) => {
+                let changes = Changes::of(ApiKey::Metadata, &Asked::default(), &response);
+                self.activity.changed(requester, changes);
+            }
         }
     }
 
@@ -78,12 +91,31 @@ impl TopicCreator {
 /// Kafka's `min.insync.replicas` of the topics of transactions and share partitions, where they have so many replicas.
 const MIN_ISR: i32 = 2;
 
-fn wanted(name: &str, settings: &Settings, most_replicas: usize) -> CreatableTopic {
+fn wanted(
+    name: &str,
+    settings: &Settings,
+    remote_metadata: Option<&MetadataTopicShape>,
+    most_replicas: usize,
+) -> CreatableTopic {
     let most = i16::try_from(most_replicas).unwrap_or(i16::MAX).max(1);
     let replicas = |given: Option<i16>| given.unwrap_or(INTERNAL_REPLICAS.min(most));
     let topic = |partitions, replicas, configs: &[(&str, &str)]| {
         topic(name, (partitions, replicas), configs)
     };
+    if let (METADATA_TOPIC, Some(shape)) = (name, remote_metadata) {
+        let replicas = replicas(shape.replication);
+        let min_isr = shape.min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
+        let configs = [
+            ("cleanup.policy", "delete"),
+            // Local segments are deleted on the word of an event, so it has to outlast a loss of power.
+            ("flush.messages", "1"),
+            ("min.insync.replicas", &min_isr.to_string()),
+            ("retention.bytes", "-1"),
+            ("retention.ms", "-1"),
+            ("unclean.leader.election.enable", "false"),
+        ];
+        return topic(shape.partitions, replicas, &configs);
+    }
     match name {
         OFFSETS_TOPIC => topic(
             settings.offsets_partitions,

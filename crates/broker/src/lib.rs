@@ -9,21 +9,26 @@
 //! - [`authorization`]: what clients may do, here and at the controller in this process
 //! - `api`: one file an API
 //! - [`accounts`]: SCRAM credentials and delegation tokens, for logins
+//! - [`activity`]: the last changes, refusals and refused logins
 //! - `quotas`: rates of clients, and the delays that keep them
 //! - `shares`: share groups, as far as the leaders of partitions serve them
+//! - `remote_metadata`: the topic that lists remote segments; `producer`: batches of the broker's own, for any leader
 //! - `streams_topics`: internal topics of streams groups
 //! - [`settings`]: the configuration in force, as typed values
 //! - [`forward`]: the channel to the controller
 //! - [`log_levels`]: the log levels of this process
 //! - [`metrics`]: counters of requests, partitions and coordinators
 pub mod accounts;
+pub mod activity;
 pub mod authorization;
 pub mod broker;
 pub mod forward;
 mod internal_topics;
 pub mod log_levels;
 pub mod metrics;
+mod producer;
 mod quotas;
+mod remote_metadata;
 pub mod request;
 pub mod settings;
 mod shares;
@@ -42,5 +47,6 @@ pub use api::node_error;
 pub use authorization::Gate;
 pub use broker::{Broker, BrokerParts, CoordinatorSnapshots};
 pub use forward::{ControllerAnswer, ControllerChannel, Requester};
+pub use remote_metadata::{MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
 pub use request::{Answer, Connection, DelayedProduce, Mute, Outcome, Piece, RequestContext};
 pub use settings::Settings;

@@ -50,6 +50,14 @@ impl MetricsServer {
         ssl: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
         health: Arc<dyn HealthSource>,
     ) -> Result<Self, StartError> {
+        Ok(Self::serve(Self::bind(listener, ssl).await?, health))
+    }
+
+    /// The first half of [`Self::start`]: all that can fail.
+    pub(crate) async fn bind(
+        listener: &str,
+        ssl: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
+    ) -> Result<HttpListener, StartError> {
         let failed = |detail: &dyn fmt::Display| {
             StartError::new(format!("cannot listen on {listener} for HTTP"), detail)
         };
@@ -60,10 +68,14 @@ impl MetricsServer {
         let https = address.is_secure.then(|| Https::load(ssl)).transpose().map_err(|error| {
             failed(&error).hint("set ssl.keystore.location, and what belongs to it")
         })?;
-        let bound = HttpListener::bind(&address, https.as_ref())
-            .await
-            .map_err(|error| failed(&error).hint("set ottla.http.listener to a free host:port"))?;
-        Ok(Self(HttpServer::start(bound, move || routes(health))))
+        let hint = "set ottla.http.listener to a free host:port; `ss -tanp` shows those in use";
+        let bound = HttpListener::bind(&address, https.as_ref()).await;
+        bound.map_err(|error| failed(&error).hint(hint))
+    }
+
+    /// The second half: answers requests.
+    pub(crate) fn serve(bound: HttpListener, health: Arc<dyn HealthSource>) -> Self {
+        Self(HttpServer::start(bound, move || routes(health)))
     }
 
     /// Its address, such as `http://127.0.0.1:9464`.

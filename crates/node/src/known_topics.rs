@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_metadata::MetadataImage;
+
 use crate::quorum::QuorumHandle;
 
 /// Interval at which a missing topic is looked up again.
@@ -17,6 +19,12 @@ pub struct KnownTopics {
 impl KnownTopics {
     pub(crate) fn new(quorum: Arc<QuorumHandle>) -> Self {
         Self { quorum }
+    }
+
+    /// The newest metadata, with the topics' settings.
+    #[must_use]
+    pub fn image(&self) -> Arc<MetadataImage> {
+        self.quorum.image()
     }
 
     /// The first topic whose name has this beginning and this end.

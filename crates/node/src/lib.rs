@@ -10,6 +10,7 @@
 //! - [`network`]: listeners and connections; [`authentication`]: TLS and logins of listeners and of this node
 //! - `directories`: failed log directories, and reports about directories to the controller
 //! - `known_topics`: names of topics, for the services beside the broker
+//! - `remote_storage`: the place of the object store; tiered storage from its start to its stop
 //! - `waits`, `starting_logs`: a start that takes long, or ends early
 //! - `scheduler`: periodic work: retention, flushes, checkpoints
 //! - [`http`]: metrics and health checks; `otlp`: metrics of clients, forwarded to a collector
@@ -31,6 +32,7 @@ mod otlp;
 mod properties;
 pub mod quorum;
 mod relay;
+mod remote_storage;
 mod running_broker;
 mod running_controller;
 mod scheduler;
@@ -45,3 +47,4 @@ pub use membership::{has_role, node_id};
 pub use node::{Environment, Node};
 pub use ottla_broker::log_levels::{LogLevels, ROOT};
 pub use properties::MetaProperties;
+pub use remote_storage::store_settings;

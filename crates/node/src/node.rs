@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_broker::log_levels::LogLevels;
-use ottla_http_server::tls_settings;
+use ottla_http_server::{HttpListener, tls_settings};
 use ottla_metadata::config::ServerConfig;
 use ottla_replicas::BrokerListener;
 use ottla_world::{Clock, Disk, Random};
@@ -26,6 +26,7 @@ use crate::known_topics::KnownTopics;
 use crate::membership::{Membership, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{Bound, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions};
+use crate::remote_storage::Tiering;
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
 use crate::starting_logs::UntouchedStorage;
@@ -118,9 +119,11 @@ impl Node {
         require_controllers(&config)?;
         let endpoints = Endpoints::from_config(&config)?;
         let membership = Membership::of(&config, node_id, &endpoints)?;
+        let tiering = if membership.is_broker { Tiering::of(&config)? } else { None };
         // A port that is in use is an error before anything is written.
         let (controller_bound, broker_bound): (Vec<_>, Vec<_>) =
             bind(&config, &endpoints)?.into_iter().partition(|bound| bound.is_controller);
+        let http_bound = bind_http(&config).await?;
         let first = broker_bound.first().map(|bound| bound.endpoint.protocol);
         let node = NodeContext { config: &config, environment: &environment, node_id, membership };
         let authentication = NodeAuthentication::load(&node, &endpoints)?;
@@ -177,7 +180,7 @@ impl Node {
                         security: peers.brokers,
                     },
                 };
-                let started = RunningBroker::start(&parts, storage, listeners).await?;
+                let started = RunningBroker::start(&parts, storage, listeners, tiering).await?;
                 Ok::<_, StartError>((Some(started), None))
             } else {
                 let subscribed = metadata.subscribe(limits.publisher(&config, node_id));
@@ -205,7 +208,7 @@ impl Node {
             listeners: authentication.listeners(),
             ready: Arc::clone(&ready),
         };
-        let http_server = serve_http(&config, health).await?;
+        let http_server = http_bound.map(|bound| MetricsServer::serve(bound, Arc::new(health)));
         Ok(Some(Self {
             listening,
             directories,
@@ -342,10 +345,7 @@ fn network_options(config: &ServerConfig, node_id: i32) -> NetworkOptions {
     }
 }
 
-async fn serve_http(
-    config: &ServerConfig,
-    health: NodeHealth,
-) -> Result<Option<MetricsServer>, StartError> {
+async fn bind_http(config: &ServerConfig) -> Result<Option<HttpListener>, StartError> {
     let Some(listener) = config.text("ottla.http.listener").filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
@@ -357,7 +357,7 @@ async fn serve_http(
     // Those of the listener go before.
     let all = named("").chain(named("listener.name.http."));
     let ssl = tls_settings(all.map(|(key, value)| (key.to_owned(), value.clone())).collect());
-    MetricsServer::start(listener, ssl, Arc::new(health)).await.map(Some)
+    MetricsServer::bind(listener, ssl).await.map(Some)
 }
 
 /// A duration of at most a year; negative values mean no limit.

@@ -12,7 +12,9 @@ use ottla_coordinator_runtime::{
 };
 use ottla_metadata::config::broker::authorizer::AUTHORIZER;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
-use ottla_metadata::version::{OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TRANSACTION_VERSION};
+use ottla_metadata::version::{
+    OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TIERING_MARK, TRANSACTION_VERSION,
+};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::{
     BrokerListener, DirectorySettings, FetcherConfig, LoadError, ReplicaManager,
@@ -28,7 +30,7 @@ use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
-    BrokerRegistration, Heartbeats, InSyncChanges, LogStarts, Membership, check_cluster,
+    BrokerRegistration, Heartbeats, InSyncChanges, LogStarts, Membership, Patience, check_cluster,
     is_transient,
 };
 use crate::metadata_log::Publish;
@@ -36,6 +38,7 @@ use crate::metadata_source::MetadataSource;
 use crate::network::{Bound, Endpoint, Network, NetworkOptions, NodeLimits};
 use crate::node::{NodeContext, millis};
 use crate::otlp::{Collector, Forwarding};
+use crate::remote_storage::{RunningTiering, Tiering, refuse_tiered_topics};
 use crate::running_controller::RunningController;
 use crate::scheduler::Scheduler;
 use crate::starting_logs::{StartingLogs, UntouchedStorage};
@@ -83,6 +86,7 @@ pub(crate) struct RunningBroker {
     network: Network,
     heartbeats: Heartbeats,
     replication: Option<(InSyncChanges, LogStarts)>,
+    tiering: Option<RunningTiering>,
     controlled_shutdown: bool,
     is_by_itself: bool,
     _forwarding: Option<Forwarding>,
@@ -108,6 +112,7 @@ impl RunningBroker {
         start: &BrokerStart<'_>,
         storage: UntouchedStorage,
         listeners: BrokerListeners,
+        tiering: Option<Tiering>,
     ) -> Result<Self, StartError> {
         let BrokerStart { node, metadata, limits, authentication, .. } = *start;
         let NodeContext { config, environment, node_id, membership } = node;
@@ -120,6 +125,11 @@ impl RunningBroker {
             let own = own.expect("it is among the advertised ones");
             check_cluster(&image, node_id, own, has_authorizer(config))?;
         }
+        if tiering.is_none() {
+            refuse_tiered_topics(&image)?;
+        }
+        let marks =
+            [&OWN_GROUP_KEYS_MARK].into_iter().chain(tiering.is_some().then_some(&TIERING_MARK));
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id,
             cluster_id: storage.cluster_id.clone(),
@@ -128,7 +138,7 @@ impl RunningBroker {
             ..registration_request!(
                 broker_registration_request::BrokerRegistrationRequest,
                 advertised,
-                SUPPORTED_FEATURES.iter().chain([&OWN_GROUP_KEYS_MARK])
+                SUPPORTED_FEATURES.iter().chain(marks)
             )
         };
         let metadata_directory = storage.metadata_directory.clone();
@@ -145,15 +155,21 @@ impl RunningBroker {
         broker.log_levels.begin(Arc::clone(&environment.log_levels));
         // A broker is built once.
         let _ = broker.values_check.set(authentication.check());
-        let wait_max = if membership.is_by_itself { Duration::ZERO } else { wait_max };
+        let _ = broker.certificates.set(authentication.certificates());
+        let patience = Patience {
+            for_controller: if membership.is_by_itself { Duration::ZERO } else { wait_max },
+            for_id: wait_max,
+        };
         let (channel, replicas) = (metadata.channel(), Arc::clone(&partitions));
-        let registration = BrokerRegistration::register(channel, replicas, request, wait_max);
+        let registration = BrokerRegistration::register(channel, replicas, request, patience);
         let registration = Arc::new(registration.await?);
         logs.epoch = registration.epoch();
         if membership.may_have_peers {
             let config = FetcherConfig::of(&broker.values());
             partitions.follow_leaders(config, inter_broker, Arc::new(Tcp));
         }
+        let tiering =
+            tiering.map(|tiering| tiering.start(&broker, environment, &metadata_directory));
         let watch = DirectoryWatch {
             partitions: Arc::clone(&partitions),
             registration: Arc::clone(&registration),
@@ -201,6 +217,7 @@ impl RunningBroker {
             network,
             heartbeats,
             replication,
+            tiering,
             controlled_shutdown: config.flag("controlled.shutdown.enable"),
             is_by_itself: membership.is_by_itself,
             _forwarding: forwarding.map(|(collector, queue)| collector.forward(queue)),
@@ -215,7 +232,7 @@ impl RunningBroker {
 
     /// Hands leaderships over, finishes accepted requests and closes the listeners.
     pub(crate) async fn stop_serving(self) -> RunningLogs {
-        let Self { network, heartbeats, replication, logs, .. } = self;
+        let Self { network, heartbeats, replication, tiering, logs, .. } = self;
         let _ = tokio::task::spawn_blocking(move || heartbeats.stop()).await;
         if self.controlled_shutdown {
             let wait_max = if self.is_by_itself { FINISH_TIMEOUT } else { HANDOVER_TIMEOUT };
@@ -226,6 +243,9 @@ impl RunningBroker {
         network.stop(FINISH_TIMEOUT).await;
         drop(replication);
         logs.partitions.stop_following();
+        if let Some(tiering) = tiering {
+            tiering.stop().await;
+        }
         logs
     }
 }

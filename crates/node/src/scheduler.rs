@@ -7,6 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_broker::Broker;
+use ottla_broker::metrics::history::MARK_INTERVAL;
 use ottla_metadata::config::ServerConfig;
 use ottla_replicas::ReplicaManager;
 use ottla_world::Clock;
@@ -143,6 +144,11 @@ fn tasks(
             every: CREATION_INTERVAL,
             due: begun + CREATION_INTERVAL,
             run: TaskFunction::Broker(Broker::create_missing_logs),
+        },
+        ScheduledTask {
+            every: MARK_INTERVAL,
+            due: begun + MARK_INTERVAL,
+            run: TaskFunction::Broker(Broker::mark_traffic),
         },
         ScheduledTask {
             every: prune_interval,

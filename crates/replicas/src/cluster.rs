@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use arc_swap::{ArcSwap, Guard};
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use ottla_metadata::MetadataImage;
 use ottla_wire::Uuid;
 use ottla_world::Clock;
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::handovers::Handovers;
+use crate::remote::RemoteLogManager;
 use crate::throttles::Throttles;
 
 /// A partition by topic id and index.
@@ -26,6 +27,8 @@ pub(crate) struct Cluster {
     pub lag_max: Duration,
     pub throttles: Throttles,
     pub handovers: Handovers,
+    /// Tiered storage, while it runs.
+    pub remote: ArcSwapOption<RemoteLogManager>,
     /// Replicas that have joined in-sync sets of this broker's partitions, and that have left them.
     joined: AtomicU64,
     left: AtomicU64,
@@ -54,6 +57,7 @@ impl Cluster {
             lag_max,
             throttles: Throttles::default(),
             handovers: Handovers::default(),
+            remote: ArcSwapOption::empty(),
             joined: AtomicU64::new(0),
             left: AtomicU64::new(0),
             clock,

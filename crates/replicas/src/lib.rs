@@ -9,6 +9,7 @@
 //! - [`fetch_session`]: incremental fetch sessions (KIP-227)
 //! - [`fetchers`]: copy the records of partitions that other brokers lead
 //! - [`cluster`]: the other brokers as partitions see them; `handovers`: leaderships that have just come
+//! - `remote`: tiered storage: copies segments to an object store, and reads them
 //! - `throttles`: limits on what brokers copy from each other
 //! - [`waiters`]: long polls and `acks=all`, woken by appends
 //! - [`cleaner`]: compacts logs
@@ -20,6 +21,7 @@ pub mod fetch_session;
 mod fetchers;
 mod handovers;
 mod partition;
+mod remote;
 mod replica_manager;
 mod throttles;
 mod waiters;
@@ -32,8 +34,9 @@ pub use fetchers::{BrokerConnections, BrokerListener, ConnectionFailure, Fetcher
 pub use partition::{
     Append, AppendFailure, Counters, Counts, Deletion, Fetch, Fetched, FutureUsage, InSyncDecision,
     InSyncProposal, OffsetQuery, Partition, PartitionRequest, ReadableFollower, SettingsSource,
-    TopicSettings, Usage, timestamp,
+    Tier, TopicSettings, Traffic, Usage, timestamp,
 };
+pub use remote::{RemoteCounts, RemotePartitionReport, RemoteReport, RemoteStorageParts};
 pub use replica_manager::{
     Copiers, DirectoryNews, DirectorySettings, Environment, LoadError, LoadingProgress,
     OpenDirectory, Placement, ReplicaManager, ReplicaManagerParts, TopicReplicas,

@@ -5,6 +5,7 @@
 use std::collections::hash_map::RandomState;
 use std::fmt;
 use std::hash::BuildHasher;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use parking_lot::Mutex;
 use tracing::Level;
 
 use super::permissions::{Action, Client};
+use crate::activity::Activity;
 
 /// The log target, as operators name it.
 const TARGET: &str = "ottla_audit";
@@ -35,6 +37,8 @@ pub(super) struct AuditLog {
     refusals: AtomicU64,
     latest: Mutex<Vec<Option<Written>>>,
     hasher: RandomState,
+    /// `None` before a controller: the broker that has forwarded a change notes its refusal.
+    pub(super) activity: Option<Arc<Activity>>,
 }
 
 /// A refusal that was written into the log.
@@ -56,6 +60,9 @@ impl AuditLog {
             (false, false) => tracing::trace!(target: TARGET, "{line}"),
             (false, true) => {
                 self.refusals.fetch_add(1, Ordering::Relaxed);
+                if let Some(activity) = &self.activity {
+                    activity.refused(client, action);
+                }
                 let Action { operation, resource, name, .. } = action;
                 let sender = (client.principal, client.address, client.api);
                 let refusal = self.hasher.hash_one((sender, operation, resource, name));

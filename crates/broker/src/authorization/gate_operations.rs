@@ -5,7 +5,7 @@ use ottla_wire::ApiKey;
 
 /// The operation on the cluster that a request to a controller needs. `None` for APIs that are open to all, and for
 /// those whose resources are checked one by one.
-pub(super) const fn needed_on_cluster(api: ApiKey) -> Option<Operation> {
+pub(crate) const fn needed_on_cluster(api: ApiKey) -> Option<Operation> {
     Some(match api {
         // The requests of nodes.
         ApiKey::Fetch

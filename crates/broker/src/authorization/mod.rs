@@ -16,5 +16,6 @@ mod remembered;
 mod tests;
 
 pub use gate::Gate;
+pub(crate) use gate_operations::needed_on_cluster;
 pub(crate) use gate_parts::configured_resource;
 pub use permissions::{Action, Client, Permissions};

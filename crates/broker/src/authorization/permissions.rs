@@ -16,6 +16,7 @@ use ottla_wire::messages::AccessControlEntryRecord;
 
 use super::audit::{self, AuditLog};
 use super::remembered;
+use crate::activity::Activity;
 
 /// The client of a request.
 #[derive(Clone, Copy, Debug)]
@@ -91,6 +92,12 @@ impl Permissions {
         let source = Source::Awaited(Box::new(authorizer(allows_without_acl)));
         let rules = Rules::new(authorizer(false), source);
         Self { rules: Some(ArcSwap::from_pointee(rules)), audit: AuditLog::default() }
+    }
+
+    /// Has refusals noted in `activity`, too.
+    pub(crate) fn noting(mut self, activity: Arc<Activity>) -> Self {
+        self.audit.activity = Some(activity);
+        self
     }
 
     /// True if there is an authorizer.

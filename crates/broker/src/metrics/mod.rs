@@ -6,15 +6,19 @@
 //!
 //! # Layout
 //! - `partitions`: counters of partitions and fetch sessions
+//! - `remote`: tiered storage
 //! - [`requests`]: requests of each API, and the time of their phases
 //! - `coordinators`: groups and transactions; `shares`: share groups; `quotas`: clients that have one
 //! - [`clients`]: metrics that clients push
+//! - [`history`]: a point a minute, and notes for a person
 //! - `text`: metrics that are gathered for a scrape; `per_thread`: counters that all requests share
 pub mod clients;
 pub(crate) mod coordinators;
+pub mod history;
 pub(crate) mod partitions;
 pub(crate) mod per_thread;
 pub(crate) mod quotas;
+pub(crate) mod remote;
 pub mod requests;
 pub(crate) mod shares;
 pub(crate) mod text;

@@ -80,13 +80,20 @@ fn topics(
     total: &Counts,
 ) -> fmt::Result {
     for (name, help, count) in TOPIC_FAMILIES {
-        let total = (Vec::new(), count(total));
-        let topics =
-            by_topic.iter().map(|(topic, counts)| (vec![("topic", &**topic)], count(counts)));
+        let topics = by_topic.iter().map(|(topic, counts)| (&**topic, count(counts)));
         let name = format!("kafka_server_brokertopicmetrics_{name}");
-        metrics.counters(&name, help, std::iter::once(total).chain(topics))?;
+        metrics.counters(&name, help, by_topic_and_total(topics, count(total)))?;
     }
     Ok(())
+}
+
+/// The series of a family of `BrokerTopicMetrics`: the total has no label.
+pub(super) fn by_topic_and_total<'a>(
+    topics: impl IntoIterator<Item = (&'a str, u64)>,
+    total: u64,
+) -> impl Iterator<Item = (Vec<(&'static str, &'a str)>, u64)> {
+    let topics = topics.into_iter().map(|(topic, value)| (vec![("topic", topic)], value));
+    std::iter::once((Vec::new(), total)).chain(topics)
 }
 
 impl Seen {

@@ -233,6 +233,16 @@ impl RequestMetrics {
         }
     }
 
+    /// A copy of the total times of an API's requests so far.
+    pub(crate) fn total_times(&self, api: ApiKey) -> Histogram {
+        let sum = Histogram::default();
+        let copies = usize::try_from(api.number()).ok().and_then(|at| self.meters.get(at));
+        for meter in copies.into_iter().flat_map(PerThread::each) {
+            sum.add_all(&meter.phases[Phase::Total as usize]);
+        }
+        sum
+    }
+
     fn meter(&self, api: i16) -> Option<&Meter> {
         let meters = usize::try_from(api).ok().and_then(|at| self.meters.get(at))?;
         Some(meters.own())

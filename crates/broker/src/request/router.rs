@@ -22,6 +22,7 @@ use ottla_wire::messages::{
 use super::context::{Connection, RequestContext};
 use super::delayed_produce::DelayedProduce;
 use super::reply::{Address, Answer, Outcome};
+use crate::activity::{Asked, Changes};
 use crate::api::records::fetch::FetchAnswer;
 use crate::api::records::share::ShareFetchAnswer;
 use crate::api::response_limits::check_duplicates;
@@ -332,8 +333,13 @@ impl Call<'_> {
         let request = RequestBody::decode(self.api, reader, self.context.version)
             .map_err(|error| self.malformed(&error))?;
         cluster::check_acl_codes(&request)?;
+        let asked = Asked::of(&request);
         let answer = forwarded::forwarded(self.broker, self.context, request).await;
         let response = answer.ok_or_else(|| format!("{} could not be forwarded", self.api))?;
+        if let Some(asked) = asked {
+            let changes = Changes::of(self.api, &asked, &response);
+            self.broker.activity.changed(self.context.requester(), changes);
+        }
         Ok(self.throttled(response))
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::{AbortedTransaction, FileSlice, Isolation, SliceBatch};
-use ottla_replicas::{Fetch, Fetched, PartitionRequest};
+use ottla_replicas::{Fetch, Fetched, PartitionRequest, Tier};
 use ottla_share_partition::{Acquisition, LogBatch, SharePartition};
 use ottla_wire::ErrorCode;
 
@@ -80,7 +80,7 @@ pub(super) fn acquire(
 }
 
 /// Finds the batches from an offset on, and tells the share partition where the log starts. `None` at the end of the log,
-/// and before its start.
+/// before its start, and until remote records are here.
 pub(super) fn read_batches(
     leader: &ShareLeader,
     records: &mut SharePartition,
@@ -88,7 +88,7 @@ pub(super) fn read_batches(
     isolation: Isolation,
     extent: Extent,
 ) -> Result<Option<LogBatches>, ErrorCode> {
-    let found = match read(leader, offset, isolation, extent.bytes_max) {
+    let (found, _) = match read(leader, offset, isolation, extent.bytes_max) {
         Err(ErrorCode::OffsetOutOfRange) => {
             records.log_starts_at(leader.partition().log_offsets()?.log_start);
             return Ok(None);
@@ -102,13 +102,13 @@ pub(super) fn read_batches(
     Ok((!borders.is_empty()).then_some(LogBatches { slice, borders, places }))
 }
 
-/// Finds the log's records from an offset on.
+/// Finds the log's records from an offset on. There are none while they are awaited from remote storage.
 pub(super) fn read(
     leader: &ShareLeader,
     fetch_offset: i64,
     isolation: Isolation,
     bytes_max: usize,
-) -> Result<Fetched, ErrorCode> {
+) -> Result<(Fetched, Tier), ErrorCode> {
     let request = PartitionRequest {
         fetch_offset,
         log_start_offset: -1,
@@ -124,7 +124,7 @@ pub(super) fn read(
         bytes_left: bytes_max,
         min_one_batch: true,
     };
-    leader.partition().fetch(&request, &fetch)
+    leader.partition().fetch_any_tier(&request, &fetch)
 }
 
 /// The borders of the batches that hold as many records as are wanted, and their places in the slice.

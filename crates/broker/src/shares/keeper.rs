@@ -132,7 +132,7 @@ async fn load(keeper: &Keeper) -> Result<(), ErrorCode> {
     }
     let config = leader.config().ok_or(ErrorCode::NotLeaderOrFollower)?;
     let start_offset = match result.start_offset {
-        NO_START => first_offset(leader, &config, clock.as_ref())?,
+        NO_START => first_offset(leader, &config, clock.as_ref()).await?,
         start_offset => start_offset,
     };
     let batches: Option<Vec<StateBatch>> = result.state_batches.iter().map(state_batch).collect();
@@ -153,7 +153,7 @@ fn state_batch(batch: &read_share_group_state_response::StateBatch) -> Option<St
 }
 
 /// The offset at which a group begins that has not read from the partition yet.
-fn first_offset(
+async fn first_offset(
     leader: &ShareLeader,
     config: &ShareGroupConfig,
     clock: &dyn Clock,
@@ -165,18 +165,18 @@ fn first_offset(
             clock.now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
         }
     };
-    let find = |timestamp| {
-        leader.partition().offset_for(&OffsetQuery {
-            timestamp,
-            current_leader_epoch: Some(leader.leader_epoch()),
-            isolation: Some(Isolation::HighWatermark),
-            only_from_leader: true,
-        })
+    let query = |timestamp| OffsetQuery {
+        timestamp,
+        current_leader_epoch: Some(leader.leader_epoch()),
+        isolation: Some(Isolation::HighWatermark),
+        only_from_leader: true,
     };
-    let found = match find(timestamp)? {
+    let found = match leader.partition().offset_in_any_tier(&query(timestamp), None).await {
         // No record is that young.
-        None => find(timestamp::LATEST)?,
-        found => found,
+        Ok(None) => leader.partition().offset_for(&query(timestamp::LATEST))?,
+        // Members try again after this error.
+        Err(ErrorCode::RequestTimedOut) => return Err(ErrorCode::KafkaStorageError),
+        found => found?,
     };
     found.map(|found| found.offset).ok_or(ErrorCode::UnknownServerError)
 }

@@ -284,7 +284,7 @@ impl ShareLeader {
         let unread = || active.records.wanted_keys().map(|wanted| wanted.first_offset);
         let Some(offset) = active.records.fetch_offset().or_else(unread) else { return 0 };
         let found = super::acquire::read(self, offset, isolation(&active.config), fetch.bytes_max);
-        found.map_or(0, |found| found.len())
+        found.map_or(0, |(found, _)| found.len())
     }
 
     /// Takes a member's acknowledgements, all or none.

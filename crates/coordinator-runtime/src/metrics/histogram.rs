@@ -53,6 +53,26 @@ impl Histogram {
         }
     }
 
+    /// The time within which lay a `share` of the observations since `earlier`, a copy of this histogram. Those of a
+    /// bucket are taken to be spread evenly. Zero without observations, and at most the last bound.
+    #[must_use]
+    pub fn quantile_since(&self, earlier: &Histogram, share: f64) -> Duration {
+        let since = |now: &AtomicU64, then: &AtomicU64| {
+            now.load(Ordering::Relaxed).saturating_sub(then.load(Ordering::Relaxed)) as f64
+        };
+        let mut wanted = share * since(&self.count, &earlier.count);
+        let mut lower_us = 0;
+        for (index, upper_us) in BUCKETS_US.into_iter().enumerate() {
+            let within = since(&self.buckets[index], &earlier.buckets[index]);
+            if wanted <= within {
+                let part_us = (upper_us - lower_us) as f64 * wanted / within.max(1.0);
+                return Duration::from_micros(lower_us + part_us as u64);
+            }
+            (wanted, lower_us) = (wanted - within, upper_us);
+        }
+        Duration::from_micros(lower_us)
+    }
+
     pub(super) fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         let bound = |(bound, bucket): (&u64, &AtomicU64)| {
             (*bound as f64 / 1e6, bucket.load(Ordering::Relaxed))
@@ -64,5 +84,23 @@ impl Histogram {
         buckets.push((f64::INFINITY, count - below));
         let total = self.total_us.load(Ordering::Relaxed) as f64 / 1e6;
         encoder.encode_histogram::<NoLabelSet>(total, count, &buckets, None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quantiles_count_only_later_observations() {
+        let (all, earlier) = (Histogram::default(), Histogram::default());
+        all.add(Duration::from_secs(9));
+        assert_eq!(all.quantile_since(&earlier, 0.99), Duration::from_secs(1));
+        earlier.add_all(&all);
+        assert_eq!(all.quantile_since(&earlier, 0.99), Duration::ZERO);
+        for micros in [10, 10, 600, 900] {
+            all.add(Duration::from_micros(micros));
+        }
+        assert_eq!(all.quantile_since(&earlier, 0.75), Duration::from_micros(750));
     }
 }

@@ -3,11 +3,13 @@
 use std::sync::{Arc, OnceLock};
 
 use ottla_broker::accounts::delegation_tokens;
+use ottla_broker::metrics::history::CertificateSource;
 use ottla_broker::{Accounts as StoredAccounts, ValuesCheck};
 use ottla_connection::Security;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, ServerConfig, Values};
 use ottla_security::jaas::LoginFile;
+use ottla_wire::additions::Certificate;
 use tokio::sync::Notify;
 
 use super::core_files;
@@ -149,6 +151,18 @@ impl NodeAuthentication {
     /// The protection of each listener.
     pub(crate) fn listeners(&self) -> Vec<Arc<ListenerAuthentication>> {
         self.listeners.clone()
+    }
+
+    /// The way to the certificates that the listeners show, which may be replaced while the node runs.
+    pub(crate) fn certificates(&self) -> CertificateSource {
+        let listeners = self.listeners();
+        Box::new(move || {
+            let certificates = listeners.iter().filter_map(|listener| {
+                let expires_at_ms = listener.tls.as_ref()?.expires_at_s()?.saturating_mul(1000);
+                Some(Certificate { listener: listener.name.clone(), expires_at_ms })
+            });
+            certificates.collect()
+        })
     }
 
     /// Applies values that were set at run time, before clients come.

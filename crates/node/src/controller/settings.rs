@@ -1,12 +1,14 @@
 //! The controller's settings, from the node's configuration and what formatting has left in its metadata directory.
 
 use ottla_controller::Settings;
+use ottla_metadata::config::tiering::STORE_URL;
 use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
 
 use super::bootstrap::{BootstrapRecords, MetadataFormat};
 use crate::error::StartError;
 use crate::metadata_source::SourceParts;
 use crate::node::NodeContext;
+use crate::remote_storage::store_url;
 
 /// The controller's settings. A node by itself formats a new metadata directory first. A new cluster begins with the
 /// formatted levels, or with the newest ones.
@@ -31,6 +33,10 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
     if membership.is_by_itself {
         // Idle records show followers that the leader is alive, and a quorum of one has no followers.
         server.set_default("metadata.max.idle.interval.ms", "0");
+    }
+    // The controller knows only Ottla's own key for the store.
+    if let Some(url) = store_url(config) {
+        server.set_default(STORE_URL, &url);
     }
     let mut settings = Settings::new(&storage.cluster_id, node_id, server);
     if formatted.levels.iter().any(|(name, _)| name == METADATA_VERSION) {

@@ -42,6 +42,16 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 const REGISTRATION_PAUSE: Duration = Duration::from_millis(50);
 const REGISTRATION_PAUSE_MAX: Duration = Duration::from_secs(2);
 
+/// Times for which a starting broker tries again.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    /// While no controller answers.
+    pub for_controller: Duration,
+    /// While its id counts as in use: a process that was just killed still has its session, or the controller takes that
+    /// process out of its partitions in steps. A node by itself meets the latter, too.
+    pub for_id: Duration,
+}
+
 /// A registered broker.
 pub struct BrokerRegistration {
     controller: Arc<dyn ControllerChannel>,
@@ -50,7 +60,7 @@ pub struct BrokerRegistration {
     /// Offset up to which the broker has read the metadata log; part of each heartbeat.
     metadata_offset: Mutex<i64>,
     partitions: Arc<ReplicaManager>,
-    /// Time for which a starting broker tries again.
+    /// Time for which a starting broker waits for a controller.
     wait_max: Duration,
     /// True once the controller has unfenced the broker for the first time.
     has_started: AtomicBool,
@@ -66,8 +76,7 @@ impl std::fmt::Debug for BrokerRegistration {
 }
 
 impl BrokerRegistration {
-    /// Registers the broker. For `wait_max` it tries again while no controller answers, or while its id still has the
-    /// session of a process that has just been killed.
+    /// Registers the broker.
     ///
     /// # Errors
     /// The controller refuses: the id is taken, or the cluster is another one.
@@ -75,7 +84,7 @@ impl BrokerRegistration {
         controller: Arc<dyn ControllerChannel>,
         partitions: Arc<ReplicaManager>,
         request: BrokerRegistrationRequest,
-        wait_max: Duration,
+        patience: Patience,
     ) -> Result<Self, StartError> {
         let begun = Instant::now();
         let node_id = request.broker_id;
@@ -108,8 +117,12 @@ impl BrokerRegistration {
                 Ok(_) => ErrorCode::UnknownServerError,
                 Err(code) => code,
             };
-            let may_pass = code == ErrorCode::DuplicateBrokerRegistration || is_transient(code);
-            if !may_pass || begun.elapsed() + pause > wait_max {
+            let wait_max = match code {
+                ErrorCode::DuplicateBrokerRegistration => patience.for_id,
+                _ if is_transient(code) => patience.for_controller,
+                _ => Duration::ZERO,
+            };
+            if begun.elapsed() + pause > wait_max {
                 return Err(refused(code));
             }
             tracing::info!(code = code.name(), "not registered yet, will retry");
@@ -122,7 +135,7 @@ impl BrokerRegistration {
             epoch,
             metadata_offset: Mutex::new(epoch),
             partitions,
-            wait_max,
+            wait_max: patience.for_controller,
             has_started: AtomicBool::new(false),
             without_room_until: Mutex::default(),
         })

@@ -22,7 +22,7 @@ pub(crate) mod registration;
 mod roles;
 
 pub(crate) use admission::check_cluster;
-pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, is_transient};
+pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, Patience, is_transient};
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
 pub(crate) use in_sync_changes::InSyncChanges;

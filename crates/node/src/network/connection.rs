@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_broker::metrics::requests::Phase;
 use ottla_broker::{Answer, Broker, Connection};
+use ottla_security::sasl::Claim;
 use ottla_wire::ApiKey;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -80,6 +81,7 @@ pub(super) enum End {
     Unauthenticated {
         is_renewal: bool,
         reason: String,
+        claim: Option<Box<Claim>>,
     },
     Failed(String),
 }
@@ -376,6 +378,13 @@ pub(super) fn end(next: Next, length: usize) -> Disconnect {
 /// The end after a request that is larger than the limit.
 pub(super) fn oversized(length: i32, limit: RequestLimit) -> Disconnect {
     let RequestLimit { key, bytes_max } = limit;
-    let reason = format!("a request of {length} bytes was announced; {key} is {bytes_max}");
+    // The first bytes of another protocol are read as a length.
+    let reason = match &length.to_be_bytes() {
+        b"GET " | b"HEAD" | b"POST" | b"PUT " => {
+            "the client speaks HTTP, as a browser does, but this port has Kafka's protocol"
+                .to_owned()
+        }
+        _ => format!("a request of {length} bytes was announced; {key} is {bytes_max}"),
+    };
     Disconnect::End(End::Refused(reason))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_broker::Connection;
+use ottla_broker::{Broker, Connection};
 use tokio::net::TcpStream;
 
 use super::connection::{ConnectionLimits, Disconnect, End, end_after};
@@ -15,6 +15,10 @@ use super::secured::{Channel, Opened};
 use crate::controller::apis::ControllerApis;
 
 impl Service for Arc<ControllerApis> {
+    fn broker(&self) -> Option<&Broker> {
+        self.broker.get().map(|broker| &**broker)
+    }
+
     async fn serve(
         self,
         stream: TcpStream,

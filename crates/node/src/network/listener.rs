@@ -14,6 +14,7 @@ use bytes::Bytes;
 use ottla_broker::{Broker, Connection, Mute};
 use ottla_security::Principal;
 use ottla_security::quota::Decision;
+use ottla_security::sasl::Claim;
 use ottla_wire::ApiKey;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
@@ -78,15 +79,29 @@ impl Bound {
             let port = listener.local_addr()?.port();
             Ok((listener, port))
         });
-        let (listener, port) = bound.map_err(|error| {
-            failed(&error).hint(format!(
-                "is another server running? choose another port with --override listeners={}://{}:PORT",
-                endpoint.name,
-                if endpoint.host.is_empty() { "localhost" } else { &endpoint.host },
-            ))
-        })?;
+        let (listener, port) =
+            bound.map_err(|error| failed(&error).hint(remedy(&endpoint, &error)))?;
         Ok(Self { endpoint, is_controller, port, listener })
     }
+}
+
+/// The next step after an endpoint could not be bound.
+fn remedy(endpoint: &Endpoint, error: &std::io::Error) -> String {
+    let Endpoint { name, host, port, .. } = endpoint;
+    let host = if host.is_empty() { "localhost" } else { host.as_str() };
+    let cause = match error.kind() {
+        std::io::ErrorKind::AddrNotAvailable => {
+            return format!(
+                "no interface of this machine has the address {host}; an address by which others reach it \
+                 belongs in advertised.listeners"
+            );
+        }
+        std::io::ErrorKind::PermissionDenied => "ports below 1024 need root;".to_owned(),
+        _ => {
+            format!("is another server running? `ss -tanp | grep :{port}` shows what has the port;")
+        }
+    };
+    format!("{cause} choose another port with --override listeners={name}://{host}:PORT")
 }
 
 fn resolve(endpoint: &Endpoint) -> std::io::Result<SocketAddr> {
@@ -129,6 +144,9 @@ fn open(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> 
 
 /// Serves the connections of a listener.
 pub(super) trait Service: Clone + Send + Sync + 'static {
+    /// The broker of this node, if it has one.
+    fn broker(&self) -> Option<&Broker>;
+
     /// Serves a connection without TLS and login until it ends.
     fn serve(
         self,
@@ -156,6 +174,10 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
 }
 
 impl Service for Arc<Broker> {
+    fn broker(&self) -> Option<&Broker> {
+        Some(self.as_ref())
+    }
+
     async fn serve(
         self,
         stream: TcpStream,
@@ -401,10 +423,13 @@ impl Guard {
         let local = stream.local_addr();
         let (security, slots) = (Arc::clone(&self.security), Arc::clone(&self.slots));
         let served = Arc::clone(&connection);
-        match secured::serve(service, stream, served, security, slots, limits).await {
-            End::Unauthenticated { is_renewal, reason } => {
+        match secured::serve(service.clone(), stream, served, security, slots, limits).await {
+            End::Unauthenticated { is_renewal, reason, claim } => {
                 let local = local.map_or_else(|_| String::new(), |local| local.to_string());
-                self.report_failure(&connection, &local, is_renewal, &reason);
+                self.report_failure(&connection, &local, is_renewal, &reason, claim.as_deref());
+                if let Some(broker) = service.broker() {
+                    broker.activity.login_refused(connection.peer, claim.as_deref(), &reason);
+                }
             }
             end => {
                 if end == End::Expired {
@@ -415,8 +440,15 @@ impl Guard {
         }
     }
 
-    /// Counts a failed login, and logs it in Kafka's words, for which operators have alerts.
-    fn report_failure(&self, connection: &Connection, local: &str, is_renewal: bool, reason: &str) {
+    /// Counts a failed login, and logs it in Kafka's words, for which operators have alerts. The claim follows them.
+    fn report_failure(
+        &self,
+        connection: &Connection,
+        local: &str,
+        is_renewal: bool,
+        reason: &str,
+        claim: Option<&Claim>,
+    ) {
         self.security.counts.add(match is_renewal {
             true => LoginOutcome::RenewalFailed,
             false => LoginOutcome::Failed,
@@ -425,6 +457,8 @@ impl Guard {
         let attempt = if is_renewal { "re-authentication" } else { "authentication" };
         let Connection { id, host, peer, peer_port, .. } = connection;
         tracing::info!(
+            user = claim.and_then(|claim| claim.user.as_deref()),
+            mechanism = claim.map(|claim| claim.mechanism.name()),
             "[SocketServer listenerType={kind}, nodeId={}] Failed {attempt} with {host} \
              (channelId={local}-{peer}:{peer_port}-0-{id}) ({reason})",
             self.node_id

@@ -119,7 +119,8 @@ impl Login {
 
     /// The end of the connection after a failed login.
     fn failed(&self, reason: String) -> Disconnect {
-        Disconnect::End(End::Unauthenticated { is_renewal: self.is_renewal, reason })
+        let claim = self.session.claim().cloned().map(Box::new);
+        Disconnect::End(End::Unauthenticated { is_renewal: self.is_renewal, reason, claim })
     }
 
     fn is_api_versions(&self, frame: &Bytes) -> bool {

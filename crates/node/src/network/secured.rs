@@ -129,5 +129,5 @@ fn handshake_failed(error: io::Error) -> Disconnect {
 }
 
 fn unauthenticated(reason: String) -> Disconnect {
-    Disconnect::End(End::Unauthenticated { is_renewal: false, reason })
+    Disconnect::End(End::Unauthenticated { is_renewal: false, reason, claim: None })
 }

@@ -3,20 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_connection::{Connection, Error};
+use ottla_connection::Connection;
 use ottla_log::EpochEnd;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::fetch_request::{
     FetchPartition, FetchTopic, ForgottenTopic, ReplicaState,
 };
 use ottla_wire::messages::fetch_response::PartitionData;
-use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use ottla_wire::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
+use ottla_wire::messages::{FetchRequest, FetchResponse};
 use tokio::time::Instant;
 
 use super::connections::ConnectionFailure;
 use super::followed::{Followed, FollowedPartition, Ready};
+use super::from_store::StartFromStore;
 use super::manager::Shared;
+use super::questions::Questions;
 use super::session::{FetchSession, RequestedPartition, SessionRequest};
 use crate::cluster::PartitionId;
 use crate::partition::{FetchedRecords, FollowFailure, FollowPosition, timestamp};
@@ -251,6 +252,11 @@ impl Fetcher {
                     failed => failed,
                 }
             }
+            code @ (ErrorCode::OffsetMovedToTieredStorage | ErrorCode::OffsetOutOfRange)
+                if self.start_from_store(followed, position.fetch_offset, code) =>
+            {
+                return false;
+            }
             ErrorCode::OffsetOutOfRange => match self.leader_bounds(followed).await {
                 Ok((start, end)) => {
                     tracing::warn!(%topic, partition = index, from = position.fetch_offset, leader_start = start, leader_end = end, "the leader's log does not contain the end of this one: fitting this log to it");
@@ -289,42 +295,28 @@ impl Fetcher {
 
     /// Start and end of the leader's log.
     async fn leader_bounds(&self, followed: &FollowedPartition) -> Result<(i64, i64), String> {
-        let end = self.leader_offset(followed, timestamp::LATEST).await?;
-        let start = self.leader_offset(followed, timestamp::EARLIEST).await?;
+        let connection = self.connection.as_ref().ok_or("the connection is closed")?;
+        let leader = Questions { shared: &self.shared, connection, followed };
+        let end = leader.offset(timestamp::LATEST).await?;
+        let start = leader.offset(timestamp::EARLIEST).await?;
         Ok((start, end))
     }
 
-    async fn leader_offset(&self, followed: &FollowedPartition, at: i64) -> Result<i64, String> {
-        let failed = |error: Error| error.to_string();
-        let connection = self.connection.as_ref().ok_or("the connection is closed")?;
-        let level = self.shared.cluster.image().metadata_version().unwrap_or_default();
-        let version = connection
-            .newest_version::<ListOffsetsRequest>(&(0..=level.list_offsets_version()))
-            .map_err(failed)?;
-        let partition = ListOffsetsPartition {
-            partition_index: followed.partition.index(),
-            current_leader_epoch: followed.leader_epoch,
-            timestamp: at,
-            ..ListOffsetsPartition::default()
-        };
-        let topic = ListOffsetsTopic {
-            name: followed.partition.topic().to_string(),
-            partitions: vec![partition],
-            ..ListOffsetsTopic::default()
-        };
-        let request = ListOffsetsRequest {
-            replica_id: self.shared.cluster.broker_id,
-            topics: vec![topic],
-            ..ListOffsetsRequest::default()
-        };
-        let timeout = self.shared.config.request_timeout;
-        let response = connection.call(&request, version, timeout).await.map_err(failed)?;
-        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        match partitions.take(1).next() {
-            Some(found) if found.error_code == ErrorCode::None.code() => Ok(found.offset),
-            Some(found) => Err(ErrorCode::from_code(found.error_code).name().to_owned()),
-            None => Err("an empty response".to_owned()),
+    /// Has the log begin from remote storage, if that is the way on after the leader's error. Returns false otherwise.
+    fn start_from_store(
+        &self,
+        followed: &FollowedPartition,
+        log_end: i64,
+        code: ErrorCode,
+    ) -> bool {
+        let Some(remote) = self.shared.cluster.remote.load_full() else { return false };
+        let (shared, followed) = (Arc::clone(&self.shared), followed.clone());
+        let start = StartFromStore { remote, shared, leader: self.leader, followed, log_end };
+        let is_due = code == ErrorCode::OffsetMovedToTieredStorage || start.skips_copied();
+        if is_due {
+            start.spawn(Arc::clone(&self.followed));
         }
+        is_due
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) struct FollowedPartition {
 enum Next {
     Now,
     At(Instant),
-    /// The leader has a newer epoch than the metadata here.
+    /// The leader has a newer epoch than the metadata here, or the log begins anew from remote storage.
     WithMetadata,
 }
 
@@ -81,7 +81,13 @@ impl Followed {
         self.put_off(id, leader_epoch, Next::At(at));
     }
 
-    /// Fetches a partition again only in another leader epoch.
+    /// Fetches a partition from `at` on that another task has worked on.
+    pub(super) fn resume(&self, id: PartitionId, leader_epoch: i32, at: Instant) {
+        self.back_off(id, leader_epoch, at);
+        self.changed.notify_one();
+    }
+
+    /// Fetches a partition again only in another leader epoch, or once it is resumed.
     pub(super) fn wait_for_metadata(&self, id: PartitionId, leader_epoch: i32) {
         self.put_off(id, leader_epoch, Next::WithMetadata);
     }

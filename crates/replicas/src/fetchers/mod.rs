@@ -7,12 +7,15 @@
 //! - [`manager`]: gives each followed partition to a fetcher
 //! - [`followed`]: the partitions of one fetcher
 //! - [`fetcher`]: fetch, append, truncate
+//! - [`questions`]: offsets of the leader's log; [`from_store`]: a follower that begins after a remote segment
 //! - [`session`]: the follower's side of an incremental fetch session
 //! - [`connections`]: connections to the other brokers
 mod connections;
 mod fetcher;
 mod followed;
+mod from_store;
 mod manager;
+mod questions;
 mod session;
 
 pub use connections::{BrokerConnections, BrokerListener, ConnectionFailure};

@@ -70,8 +70,8 @@ impl Partition {
         self.future.lock().as_ref().map(|future| future.slot.directory())
     }
 
-    /// Start of the log, with the directories in which it has to be checkpointed: the files there begin before it. A log
-    /// that moves may be in either directory after a crash.
+    /// Start of the log, with the directories in which it has to be checkpointed: the files there begin before it, or it
+    /// is tiered. A log that moves may be in either directory after a crash.
     pub(crate) fn start_to_checkpoint(&self) -> Option<(i64, Vec<usize>)> {
         let future = self.future.lock();
         let state = self.state.lock();
@@ -79,7 +79,8 @@ impl Partition {
         let start = log.log_start_offset();
         let copy = future.as_ref().map(|future| (&future.log, future.slot.directory()));
         let files = [(log, self.directory())].into_iter().chain(copy);
-        let before = files.filter(|(log, _)| log.has_segment_before(start));
+        let before =
+            files.filter(|(log, _)| log.tiering().is_some() || log.has_segment_before(start));
         let directories: Vec<usize> = before.map(|(_, directory)| directory).collect();
         (!directories.is_empty()).then_some((start, directories))
     }
@@ -164,6 +165,7 @@ impl Partition {
             }
         }
         let high_watermark = log.high_watermark();
+        let (tiering, highest_remote) = (log.tiering().copied(), log.highest_remote_offset());
         future.tried(|log| log.update_high_watermark(high_watermark))?;
         let Some(Future { log: copy, slot }) = place.take() else { return Ok(Promoted::Over) };
         let failed = |error: Error| {
@@ -172,6 +174,10 @@ impl Partition {
         };
         let mut promoted = directory.promote(copy, now_ms).map_err(failed)?;
         promoted.update_config(Arc::clone(&settings.log));
+        promoted.set_tiering(tiering).map_err(failed)?;
+        if let Some(offset) = highest_remote {
+            promoted.set_highest_remote_offset(offset);
+        }
         if leader_epoch >= 0 {
             promoted.assign_epoch_start(leader_epoch).map_err(failed)?;
         }
@@ -208,14 +214,22 @@ impl Future {
     /// Truncates the copy to the log's offsets, at either end.
     fn follow(&mut self, log: &Log, now_ms: i64) -> Result<(), CopyFailure> {
         let (log_start, log_end) = (log.log_start_offset(), log.log_end_offset());
-        let end = self.log.log_end_offset();
-        if end < log_start {
-            return self.tried(|copy| copy.truncate_fully_and_start_at(log_start, now_ms));
+        let (local_start, tiering) = (log.local_log_start_offset(), log.tiering().copied());
+        if self.log.tiering() != tiering.as_ref() {
+            self.tried(|copy| copy.set_tiering(tiering))?;
         }
         let known = self.log.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch));
         let common = known.map_or(log_end, |known| known.end_offset).min(log_end);
-        if end > common {
+        if self.log.log_end_offset() > common {
             self.tried(|copy| copy.truncate_to(common, now_ms).map(drop))?;
+        }
+        let lacks_remote = tiering.is_some() && self.log.log_start_offset() > log_start;
+        if self.log.log_end_offset() < local_start || lacks_remote {
+            let remote = log.remote_part().map_err(CopyFailure::Read)?;
+            return self.tried(|copy| match &remote {
+                Some(remote) => copy.start_after_remote(remote, now_ms),
+                None => copy.truncate_fully_and_start_at(local_start, now_ms),
+            });
         }
         if log_start > self.log.log_start_offset() {
             self.tried(|copy| {

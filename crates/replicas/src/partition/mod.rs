@@ -8,13 +8,14 @@
 //! - [`append`]: appends as the leader
 //! - [`read`]: reads of consumers and followers; [`consumers`]: followers that consumers may read from
 //! - [`offsets`]: look-ups by time and epoch, DeleteRecords
+//! - [`tiering`]: both with records in remote storage
 //! - [`leadership`]: the role of this replica, the high watermark; [`leading`]: followers and the in-sync set
 //! - [`following`]: copies the records of another leader
 //! - [`future`]: the copy that grows while the partition moves to another directory
 //! - [`flush`]: the thread that syncs logs; [`journals`]: the threads behind `ottla.durability=fsync`
 //! - [`cleaning`]: one compaction at a time
 //! - [`settings`]: the configuration of a topic's partitions
-//! - [`counters`]: counters for metrics
+//! - [`counters`]: counters for metrics; [`traffic`]: their recent growth
 mod append;
 mod cleaning;
 mod consumers;
@@ -33,6 +34,8 @@ mod read;
 mod replication_tests;
 mod settings;
 mod state;
+mod tiering;
+mod traffic;
 
 pub use append::{Append, AppendFailure};
 pub use consumers::ReadableFollower;
@@ -44,6 +47,8 @@ pub use offsets::{Deletion, OffsetQuery, timestamp};
 pub use read::{Fetch, Fetched, PartitionRequest};
 pub use settings::{SettingsSource, TopicSettings};
 pub use state::{Partition, Usage};
+pub use tiering::Tier;
+pub use traffic::Traffic;
 
 pub(crate) use cleaning::CleaningTurn;
 pub(crate) use flush::Flusher;
@@ -53,3 +58,4 @@ pub(crate) use journals::Journals;
 pub(crate) use leadership::Assignment;
 pub(crate) use settings::KnownReplica;
 pub(crate) use state::{Identity, Services};
+pub(crate) use tiering::ReplicaLog;

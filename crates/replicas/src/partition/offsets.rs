@@ -1,6 +1,6 @@
 //! Look-ups by time and epoch, and DeleteRecords.
 
-use ottla_log::{ActiveProducer, AppendError, EpochEnd, Isolation, TimestampOffset};
+use ottla_log::{ActiveProducer, AppendError, EpochEnd, Isolation, Log, TimestampOffset};
 use ottla_wire::ErrorCode;
 
 use super::Partition;
@@ -40,13 +40,25 @@ pub struct Deletion {
 }
 
 impl Partition {
-    /// Finds an offset by time. `None` when no record is late enough.
+    /// Finds an offset by time, among the local records. `None` when no record is late enough.
     ///
     /// # Errors
     /// Epoch and leadership errors, `OFFSET_NOT_AVAILABLE` while a new leader does not know yet which
-    /// records are committed, `INVALID_RECORD` where a record exceeds `max.decompressed.message.bytes`,
+    /// records are committed or remote, `INVALID_RECORD` where a record exceeds `max.decompressed.message.bytes`,
     /// `KAFKA_STORAGE_ERROR`.
     pub fn offset_for(&self, query: &OffsetQuery) -> Result<Option<TimestampOffset>, ErrorCode> {
+        self.answer(query, |log| match query.timestamp {
+            timestamp::MAX => log.max_timestamp_offset(),
+            timestamp => log.offset_for_timestamp(timestamp),
+        })
+    }
+
+    /// Answers a query; `search` finds the record for one by time.
+    pub(super) fn answer(
+        &self,
+        query: &OffsetQuery,
+        search: impl FnOnce(&Log) -> ottla_log::Result<Option<TimestampOffset>>,
+    ) -> Result<Option<TimestampOffset>, ErrorCode> {
         let state = self.state.lock();
         let broker_id = self.identity.broker_id;
         let log =
@@ -61,20 +73,25 @@ impl Partition {
             query.isolation.is_some() && state.leadership.is_lagging(offsets.high_watermark);
         let at =
             |offset, leader_epoch| Some(TimestampOffset { timestamp: -1, offset, leader_epoch });
+        let in_log = |offset| at(offset, log.epoch_for_offset(offset).unwrap_or(-1));
+        let highest_remote = || log.highest_remote_offset().ok_or(ErrorCode::OffsetNotAvailable);
         let found = match query.timestamp {
             timestamp::LATEST if is_lagging => return Err(ErrorCode::OffsetNotAvailable),
             timestamp::LATEST => return Ok(at(readable_end, state.leadership.leader_epoch())),
-            // Without remote storage the local log is the whole log, and no records wait to be copied.
             timestamp::EARLIEST => {
                 return Ok(at(offsets.log_start, log.earliest_epoch().unwrap_or(-1)));
             }
-            timestamp::EARLIEST_LOCAL => {
-                let epoch = log.epoch_for_offset(offsets.log_start).unwrap_or(-1);
-                return Ok(at(offsets.log_start, epoch));
+            timestamp::EARLIEST_LOCAL => return Ok(in_log(log.local_log_start_offset())),
+            timestamp::LATEST_TIERED | timestamp::EARLIEST_PENDING_UPLOAD
+                if log.tiering().is_none() =>
+            {
+                Ok(at(-1, -1))
             }
-            timestamp::LATEST_TIERED | timestamp::EARLIEST_PENDING_UPLOAD => Ok(at(-1, -1)),
-            timestamp::MAX => log.max_timestamp_offset(),
-            timestamp => log.offset_for_timestamp(timestamp),
+            timestamp::LATEST_TIERED => Ok(in_log(highest_remote()?)),
+            timestamp::EARLIEST_PENDING_UPLOAD => {
+                Ok(in_log((highest_remote()? + 1).max(offsets.log_start)))
+            }
+            _ => search(log),
         };
         let found = found.map_err(|error| {
             if matches!(error, ottla_log::Error::RecordTooLarge { .. }) {

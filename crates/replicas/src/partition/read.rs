@@ -37,6 +37,17 @@ pub struct Fetch {
     pub min_one_batch: bool,
 }
 
+impl Fetch {
+    pub(super) fn options(&self, request: &PartitionRequest) -> ReadOptions {
+        ReadOptions {
+            start_offset: request.fetch_offset,
+            max_bytes: usize::try_from(request.bytes_max).unwrap_or(0).min(self.bytes_left),
+            min_one_batch: self.min_one_batch,
+            isolation: self.isolation,
+        }
+    }
+}
+
 /// The outcome of a fetch in one partition.
 #[derive(Debug)]
 pub struct Fetched {
@@ -62,11 +73,11 @@ impl Fetched {
 }
 
 impl Partition {
-    /// Finds the records that a fetch asks for. The slice is read without the partition's lock.
+    /// Finds the local records that a fetch asks for. The slice is read without the partition's lock.
     ///
     /// # Errors
     /// `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER`,
-    /// `OFFSET_OUT_OF_RANGE` or `KAFKA_STORAGE_ERROR`.
+    /// `OFFSET_OUT_OF_RANGE`, `KAFKA_STORAGE_ERROR`, or `OFFSET_MOVED_TO_TIERED_STORAGE` before the local log start.
     pub fn fetch(&self, request: &PartitionRequest, fetch: &Fetch) -> Result<Fetched, ErrorCode> {
         let mut state = self.state.lock();
         state.readable_log(
@@ -170,16 +181,14 @@ impl State {
                 });
             }
         }
-        let partition_bytes = usize::try_from(request.bytes_max).unwrap_or(0);
-        let options = ReadOptions {
-            start_offset: request.fetch_offset,
-            max_bytes: partition_bytes.min(fetch.bytes_left),
-            min_one_batch: fetch.min_one_batch,
-            isolation: fetch.isolation,
-        };
-        match log.read(options) {
+        match log.read(fetch.options(request)) {
             Ok(LogRead { slice, offsets, aborted_transactions }) => {
                 Ok(Fetched { slice: Some(slice), offsets, aborted_transactions, diverging: None })
+            }
+            Err(ReadError::OutOfRange { offset, log_start_offset, log_end_offset })
+                if (log_start_offset..log_end_offset).contains(&offset) =>
+            {
+                Err(ErrorCode::OffsetMovedToTieredStorage)
             }
             Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
             Err(ReadError::Fault(error)) => {

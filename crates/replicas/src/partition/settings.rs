@@ -5,11 +5,16 @@
 use std::sync::Arc;
 
 use ottla_log::{
-    BrokerCompression, CleanupPolicy, Durability, LogConfig, TimestampType, TopicPartition,
+    BrokerCompression, CleanupPolicy, Durability, LogConfig, Tiering, TimestampType, TopicPartition,
 };
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topic};
+use ottla_remote_log::METADATA_TOPIC;
 use ottla_wire::Uuid;
+
+/// Kafka's internal topics, which stay on the disk whatever their settings say.
+const NEVER_TIERED: [&str; 4] =
+    ["__consumer_offsets", "__transaction_state", "__share_group_state", METADATA_TOPIC];
 
 /// The settings of a topic's partitions.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,6 +28,15 @@ impl Default for TopicSettings {
     fn default() -> Self {
         Self { log: Arc::default(), min_insync_replicas: 1 }
     }
+}
+
+/// The settings of a topic for tiered storage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TopicTiering {
+    /// `None` unless the topic is tiered.
+    pub tiering: Option<Tiering>,
+    /// `remote.log.delete.on.disable`.
+    pub deletes_on_disable: bool,
 }
 
 /// The sources of a broker's values: its properties file, and the metadata.
@@ -60,6 +74,15 @@ impl SettingsSource {
         InForce { own, layers: values.layers() }.settings()
     }
 
+    /// The settings in force for a topic's records in remote storage.
+    pub(crate) fn tiering(&self, image: &MetadataImage, topic: &str) -> TopicTiering {
+        // No key of a broker turns tiering on for its topics.
+        let own = image.configs.topic(topic).filter(|_| !NEVER_TIERED.contains(&topic));
+        let Some(own) = own else { return TopicTiering::default() };
+        let values = self.values(image);
+        InForce { own: Some(own.as_ref()), layers: values.layers() }.tiering()
+    }
+
     /// The broker's own values.
     #[must_use]
     pub(crate) fn values(&self, image: &MetadataImage) -> BrokerValues {
@@ -95,7 +118,7 @@ impl InForce<'_> {
             max_message_bytes: self.int("max.message.bytes"),
             max_decompressed_message_bytes: self.int("max.decompressed.message.bytes"),
             compression: self.compression(),
-            preallocate: self.text("preallocate").eq_ignore_ascii_case("true"),
+            preallocate: self.flag("preallocate"),
             timestamp_type: match self.text("message.timestamp.type").as_str() {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
@@ -111,6 +134,17 @@ impl InForce<'_> {
         TopicSettings { log: Arc::new(log), min_insync_replicas: self.int("min.insync.replicas") }
     }
 
+    fn tiering(&self) -> TopicTiering {
+        let tiering = self.flag("remote.storage.enable").then(|| Tiering {
+            local_retention_ms: self.number("local.retention.ms"),
+            local_retention_bytes: self.number("local.retention.bytes"),
+            copy_lag_ms: self.number("remote.copy.lag.ms"),
+            copy_lag_bytes: self.number("remote.copy.lag.bytes"),
+            is_copy_disabled: self.flag("remote.log.copy.disable"),
+        });
+        TopicTiering { tiering, deletes_on_disable: self.flag("remote.log.delete.on.disable") }
+    }
+
     fn text(&self, name: &str) -> String {
         let entry = topic::find(name).expect("the names above are in the table");
         resolve::topic_value(entry, self.own, self.layers).trim().to_owned()
@@ -124,6 +158,10 @@ impl InForce<'_> {
             let default = entry.key.default.and_then(|default| default.parse().ok());
             default.expect("numeric topic keys have numeric defaults")
         })
+    }
+
+    fn flag(&self, name: &str) -> bool {
+        self.text(name).eq_ignore_ascii_case("true")
     }
 
     fn number(&self, name: &str) -> i64 {
@@ -203,6 +241,29 @@ mod tests {
         assert_eq!(found.log.retention_ms, 604_800_000);
     }
 
+    #[test]
+    fn topic_and_broker_values_configure_tiering() {
+        let own = values(&[
+            ("remote.storage.enable", "TRUE"),
+            ("local.retention.ms", "1"),
+            ("remote.copy.lag.bytes", "4"),
+            ("remote.log.copy.disable", "true"),
+            ("remote.log.delete.on.disable", "true"),
+        ]);
+        let file = values(&[("log.local.retention.bytes", "2"), ("log.remote.copy.lag.ms", "3")]);
+        let layers = Layers { broker: None, cluster: None, file: &file };
+        let tiering = Some(Tiering {
+            local_retention_ms: 1,
+            local_retention_bytes: 2,
+            copy_lag_ms: 3,
+            copy_lag_bytes: 4,
+            is_copy_disabled: true,
+        });
+        let expected = TopicTiering { tiering, deletes_on_disable: true };
+        assert_eq!(InForce { own: Some(&own), layers }.tiering(), expected);
+        assert_eq!(InForce { own: None, layers }.tiering(), TopicTiering::default());
+    }
+
     /// Every key that a partition uses, with another value than its default.
     const OTHERS: [(&str, &str); 25] = [
         ("cleanup.policy", "compact"),
@@ -232,14 +293,25 @@ mod tests {
         ("segment.ms", "7"),
     ];
 
-    /// Levels that need a codec (see above), and keys of the controller, of several nodes and of share groups.
-    const ELSEWHERE: [&str; 7] = [
+    /// Levels that need a codec (see above), and keys of the controller, of several nodes, of share groups, of tiering
+    /// and of tables.
+    const ELSEWHERE: [&str; 17] = [
         "compression.gzip.level",
         "compression.lz4.level",
         "compression.zstd.level",
         "errors.deadletterqueue.group.enable",
         "follower.replication.throttled.replicas",
         "leader.replication.throttled.replicas",
+        "local.retention.bytes",
+        "local.retention.ms",
+        "ottla.iceberg.commit.interval.ms",
+        "ottla.iceberg.mode",
+        "ottla.iceberg.write.mode",
+        "remote.copy.lag.bytes",
+        "remote.copy.lag.ms",
+        "remote.log.copy.disable",
+        "remote.log.delete.on.disable",
+        "remote.storage.enable",
         "unclean.leader.election.enable",
     ];
 

@@ -8,11 +8,12 @@ use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
 use super::cleaning::{Cleaning, CleaningTurn};
-use super::counters::Counters;
+use super::counters::{Counters, Counts};
 use super::flush::{Flusher, QueuedTasks};
 use super::future::Future;
 use super::leadership::Leadership;
 use super::settings::TopicSettings;
+use super::traffic::Mark;
 use crate::cluster::Cluster;
 use crate::replica_manager::DirectorySlot;
 use crate::waiters::Waiters;
@@ -45,6 +46,8 @@ pub struct Partition {
     pub(super) policy: ArcSwap<AppendPolicy>,
     pub(super) waiters: Arc<Waiters>,
     pub(super) counters: Counters,
+    /// The counts at the last two marks, the older one first.
+    pub(super) marks: Mutex<[Mark; 2]>,
     pub(super) flusher: Flusher,
     pub(super) cluster: Arc<Cluster>,
     pub(super) slot: ArcSwap<DirectorySlot>,
@@ -63,6 +66,8 @@ pub(super) struct State {
     pub(super) lag: i64,
     /// Start of the log that outlasts a loss of power, as far as the name of the first segment does not give it.
     pub(super) checkpointed_start: i64,
+    /// `remote.log.delete.on.disable`.
+    pub(super) deletes_on_disable: bool,
 }
 
 impl Partition {
@@ -81,6 +86,7 @@ impl Partition {
             settings,
             leadership: Leadership::default(),
             lag: 0,
+            deletes_on_disable: false,
         };
         Self {
             identity,
@@ -88,6 +94,7 @@ impl Partition {
             policy,
             waiters: Arc::default(),
             counters: Counters::default(),
+            marks: Mutex::new([Mark::new(services.cluster.now(), &Counts::default()); 2]),
             flusher: services.flusher,
             cluster: services.cluster,
             slot: ArcSwap::from_pointee(services.slot),

@@ -67,6 +67,7 @@ impl ReplicaManager {
             self.discard(directory, log);
         }
         self.forget_copies(self.environment.clock.now_ms());
+        self.review_remote_duties();
     }
 
     /// Handles a log without a partition: removed if its topic was deleted since the start, else set

@@ -114,8 +114,8 @@ impl ReplicaManager {
         );
     }
 
-    /// Writes every directory's `log-start-offset-checkpoint`: the logs that start within their first
-    /// segment. Returns the directories in which it can't be written.
+    /// Writes every directory's `log-start-offset-checkpoint`: the logs that are tiered or start within
+    /// their first segment. Returns the directories in which it can't be written.
     pub fn checkpoint_log_starts(&self) -> Vec<usize> {
         let Some(_alone) = self.begin_checkpoint() else { return Vec::new() };
         let mut by_directory = self.last_checkpoints(Checkpoint::LogStarts);
@@ -208,5 +208,5 @@ impl ReplicaManager {
 
 /// The log start offset, if the first segment's name does not give it.
 pub(super) fn own_log_start(log: &Log) -> Option<i64> {
-    log.log_start_is_within_segment().then(|| log.log_start_offset())
+    log.log_start_needs_checkpoint().then(|| log.log_start_offset())
 }

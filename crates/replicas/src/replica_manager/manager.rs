@@ -250,7 +250,7 @@ impl ReplicaManager {
     }
 
     /// True once the metadata is caught up with.
-    pub(super) fn is_caught_up(&self) -> bool {
+    pub(crate) fn is_caught_up(&self) -> bool {
         self.is_caught_up.load(Ordering::Acquire)
     }
 

@@ -57,6 +57,7 @@ impl ReplicaManager {
             self.compare_leaderless(image);
         }
         self.cluster.handovers.announce(self.cluster.now());
+        self.review_remote_duties();
     }
 
     /// Tries again to create the logs that could not be created, for want of space or descriptors.
@@ -132,10 +133,15 @@ impl ReplicaManager {
             if let ReplicaState::Absent | ReplicaState::Planned | ReplicaState::Loading =
                 hosted.replica(*index)
             {
-                let settings = settings
-                    .get_or_insert_with(|| Arc::new(self.settings.topic(image, &topic.name)));
+                let (settings, tiering) = settings.get_or_insert_with(|| {
+                    let settings = Arc::new(self.settings.topic(image, &topic.name));
+                    (settings, self.settings.tiering(image, &topic.name))
+                });
                 let replica = self.host(hosted, *index, partition, settings, target);
-                // It gets its assignment before requests can find it.
+                // It gets its remote records and its assignment before requests can find it.
+                if let ReplicaState::Online(partition) = &replica {
+                    partition.set_tiering(*tiering);
+                }
                 self.assign(&replica, partition);
                 if let ReplicaState::Online(partition) = &replica {
                     self.resume_move(partition, now_ms);
@@ -145,6 +151,7 @@ impl ReplicaManager {
                 self.assign(&hosted.replica(*index), partition);
             }
         }
+        self.review_remote_duties();
     }
 
     fn give_up(&self, topic: &TopicReplicas, index: i32, now_ms: i64) {
@@ -300,7 +307,9 @@ impl ReplicaManager {
         };
         for topic in topics {
             let settings = Arc::new(self.settings.topic(image, &topic.name));
+            let tiering = self.settings.tiering(image, &topic.name);
             for partition in topic.online() {
+                partition.set_tiering(tiering);
                 partition.update_settings(Arc::clone(&settings));
             }
         }

@@ -1,8 +1,12 @@
 //! DescribeCluster.
 //!
 //! v1: endpoint type (brokers or controllers).  v2: fenced brokers on request.
+//!
+//! A client that may describe the cluster can ask for this broker's [`NodeReport`] and [`NodeActivity`].
 
+use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
+use ottla_wire::additions::{Addition as _, NodeActivity, NodeReport};
 use ottla_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use ottla_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
@@ -47,6 +51,16 @@ pub(crate) fn describe_cluster(
     };
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = context.operations_on_cluster(broker);
+    }
+    let asked = &request.unknown_tagged_fields;
+    if !asked.is_empty() && context.may_on_cluster(broker, Operation::Describe) {
+        // In the order of their tags. Their texts are short, so they can be encoded.
+        if NodeReport::is_asked_for(asked) {
+            response.unknown_tagged_fields.extend(broker.node_report().field().ok());
+        }
+        if NodeActivity::is_asked_for(asked) {
+            response.unknown_tagged_fields.extend(broker.activity.report().field().ok());
+        }
     }
     response
 }

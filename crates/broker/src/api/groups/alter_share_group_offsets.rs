@@ -14,6 +14,7 @@ use ottla_wire::messages::{
 };
 
 use super::share_group_state::{initialize, is_in_use};
+use crate::activity::Changes;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -47,6 +48,7 @@ pub(crate) async fn alter_share_group_offsets(
         add_failures(&mut response, &results);
     }
     response.responses.extend(hidden);
+    broker.activity.changed(context.requester(), Changes::of_reset_shares(&group_id, &response));
     response
 }
 

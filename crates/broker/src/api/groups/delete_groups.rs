@@ -11,6 +11,7 @@ use ottla_wire::messages::delete_groups_response::DeletableGroupResult;
 use ottla_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
 use super::share_group_state::delete;
+use crate::activity::Changes;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -34,6 +35,7 @@ pub(crate) async fn delete_groups(
             }),
         }
     }
+    broker.activity.changed(context.requester(), Changes::of_deleted_groups(&response));
     response
 }
 

@@ -7,6 +7,7 @@ use ottla_wire::messages::delete_share_group_offsets_response::DeleteShareGroupO
 use ottla_wire::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 
 use super::share_group_state::{delete, is_in_use};
+use crate::activity::Changes;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -60,6 +61,7 @@ pub(crate) async fn delete_share_group_offsets(
     topics.append(&mut response.responses);
     topics.extend(hidden);
     response.responses = topics;
+    broker.activity.changed(context.requester(), Changes::of_deleted_shares(&group_id, &response));
     response
 }
 

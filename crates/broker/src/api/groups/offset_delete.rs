@@ -13,6 +13,7 @@ use ottla_wire::messages::offset_delete_response::{
 };
 use ottla_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
+use crate::activity::Changes;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -34,6 +35,8 @@ pub(crate) async fn offset_delete(
             if response.error_code == ErrorCode::None.code() {
                 merge(&mut response, unknown);
             }
+            let changes = Changes::of_deleted_offsets(&group_id, &response);
+            broker.activity.changed(context.requester(), changes);
             response
         }
         Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),

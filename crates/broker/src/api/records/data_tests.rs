@@ -62,7 +62,7 @@ async fn put(fixture: &Fixture, topic: &str, values: &[&str]) -> i64 {
 }
 
 /// A fetch of partition 0 of topics, without a session.
-fn fetch_request(topics: &[(&str, i64)]) -> FetchRequest {
+pub(super) fn fetch_request(topics: &[(&str, i64)]) -> FetchRequest {
     let topic = |(topic, fetch_offset): &(&str, i64)| FetchTopic {
         topic: (*topic).to_owned(),
         partitions: vec![FetchPartition {
@@ -81,7 +81,7 @@ fn fetch_request(topics: &[(&str, i64)]) -> FetchRequest {
 }
 
 /// Every answered partition with its topic and records.
-fn parts(answer: &FetchAnswer) -> Vec<(String, PartitionData, Bytes)> {
+pub(super) fn parts(answer: &FetchAnswer) -> Vec<(String, PartitionData, Bytes)> {
     let mut parts = Vec::new();
     for topic in &answer.response.responses {
         for partition in &topic.partitions {
@@ -99,7 +99,7 @@ fn parts(answer: &FetchAnswer) -> Vec<(String, PartitionData, Bytes)> {
     parts
 }
 
-fn offsets(records: &[u8]) -> Vec<(i64, i64)> {
+pub(super) fn offsets(records: &[u8]) -> Vec<(i64, i64)> {
     let batches = BatchViews::new(records).map(|batch| batch.expect("a whole batch"));
     batches.map(|batch| (batch.base_offset, batch.last_offset())).collect()
 }

@@ -16,6 +16,7 @@ use ottla_wire::messages::delete_records_response::{
 };
 use ottla_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
+use crate::activity::Changes;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -75,6 +76,7 @@ pub(crate) async fn delete_records(
     if !promised.is_empty() {
         keep(broker, &promised, &mut response).await;
     }
+    broker.activity.changed(context.requester(), Changes::of_deleted_records(&response));
     response
 }
 

@@ -3,14 +3,19 @@
 //! Answers from the leader only. −1 is the end of the readable records, −2 the start, −3 the record with the
 //! largest timestamp.
 //! v2: isolation level.  v4: leader epoch.  v5: OFFSET_NOT_AVAILABLE.  v7: −3.  v8: −4, local start.
-//! v9: −5, end of the tiered part.  v11: −6, start of what is not tiered yet.
+//! v9: −5, end of the tiered part.  v10: time limit.  v11: −6, start of what is not tiered yet.
+//!
+//! A client that asks for [`Rates`] gets them with each offset.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use ottla_log::Isolation;
 use ottla_replicas::{OffsetQuery, timestamp};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
+use ottla_wire::additions::{Addition as _, Rates};
 use ottla_wire::messages::list_offsets_request::ListOffsetsPartition;
 use ottla_wire::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -30,6 +35,9 @@ struct LookupParams {
     version: i16,
     isolation: Option<Isolation>,
     only_from_leader: bool,
+    tells_rates: bool,
+    /// The request's own limit for searches in remote storage.
+    time_max: Option<Duration>,
 }
 
 /// Looks up offsets by timestamp.
@@ -47,6 +55,9 @@ pub(crate) async fn list_offsets(
         version: context.version,
         isolation: (request.replica_id == CONSUMER).then_some(isolation),
         only_from_leader: request.replica_id != DEBUGGER,
+        tells_rates: Rates::is_asked_for(&request.unknown_tagged_fields),
+        time_max: (request.timeout_ms > 0)
+            .then(|| Duration::from_millis(request.timeout_ms.unsigned_abs().into())),
     });
     let mut named: HashMap<(&str, i32), usize> = HashMap::new();
     for topic in &request.topics {
@@ -61,7 +72,7 @@ pub(crate) async fn list_offsets(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for partition in &topic.partitions {
             let index = partition.partition_index;
-            let outcome = match (&params, named.get_mut(&(topic.name.as_str(), index))) {
+            let params = match (&params, named.get_mut(&(topic.name.as_str(), index))) {
                 _ if !may_describe => Err(ErrorCode::TopicAuthorizationFailed),
                 (None, _) => Err(ErrorCode::UnknownServerError),
                 // Later mentions of a partition are not answered again.
@@ -70,26 +81,41 @@ pub(crate) async fn list_offsets(
                     *count = 0;
                     Err(ErrorCode::InvalidRequest)
                 }
-                (Some(params), Some(_)) => look_up(broker, &topic.name, partition, params),
+                (Some(params), Some(_)) => Ok(params),
             };
-            let failed = |code: ErrorCode| ListOffsetsPartitionResponse {
-                partition_index: index,
-                error_code: code.code(),
-                timestamp: -1,
-                offset: -1,
-                ..ListOffsetsPartitionResponse::default()
-            };
-            partitions.push(outcome.unwrap_or_else(failed));
+            partitions.push(answer(broker, &topic.name, partition, params));
         }
         if !partitions.is_empty() || topic.partitions.is_empty() {
-            let name = topic.name.clone();
-            topics.push(ListOffsetsTopicResponse { name, partitions, ..Default::default() });
+            // KIP-1075: searches in remote storage run side by side.
+            topics.push(async move {
+                let (name, partitions) = (topic.name.clone(), join_all(partitions).await);
+                ListOffsetsTopicResponse { name, partitions, ..Default::default() }
+            });
         }
     }
-    ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
+    ListOffsetsResponse { topics: join_all(topics).await, ..ListOffsetsResponse::default() }
 }
 
-fn look_up(
+async fn answer(
+    broker: &Broker,
+    topic: &str,
+    partition: &ListOffsetsPartition,
+    params: Result<&LookupParams, ErrorCode>,
+) -> ListOffsetsPartitionResponse {
+    let outcome = match params {
+        Ok(params) => look_up(broker, topic, partition, params).await,
+        Err(code) => Err(code),
+    };
+    outcome.unwrap_or_else(|code| ListOffsetsPartitionResponse {
+        partition_index: partition.partition_index,
+        error_code: code.code(),
+        timestamp: -1,
+        offset: -1,
+        ..ListOffsetsPartitionResponse::default()
+    })
+}
+
+async fn look_up(
     broker: &Broker,
     topic: &str,
     partition: &ListOffsetsPartition,
@@ -107,7 +133,8 @@ fn look_up(
         isolation: params.isolation,
         only_from_leader: params.only_from_leader,
     };
-    let found = hosted.offset_for(&query).map_err(|code| match code {
+    let found = hosted.offset_in_any_tier(&query, params.time_max).await;
+    let found = found.map_err(|code| match code {
         ErrorCode::OffsetNotAvailable if params.version < 5 => ErrorCode::LeaderNotAvailable,
         code => code,
     })?;
@@ -123,6 +150,9 @@ fn look_up(
         if params.version >= 4 {
             answer.leader_epoch = found.leader_epoch;
         }
+    }
+    if params.tells_rates {
+        answer.unknown_tagged_fields.extend(hosted.rates().field().ok());
     }
     Ok(answer)
 }

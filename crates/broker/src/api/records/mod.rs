@@ -22,6 +22,8 @@ mod produce_batch;
 mod produce_verify;
 mod read_replica;
 pub(crate) mod share;
+#[cfg(test)]
+mod tiered_tests;
 
 pub(crate) use delete_records::delete_records;
 pub(crate) use describe_producers::describe_producers;

@@ -29,6 +29,6 @@ pub(crate) use end_txn::end_txn;
 pub(crate) use init_producer_id::init_producer_id;
 pub(crate) use list_transactions::list_transactions;
 pub(crate) use other_coordinator::TransactionPartitions;
-pub(crate) use producer_ids::ProducerIds;
+pub(crate) use producer_ids::{ProducerIds, allocate_producer_ids};
 pub(crate) use txn_offset_commit::txn_offset_commit;
 pub(crate) use write_txn_markers::write_txn_markers;

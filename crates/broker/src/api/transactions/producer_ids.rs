@@ -27,7 +27,7 @@ impl ProducerIds {
     pub(crate) async fn next(&self, broker: &Broker) -> Result<i64, ErrorCode> {
         let mut block = self.block.lock().await;
         if block.is_empty() {
-            *block = allocate(broker).await.map_err(|code| {
+            *block = allocate_producer_ids(broker).await.map_err(|code| {
                 tracing::warn!(
                     code = code.name(),
                     "cannot get producer ids from the controller: producers try again"
@@ -39,7 +39,8 @@ impl ProducerIds {
     }
 }
 
-async fn allocate(broker: &Broker) -> Result<Range<i64>, ErrorCode> {
+/// Has the active controller commit a block of ids for this broker.
+pub(crate) async fn allocate_producer_ids(broker: &Broker) -> Result<Range<i64>, ErrorCode> {
     let broker_epoch = broker.image().broker(broker.node_id).map_or(-1, |broker| broker.epoch);
     let request = AllocateProducerIdsRequest {
         broker_id: broker.node_id,

@@ -3,10 +3,9 @@
 //! # Layout
 //! - `writer`: from records that are given up to batches that a topic has acknowledged
 //! - `topic`: the topics that may take dead letters; `letters`: their headers and batches
-//! - `originals`: the records that they copy; `produce`: the way to the topic's leader
+//! - `originals`: the records that they copy
 mod letters;
 mod originals;
-mod produce;
 mod topic;
 mod writer;
 

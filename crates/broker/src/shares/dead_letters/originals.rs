@@ -1,6 +1,7 @@
 //! The records that dead letters copy.
 
 use ottla_log::Isolation;
+use ottla_replicas::Tier;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::Record;
 
@@ -22,6 +23,7 @@ impl<'a> Originals<'a> {
     }
 
     /// The record at an offset. `None` if the log has lost it, or its batch can't be unpacked.
+    /// `OFFSET_MOVED_TO_TIERED_STORAGE` while it is awaited from there.
     pub fn get(&mut self, offset: i64) -> Result<Option<&Record>, ErrorCode> {
         if offset >= self.end {
             self.read_batch(offset)?;
@@ -35,7 +37,8 @@ impl<'a> Originals<'a> {
         // A read has one batch at the least.
         let slice = match read(self.leader, offset, Isolation::HighWatermark, 1) {
             Err(ErrorCode::OffsetOutOfRange) => None,
-            found => found?.slice,
+            Ok((_, Tier::Awaited)) => return Err(ErrorCode::OffsetMovedToTieredStorage),
+            found => found?.0.slice,
         };
         let Some(slice) = slice else { return Ok(()) };
         let Some(place) = slice.batches().next().transpose().map_err(unreadable)? else {

@@ -6,9 +6,10 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use ottla_metadata::config::DeadLetterConfig;
-use ottla_replicas::ReplicaManager;
+use ottla_replicas::{ReplicaManager, Until, Waiter};
 use ottla_share_partition::GivenUp;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::BuildError;
@@ -16,14 +17,17 @@ use ottla_world::{Clock, Random};
 
 use super::letters::{Added, Letters, Origin};
 use super::originals::Originals;
-use super::produce::{Parcel, Producer};
 use super::topic::{Destination, ENABLE, Unfit, destination};
 use crate::internal_topics::TopicCreator;
+use crate::producer::{Parcel, Producer};
 use crate::shares::ShareLeader;
 use crate::shares::retries::Retries;
 
 /// Ranges of records that are looked at for one batch.
 const RANGES_MAX: usize = 1_000;
+
+/// Longest wait for remote records before they are asked for again.
+const REMOTE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Writes the dead letters of all share partitions of a broker.
 pub(crate) struct DeadLetterWriter {
@@ -63,7 +67,7 @@ impl DeadLetterWriter {
     ) -> Self {
         Self {
             node_id,
-            producer: Producer::new(node_id, replicas),
+            producer: Producer::new(node_id, replicas, "dead letters"),
             topics,
             clock,
             random,
@@ -119,7 +123,14 @@ impl DeadLetterWriter {
     ) -> Result<Vec<GivenUp>, Failure> {
         let mut retries = Retries::default();
         loop {
+            let waiter = Waiter::for_commit();
+            let _joined = leader.partition().waiters().join(&waiter, Until::Committed(i64::MAX));
             let outcome = self.attempt(leader, given_up, config).await;
+            // The records are not lost, however long the store is away.
+            if matches!(outcome, Err(Failure::Refused(ErrorCode::OffsetMovedToTieredStorage))) {
+                let _ = tokio::time::timeout(REMOTE_WAIT_MAX, waiter.woken()).await;
+                continue;
+            }
             let may_pass = matches!(&outcome, Err(Failure::Refused(code)) if code.is_retriable());
             if !may_pass || !retries.pause(self.random.as_ref()).await {
                 return outcome;
@@ -161,7 +172,7 @@ impl DeadLetterWriter {
     }
 }
 
-/// Adds letters until the batch is full, and returns the records that have one.
+/// Adds letters until the batch is full or a remote record is not here, and returns the records that have one.
 fn fill(
     letters: &mut Letters<'_>,
     leader: &ShareLeader,
@@ -172,11 +183,15 @@ fn fill(
     let mut taken = Vec::new();
     for range in given_up {
         for offset in range.first_offset..=range.last_offset {
-            let copy = match config.copies_records {
-                true => originals.get(offset).map_err(Failure::Refused)?,
-                false => None,
+            let is_first = taken.is_empty() && offset == range.first_offset;
+            let added = match config.copies_records.then(|| originals.get(offset)) {
+                Some(Err(ErrorCode::OffsetMovedToTieredStorage)) if !is_first => Added::No,
+                copy => {
+                    let copy = copy.transpose().map_err(Failure::Refused)?.flatten();
+                    letters.add(range, offset, copy).map_err(Failure::Unbuildable)?
+                }
             };
-            match letters.add(range, offset, copy).map_err(Failure::Unbuildable)? {
+            match added {
                 Added::Whole => {}
                 Added::HeadersOnly => tracing::warn!(
                     topic = %leader.partition().topic(), partition = leader.id().1, offset,

@@ -123,6 +123,9 @@ impl ReplicaManager {
     /// Applies `cordoned.log.dirs`, `num.replica.fetchers` and the rates at which replicas are copied.
     pub fn configure(&self, values: &BrokerValues) {
         self.cluster.throttles.configure(values);
+        if let Some(remote) = &*self.cluster.remote.load() {
+            remote.configure(values);
+        }
         if let Some(fetchers) = self.fetchers.get() {
             let count = values.number("num.replica.fetchers").unwrap_or(1);
             fetchers.resize(usize::try_from(count).unwrap_or(1));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::fetch_session::TopicKey;
 use ottla_replicas::fetch_session::context::PartitionToRead;
-use ottla_replicas::{Counters, Fetch, Fetched, Partition};
+use ottla_replicas::{Counters, Fetch, Fetched, Partition, Tier};
 use ottla_wire::ErrorCode;
 
 use super::params::FetchParams;
@@ -23,6 +23,7 @@ pub(super) struct PartitionRead {
 pub(super) struct FoundRecords {
     pub partition: Arc<Partition>,
     pub fetched: Fetched,
+    pub tier: Tier,
     /// The follower that the consumer should read from instead.
     pub preferred_replica: Option<i32>,
 }
@@ -82,9 +83,10 @@ fn read_one(
         if let Some(replica) = selection.choose(broker.node_id, &followers) {
             let fetched =
                 Fetched { slice: None, offsets, aborted_transactions: None, diverging: None };
-            return Ok(FoundRecords { partition, fetched, preferred_replica: Some(replica) });
+            let (tier, preferred_replica) = (Tier::Local, Some(replica));
+            return Ok(FoundRecords { partition, fetched, tier, preferred_replica });
         }
     }
-    let fetched = partition.fetch(request, fetch)?;
-    Ok(FoundRecords { partition, fetched, preferred_replica: None })
+    let (fetched, tier) = partition.fetch_any_tier(request, fetch)?;
+    Ok(FoundRecords { partition, fetched, tier, preferred_replica: None })
 }

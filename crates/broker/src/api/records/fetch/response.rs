@@ -53,7 +53,7 @@ pub(super) fn part(
             let data = error_data(partition_index, error);
             (PartitionData { aborted_transactions: None, ..data }, None, None)
         }
-        Ok(FoundRecords { partition, fetched, preferred_replica }) => {
+        Ok(FoundRecords { partition, fetched, preferred_replica, .. }) => {
             let Fetched { slice, offsets, aborted_transactions, diverging } = fetched;
             let aborted = aborted_transactions.map(|aborted| {
                 let aborted = aborted.into_iter().map(|each| AbortedTransaction {

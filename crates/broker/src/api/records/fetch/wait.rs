@@ -1,7 +1,7 @@
 //! The wait for enough records.
 
 use ottla_log::{FileSlice, Isolation};
-use ottla_replicas::{Fetched, Registration, Until, Waiter};
+use ottla_replicas::{Fetched, Registration, Tier, Until, Waiter};
 use tokio::time::Instant;
 
 use super::params::FetchParams;
@@ -24,11 +24,13 @@ pub(super) async fn read_enough(
         let bytes = read_all(broker, listener, params, &mut readings, is_first);
         let committed = high_watermarks(&readings);
         let known = *first_high_watermarks.get_or_insert(committed);
-        let has_news = (params.sends_high_watermark && committed > known)
-            || readings.iter().any(|reading| match &reading.outcome {
-                Ok(read) => read.fetched.diverging.is_some() || read.preferred_replica.is_some(),
-                Err(_) => true,
-            });
+        let has_news = (params.sends_high_watermark && committed > known) || is_urgent(&readings);
+        if readings.iter().any(|reading| tier(reading) != Tier::Local) {
+            if awaits_remote(&readings, bytes, params) {
+                read_remote(broker, listener, params, &mut readings).await;
+            }
+            return readings;
+        }
         let Some(deadline) = params.deadline.filter(|deadline| *deadline > Instant::now()) else {
             return readings;
         };
@@ -49,6 +51,44 @@ pub(super) async fn read_enough(
             return readings;
         }
     }
+}
+
+/// Waits for remote records by `remote.fetch.max.wait.ms`, as Kafka does, and not by the request's own limit.
+async fn read_remote(
+    broker: &Broker,
+    listener: &str,
+    params: &FetchParams,
+    readings: &mut [PartitionRead],
+) {
+    let deadline = Instant::now() + broker.replicas.remote_fetch_wait_max();
+    let waiter = Waiter::for_bytes(1);
+    let _joined = join(readings, &waiter, params);
+    loop {
+        let bytes = read_all(broker, listener, params, readings, false);
+        if !awaits_remote(readings, bytes, params) || Instant::now() >= deadline {
+            return;
+        }
+        let _ = tokio::time::timeout_at(deadline, waiter.woken()).await;
+    }
+}
+
+/// True while remote records are on their way, and the response has no other reason to leave.
+fn awaits_remote(readings: &[PartitionRead], bytes: usize, params: &FetchParams) -> bool {
+    bytes < params.bytes_min.max(1)
+        && !is_urgent(readings)
+        && readings.iter().any(|reading| tier(reading) == Tier::Awaited)
+}
+
+fn tier(reading: &PartitionRead) -> Tier {
+    reading.outcome.as_ref().map_or(Tier::Local, |read| read.tier)
+}
+
+/// True when the sender has to do something else than wait.
+fn is_urgent(readings: &[PartitionRead]) -> bool {
+    readings.iter().any(|reading| match &reading.outcome {
+        Ok(read) => read.fetched.diverging.is_some() || read.preferred_replica.is_some(),
+        Err(_) => true,
+    })
 }
 
 /// Waits with a follower's fetch. Returns true if the follower should ask again, since this broker leads more partitions

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ottla_log::Isolation;
 use ottla_metadata::ResourceType;
+use ottla_replicas::fixture::remote::{Bucket, TIERED, offload};
 use ottla_replicas::{Fetch, PartitionRequest};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{ConfigRecord, MetadataRecord, ShareFetchRequest};
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 
 use super::share_fetch;
 use super::tests::{ACCEPT, RELEASE, acquired, fixture, on_connection, put, request};
-use crate::fixture::{Fixture, START_MS, append, metrics};
+use crate::fixture::{Fixture, START_MS, append, config, metrics};
 
 const REJECT: i8 = 3;
 const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
@@ -191,4 +192,30 @@ async fn a_pause_outlasts_the_last_member_of_its_group() {
     queue.epoch = 0;
     assert_eq!(queue.next(&[]).await, [(0, 0, 2)]);
     assert!(released.elapsed() >= Duration::from_millis(300));
+}
+
+#[tokio::test(start_paused = true)]
+async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() {
+    let (mut queue, bucket) = (Queue::with(&[TO_TOPIC, COPIED]).await, Bucket::default());
+    let replicas = std::sync::Arc::clone(queue.fixture.partitions());
+    bucket.attach(&replicas, &[]);
+    queue.fixture.create("dlq.a", 1, &[ENABLED]);
+    queue.fixture.apply(TIERED.map(|(name, value)| config("a", name, Some(value))));
+    (0..12).for_each(|number| put(&queue.fixture, &[&number.to_string()]));
+    assert!(offload(&replicas, &queue.fixture.partition("a", 0)).await > 4);
+    bucket.store.go_away(Duration::from_secs(5));
+    let mut delivered = Vec::new();
+    for _ in 0..12 {
+        let ranges = queue.fetch(&[], if delivered.len() < 12 { 10_000 } else { 0 }).await;
+        delivered.extend(ranges.into_iter().flat_map(|(first, last, _)| first..=last));
+    }
+    assert_eq!(delivered, (0..12).collect::<Vec<i64>>());
+    // Without the records that were read, and for longer than dead letters are tried otherwise.
+    replicas.stop_remote_storage().await;
+    bucket.attach(&replicas, &[]);
+    bucket.store.go_away(Duration::from_secs(100));
+    assert_eq!(queue.fetch(&[(0, 11, REJECT)], 0).await, []);
+    ottla_replicas::fixture::remote::until(|| queue.letters().len() == 12).await;
+    let letter = |number| format!("{number} a 0 {number} g 1 Offset rejected by client.");
+    assert_eq!(queue.letters(), (0..12).map(letter).collect::<Vec<_>>());
 }

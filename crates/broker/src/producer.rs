@@ -17,27 +17,28 @@ use crate::api::records::produce_appended::replicated;
 const TIMEOUT_MS: i32 = 20_000;
 /// Batches of one request to another broker.
 const BATCHES_MAX: usize = 16;
-const CONNECTION: &str = "dead letters";
 
 /// A batch for a partition.
 #[derive(Clone, Debug)]
-pub(super) struct Parcel {
+pub(crate) struct Parcel {
     pub topic: String,
     pub partition: i32,
     pub batch: Bytes,
 }
 
 /// Produces as the broker itself.
-pub(super) struct Producer {
+pub(crate) struct Producer {
     node_id: i32,
     replicas: Arc<ReplicaManager>,
+    /// Name of the connections to other brokers.
+    connection: &'static str,
     others: Arc<GatheredRequests<Parcels>>,
 }
 
 impl Producer {
-    pub fn new(node_id: i32, replicas: &Arc<ReplicaManager>) -> Self {
+    pub fn new(node_id: i32, replicas: &Arc<ReplicaManager>, connection: &'static str) -> Self {
         let others = GatheredRequests::new(Arc::clone(replicas));
-        Self { node_id, replicas: Arc::clone(replicas), others }
+        Self { node_id, replicas: Arc::clone(replicas), connection, others }
     }
 
     /// Returns once the batch is on all replicas that are in sync.
@@ -59,7 +60,7 @@ impl Producer {
                 replicated(partition, appended, TIMEOUT_MS).await
             }
             _ => {
-                let answer = self.others.ask((leader, CONNECTION), parcel).await;
+                let answer = self.others.ask((leader, self.connection), parcel).await;
                 answer.unwrap_or(ErrorCode::NetworkException)
             }
         };

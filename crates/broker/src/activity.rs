@@ -1,0 +1,101 @@
+//! The last changes, refusals and refused logins that came through this broker, in bounded memory.
+//!
+//! # Layout
+//! - `asked`: the words for a change, from its request; `changes`: its outcome, from the response
+//! - `events`: events of one kind, with their bounds
+
+mod asked;
+mod changes;
+mod events;
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+pub(crate) use asked::Asked;
+pub(crate) use changes::Changes;
+use events::{Events, cut};
+use ottla_security::acl::ResourceType;
+use ottla_security::sasl::Claim;
+use ottla_wire::additions::{Event, EventKind, NodeActivity};
+use ottla_world::Clock;
+use parking_lot::Mutex;
+
+use crate::authorization::{Action, Client};
+use crate::forward::Requester;
+
+/// The events of one broker.
+pub struct Activity {
+    clock: Arc<dyn Clock>,
+    begun_ms: i64,
+    /// By kind, so that a client without permissions cannot push changes out.
+    events: [Mutex<Events>; 3],
+}
+
+impl fmt::Debug for Activity {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Activity").finish_non_exhaustive()
+    }
+}
+
+impl Activity {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { begun_ms: clock.now_ms(), clock, events: Default::default() }
+    }
+
+    /// Notes the changes of a client's request, and logs those that were made.
+    pub(crate) fn changed(&self, requester: Requester<'_>, changes: Changes) {
+        let is_routine = changes.are_routine();
+        let (principal, address) = (requester.principal, requester.host.trim_start_matches('/'));
+        for event in changes.into_events() {
+            if event.kind == EventKind::Change && !is_routine {
+                let kind =
+                    ResourceType::from_code(event.resource_type).map_or("", ResourceType::title);
+                let resource = format!("{kind}:{}", event.resource);
+                let (resource, change) = (resource.as_str(), event.detail.as_str());
+                tracing::info!(resource, change, principal, address, "a client has made a change");
+            }
+            self.note(Event { principal: cut(principal), address: cut(address), ..event });
+        }
+    }
+
+    /// Notes a refusal of the authorizer.
+    pub(crate) fn refused(&self, client: Client<'_>, action: Action<'_>) {
+        self.note(Event {
+            kind: EventKind::Refusal,
+            missing_operation: Some(action.operation.code()),
+            resource_type: action.resource.code(),
+            resource: cut(action.name),
+            principal: cut(client.principal),
+            address: client.address.to_string(),
+            request: client.api.name().to_owned(),
+            ..Event::default()
+        });
+    }
+
+    /// Notes a login, or a handshake of TLS, that has failed.
+    pub fn login_refused(&self, address: IpAddr, claim: Option<&Claim>, reason: &str) {
+        let user = claim.and_then(|claim| claim.user.as_ref());
+        self.note(Event {
+            kind: EventKind::RefusedLogin,
+            principal: user.map(|user| cut(&format!("User:{user}"))).unwrap_or_default(),
+            address: address.to_string(),
+            request: claim.map(|claim| claim.mechanism.name().to_owned()).unwrap_or_default(),
+            detail: cut(reason),
+            ..Event::default()
+        });
+    }
+
+    /// All that is remembered.
+    pub(crate) fn report(&self) -> NodeActivity {
+        let mut report = NodeActivity { complete_since_ms: self.begun_ms, events: Vec::new() };
+        for events in &self.events {
+            events.lock().add_to(&mut report);
+        }
+        report
+    }
+
+    fn note(&self, event: Event) {
+        self.events[event.kind as usize].lock().add(event, self.clock.now_ms());
+    }
+}

@@ -1,0 +1,187 @@
+//! Pure. The words for the changes that a request asks for, kept until its response tells their outcome.
+//!
+//! Configurations and quotas are named by their keys alone: values may be secrets, and reading them takes another
+//! permission.
+
+use std::collections::HashMap;
+use std::fmt::Display;
+
+use ottla_security::acl::{Operation, PatternType, Permission, ResourceType};
+use ottla_wire::messages::RequestBody;
+
+use super::events::cut;
+
+/// Changes of one request that are told one by one.
+pub(super) const CHANGES_MAX: usize = 1000;
+/// Keys or partitions that are named in one change.
+const ITEMS_MAX: usize = 40;
+
+/// Words by subject: a name, or whatever else a response identifies a change by.
+#[derive(Debug, Default)]
+pub(crate) struct Asked(HashMap<String, String>);
+
+impl Asked {
+    /// The words of a request; `None` if it is only to be validated.
+    pub(crate) fn of(request: &RequestBody) -> Option<Self> {
+        let mut asked = Self::default();
+        let is_trial = match request {
+            RequestBody::CreateTopics(request) => request.validate_only,
+            RequestBody::CreatePartitions(request) => request.validate_only,
+            RequestBody::AlterConfigs(request) => request.validate_only,
+            RequestBody::IncrementalAlterConfigs(request) => request.validate_only,
+            RequestBody::AlterClientQuotas(request) => request.validate_only,
+            RequestBody::UpdateFeatures(request) => request.validate_only,
+            _ => false,
+        };
+        asked.add_topics_and_configurations(request);
+        asked.add_security(request);
+        asked.add_cluster(request);
+        (!is_trial).then_some(asked)
+    }
+
+    /// The words for a subject; empty where the request had too many.
+    pub(super) fn words(&self, subject: &str) -> &str {
+        self.0.get(&cut(subject)).map_or("", String::as_str)
+    }
+
+    fn add(&mut self, subject: &str, words: &str) {
+        self.0.insert(cut(subject), cut(words));
+    }
+
+    fn add_topics_and_configurations(&mut self, request: &RequestBody) {
+        const DELETE: i8 = 1;
+        match request {
+            RequestBody::CreatePartitions(request) => {
+                for topic in request.topics.iter().take(CHANGES_MAX) {
+                    self.add(&topic.name, &format!("up to {}", topic.count));
+                }
+            }
+            RequestBody::AlterConfigs(request) => {
+                for one in request.resources.iter().take(CHANGES_MAX) {
+                    let keys = listed(one.configs.iter().map(|config| &config.name));
+                    let subject = configuration(one.resource_type, &one.resource_name);
+                    self.add(&subject, &format!("replace all keys by [{keys}]"));
+                }
+            }
+            RequestBody::IncrementalAlterConfigs(request) => {
+                for one in request.resources.iter().take(CHANGES_MAX) {
+                    let keys = one.configs.iter();
+                    let keys =
+                        keys.map(|config| edit(&config.name, config.config_operation == DELETE));
+                    self.add(&configuration(one.resource_type, &one.resource_name), &listed(keys));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn add_security(&mut self, request: &RequestBody) {
+        match request {
+            RequestBody::CreateAcls(request) => {
+                for (index, one) in request.creations.iter().enumerate().take(CHANGES_MAX) {
+                    let codes = [
+                        one.permission_type,
+                        one.operation,
+                        one.resource_type,
+                        one.resource_pattern_type,
+                    ];
+                    self.add(
+                        &index.to_string(),
+                        &acl(codes, &one.principal, &one.resource_name, &one.host),
+                    );
+                }
+            }
+            RequestBody::AlterUserScramCredentials(request) => {
+                for deletion in request.deletions.iter().take(CHANGES_MAX) {
+                    self.add(&deletion.name, "remove a password");
+                }
+                for upsertion in request.upsertions.iter().take(CHANGES_MAX) {
+                    self.add(&upsertion.name, "set a password");
+                }
+            }
+            RequestBody::AlterClientQuotas(request) => {
+                for entry in request.entries.iter().take(CHANGES_MAX) {
+                    let parts =
+                        entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name));
+                    let keys = entry.ops.iter().map(|change| edit(&change.key, change.remove));
+                    self.add(&quota_entity(parts), &listed(keys));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds changes of replicas, nodes and features. One that is the whole request has the empty subject.
+    fn add_cluster(&mut self, request: &RequestBody) {
+        match request {
+            RequestBody::AlterPartitionReassignments(request) => {
+                let partitions = request.topics.iter().flat_map(|topic| {
+                    topic.partitions.iter().map(move |partition| (&topic.name, partition))
+                });
+                for (topic, partition) in partitions.take(CHANGES_MAX) {
+                    let words = match &partition.replicas {
+                        Some(replicas) => format!("move to brokers {}", listed(replicas.iter())),
+                        None => "cancel the move".to_owned(),
+                    };
+                    self.add(&format!("{}:{topic}", partition.partition_index), &words);
+                }
+            }
+            RequestBody::UpdateFeatures(request) => {
+                let levels = request.feature_updates.iter();
+                let levels = levels.map(|one| format!("{}={}", one.feature, one.max_version_level));
+                self.add("", &format!("set the features {}", listed(levels)));
+            }
+            RequestBody::UnregisterBroker(request) => {
+                self.add("", &format!("unregister broker {}", request.broker_id));
+            }
+            RequestBody::AddRaftVoter(request) => {
+                self.add("", &format!("add controller {}", request.voter_id));
+            }
+            RequestBody::RemoveRaftVoter(request) => {
+                self.add("", &format!("remove controller {}", request.voter_id));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The subject of a configuration.
+pub(super) fn configuration(resource_type: i8, name: &str) -> String {
+    format!("{resource_type}:{name}")
+}
+
+/// The subject of a quota, from types and names in any order.
+pub(super) fn quota_entity<'a>(
+    parts: impl Iterator<Item = (&'a String, &'a Option<String>)>,
+) -> String {
+    let mut parts: Vec<_> = parts.take(ITEMS_MAX).collect();
+    parts.sort();
+    listed(
+        parts
+            .into_iter()
+            .map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or("<default>"))),
+    )
+}
+
+/// An ACL in words, from the codes of its permission, operation, resource type and pattern type.
+pub(super) fn acl(codes: [i8; 4], principal: &str, name: &str, host: &str) -> String {
+    let [permission, operation, resource, pattern] = codes;
+    format!(
+        "{} {principal} {} on {}:{}:{name} from {host}",
+        Permission::from_code(permission).map_or("?", Permission::name),
+        Operation::from_code(operation).map_or("?", Operation::name),
+        ResourceType::from_code(resource).map_or("?", ResourceType::title),
+        PatternType::from_code(pattern).map_or("?", PatternType::name),
+    )
+}
+
+/// The first items, with commas.
+pub(super) fn listed(mut items: impl Iterator<Item = impl Display>) -> String {
+    let mut texts: Vec<_> = items.by_ref().take(ITEMS_MAX).map(|item| item.to_string()).collect();
+    texts.extend(items.next().map(|_| "and more".to_owned()));
+    texts.join(", ")
+}
+
+fn edit(key: &str, is_removed: bool) -> String {
+    format!("{} {key}", if is_removed { "remove" } else { "set" })
+}

@@ -1,0 +1,109 @@
+//! Pure. Events of one kind, the latest last. Memory is taken as they come, and the oldest give way.
+
+use std::collections::VecDeque;
+
+use ottla_wire::additions::{Event, NodeActivity};
+
+/// Events of one kind, and the bytes of their texts.
+const EVENTS_MAX: usize = 3000;
+const BYTES_MAX: usize = 512 << 10;
+/// Bytes of one text. The longest name of a topic fits.
+const TEXT_BYTES_MAX: usize = 256;
+
+/// An event is counted as a repeat of one among so many of the latest, unless that one is older than this.
+const REPEAT_EVENTS_MAX: usize = 64;
+const REPEAT_MS_MAX: i64 = 5 * 60_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Events {
+    kept: VecDeque<Event>,
+    bytes: usize,
+    /// The last time of the latest one that gave way.
+    dropped_ms: i64,
+}
+
+impl Events {
+    /// Adds an event that has neither times nor a count yet.
+    pub(super) fn add(&mut self, event: Event, now_ms: i64) {
+        let repeats = |known: &Event| {
+            now_ms.saturating_sub(known.last_ms) <= REPEAT_MS_MAX && is_same(known, &event)
+        };
+        let distance = self.kept.iter().rev().take(REPEAT_EVENTS_MAX).position(repeats);
+        let index = distance.map(|distance| self.kept.len() - 1 - distance);
+        if let Some(known) = index.and_then(|index| self.kept.remove(index)) {
+            self.kept.push_back(Event { last_ms: now_ms, count: known.count + 1, ..known });
+            return;
+        }
+        self.bytes += bytes(&event);
+        self.kept.push_back(Event { first_ms: now_ms, last_ms: now_ms, count: 1, ..event });
+        while self.kept.len() > EVENTS_MAX || self.bytes > BYTES_MAX {
+            let Some(oldest) = self.kept.pop_front() else { break };
+            self.bytes -= bytes(&oldest);
+            self.dropped_ms = oldest.last_ms;
+        }
+    }
+
+    pub(super) fn add_to(&self, report: &mut NodeActivity) {
+        report.complete_since_ms = report.complete_since_ms.max(self.dropped_ms);
+        report.events.extend(self.kept.iter().cloned());
+    }
+}
+
+/// The start of a text, as far as it is kept.
+pub(super) fn cut(text: &str) -> String {
+    match text.len() <= TEXT_BYTES_MAX {
+        true => text.to_owned(),
+        false => format!("{}{}", &text[..text.floor_char_boundary(TEXT_BYTES_MAX)], Event::CUT),
+    }
+}
+
+fn is_same(one: &Event, other: &Event) -> bool {
+    let codes = |event: &Event| (event.error_code, event.missing_operation, event.resource_type);
+    codes(one) == codes(other) && texts(one) == texts(other)
+}
+
+fn bytes(event: &Event) -> usize {
+    texts(event).iter().map(|text| text.len()).sum()
+}
+
+fn texts(event: &Event) -> [&String; 5] {
+    [&event.resource, &event.principal, &event.address, &event.request, &event.detail]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn about(resource: &str) -> Event {
+        Event { resource: cut(resource), ..Event::default() }
+    }
+
+    #[test]
+    fn repeats_are_counted_and_move_to_the_end_until_they_pause() {
+        let mut events = Events::default();
+        for (resource, at_ms) in [("a", 1), ("b", 2), ("a", 3), ("b", 3 + REPEAT_MS_MAX)] {
+            events.add(about(resource), at_ms);
+        }
+        let kept = events.kept.iter().map(|one| (one.resource.as_str(), one.count, one.first_ms));
+        assert_eq!(
+            kept.collect::<Vec<_>>(),
+            [("b", 1, 2), ("a", 2, 1), ("b", 1, 3 + REPEAT_MS_MAX)]
+        );
+    }
+
+    #[test]
+    fn the_oldest_give_way_by_number_and_by_bytes_and_the_report_says_so() {
+        for padding in [String::new(), "é".repeat(500)] {
+            let mut events = Events::default();
+            for number in 1..=4000 {
+                events.add(about(&format!("{number}{padding}")), number);
+            }
+            let mut report = NodeActivity::default();
+            events.add_to(&mut report);
+            assert_eq!(report.events.len() == EVENTS_MAX, padding.is_empty());
+            assert!(report.events.iter().map(bytes).sum::<usize>() <= BYTES_MAX);
+            assert_eq!(report.complete_since_ms + 1, report.events[0].first_ms);
+            assert_eq!(report.events[0].resource.ends_with(Event::CUT), !padding.is_empty());
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! The broker's report of itself: a point a minute from its own counters, and notes for a person.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use ottla_coordinator_runtime::metrics::Histogram;
+use ottla_metadata::config::server::ignored_keys;
+use ottla_replicas::Traffic;
+use ottla_security::quota::QuotaKey;
+use ottla_wire::ApiKey;
+use ottla_wire::additions::{Certificate, NodeReport, Point, ThrottledClient};
+
+use crate::broker::Broker;
+use crate::request::shortened;
+
+/// Interval of [`Broker::mark_traffic`]. Every second mark adds a point.
+pub const MARK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A day and two hours: the last two hours stand beside yesterday's.
+const POINTS_MAX: usize = 26 * 60;
+/// Notes of one kind in a report.
+const NOTES_MAX: usize = 50;
+/// Share of produce requests that are faster than a slow one.
+const SLOW_SHARE: f64 = 0.99;
+
+/// Looks up the certificates that the node's listeners show now.
+pub type CertificateSource = Box<dyn Fn() -> Vec<Certificate> + Send + Sync>;
+
+/// The points of a broker, and the marks from which the next one is counted.
+#[derive(Debug)]
+pub(crate) struct History {
+    /// The older one first.
+    marks: [Mark; 2],
+    is_point_due: bool,
+    points: VecDeque<Point>,
+}
+
+#[derive(Debug)]
+struct Mark {
+    /// On the monotonic clock.
+    at: Duration,
+    write_times: Histogram,
+}
+
+impl History {
+    pub(crate) fn new(now: Duration) -> Self {
+        let mark = || Mark { at: now, write_times: Histogram::default() };
+        Self { marks: [mark(), mark()], is_point_due: false, points: VecDeque::new() }
+    }
+
+    fn mark(&mut self, mark: Mark, point: Option<Point>) {
+        self.marks.swap(0, 1);
+        self.marks[1] = mark;
+        self.is_point_due = point.is_none();
+        if point.is_some() && self.points.len() == POINTS_MAX {
+            self.points.pop_front();
+        }
+        self.points.extend(point);
+    }
+}
+
+impl Broker {
+    /// Sets the marks from which rates are counted, and every second time adds a point to the history. It may wait for
+    /// a disk.
+    pub fn mark_traffic(&self, now_ms: i64) {
+        let is_point_due = self.history.lock().is_point_due;
+        let point = is_point_due.then(|| {
+            let (stored_bytes, free_bytes) = (self.stored_bytes(), self.free_bytes());
+            Point { stored_bytes, free_bytes, ..self.point(now_ms) }
+        });
+        for partition in self.replicas.all() {
+            partition.mark_traffic();
+        }
+        let write_times = self.requests.total_times(ApiKey::Produce);
+        self.history.lock().mark(Mark { at: self.monotonic(), write_times }, point);
+    }
+
+    /// The history up to now, and the notes.
+    pub(crate) fn node_report(&self) -> NodeReport {
+        let history: Vec<Point> = self.history.lock().points.iter().copied().collect();
+        let (stored_bytes, free_bytes) =
+            history.last().map_or((0, -1), |last| (last.stored_bytes, last.free_bytes));
+        let settings = self.settings();
+        let idle_keys =
+            ignored_keys(settings.values.file()).take(NOTES_MAX).map(shortened).collect();
+        NodeReport {
+            now: Point { stored_bytes, free_bytes, ..self.point(self.clock.now_ms()) },
+            history,
+            certificates: self.certificates.get().map(|source| source()).unwrap_or_default(),
+            throttled: self.throttled_clients(),
+            idle_keys,
+        }
+    }
+
+    /// Traffic since the older mark, without sizes.
+    fn point(&self, at_ms: i64) -> Point {
+        let mut traffic = Traffic::default();
+        for partition in self.replicas.all() {
+            traffic += partition.traffic();
+        }
+        let write_times = self.requests.total_times(ApiKey::Produce);
+        let history = self.history.lock();
+        let older = &history.marks[0];
+        let slow = write_times.quantile_since(&older.write_times, SLOW_SHARE);
+        Point {
+            at_ms,
+            rates: traffic.over(self.monotonic().saturating_sub(older.at)),
+            slow_write_ms: 1000.0 * slow.as_secs_f64(),
+            ..Point::default()
+        }
+    }
+
+    fn stored_bytes(&self) -> i64 {
+        let usages = self.replicas.all().into_iter().filter_map(|partition| partition.usage());
+        i64::try_from(usages.map(|usage| usage.bytes).sum::<u64>()).unwrap_or(i64::MAX)
+    }
+
+    fn free_bytes(&self) -> i64 {
+        let all = 0..self.replicas.directory_paths().count();
+        let online = all.filter(|directory| !self.replicas.is_offline(*directory));
+        let spaces = online.filter_map(|directory| self.replicas.space(directory).ok());
+        let least = spaces.map(|space| space.free_bytes).min();
+        least.map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX))
+    }
+
+    fn throttled_clients(&self) -> Vec<ThrottledClient> {
+        let mut throttled = Vec::new();
+        for (key, quota) in [
+            (QuotaKey::ProducerByteRate, &self.quotas.produced_bytes),
+            (QuotaKey::ConsumerByteRate, &self.quotas.fetched_bytes),
+            (QuotaKey::RequestPercentage, &self.quotas.request_time),
+        ] {
+            let clients = quota.report(self.monotonic()).into_iter();
+            throttled.extend(clients.filter(|client| client.delay_ms > 0).map(|client| {
+                ThrottledClient {
+                    user: shortened(&client.user),
+                    client_id: shortened(&client.client_id),
+                    quota: key.name().to_owned(),
+                    delay_ms: client.delay_ms,
+                }
+            }));
+        }
+        throttled.sort_by_key(|client| Reverse(client.delay_ms));
+        throttled.truncate(NOTES_MAX);
+        throttled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_second_mark_adds_a_point_and_the_oldest_give_way() {
+        let mut history = History::new(Duration::ZERO);
+        let marks = 2 * (POINTS_MAX as u32 + 5);
+        for number in 1..=marks {
+            let point = Point { at_ms: number.into(), ..Point::default() };
+            let point = history.is_point_due.then_some(point);
+            history.mark(
+                Mark { at: MARK_INTERVAL * number, write_times: Histogram::default() },
+                point,
+            );
+        }
+        assert_eq!(history.points.len(), POINTS_MAX);
+        assert_eq!((history.points[0].at_ms, history.points[1].at_ms), (12, 14));
+        assert_eq!(history.marks[0].at, MARK_INTERVAL * (marks - 1));
+    }
+}

@@ -1,0 +1,104 @@
+//! Deletes the objects of topics that are gone. The leader of a partition of `__remote_log_metadata` does it for the segments
+//! that are listed there, so no replica of such a topic has to outlive it.
+//!
+//! A topic that this broker's metadata lacks may be a new one. Only the active controller can say that it is gone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_remote_log::{Deleter, Error, METADATA_TOPIC, PartitionId, RemoteStorage};
+use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
+use ottla_wire::messages::{AlterPartitionRequest, RequestBody, ResponseBody};
+use ottla_wire::{ErrorCode, Uuid};
+
+use super::follow::{current, partition_count};
+use crate::api::transactions::allocate_producer_ids;
+use crate::broker::Broker;
+use crate::forward::Requester;
+
+/// A version of AlterPartition in which topics have ids.
+const ALTER_PARTITION_VERSION: i16 = 3;
+
+/// Runs until it is dropped.
+pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
+    let interval =
+        broker.values().duration("remote.log.manager.task.interval.ms").unwrap_or_default();
+    let mut deleters: BTreeMap<PartitionId, Deleter> = BTreeMap::new();
+    let mut has_warned = false;
+    loop {
+        tokio::time::sleep(interval).await;
+        let unknown = of_unknown_topics(&broker, &storage);
+        deleters.retain(|partition, _| unknown.contains(partition));
+        let new: Vec<PartitionId> =
+            unknown.into_iter().filter(|partition| !deleters.contains_key(partition)).collect();
+        let topic_ids: BTreeSet<Uuid> = new.iter().map(|partition| partition.topic_id).collect();
+        let gone = gone(&broker, topic_ids).await.unwrap_or_else(|code| {
+            tracing::debug!(code = code.name(), "cannot ask the controller for deleted topics");
+            BTreeSet::new()
+        });
+        for partition in new.into_iter().filter(|partition| gone.contains(&partition.topic_id)) {
+            deleters.insert(
+                partition.clone(),
+                Deleter::of_deleted_topic(Arc::clone(&storage), partition),
+            );
+        }
+        let mut failure = None;
+        for (partition, deleter) in &mut deleters {
+            match deleter.delete_all().await {
+                Ok(()) | Err(Error::Over) => {}
+                Err(error) => failure = Some((partition, error)),
+            }
+        }
+        if let Some((partition, error)) = failure.as_ref().filter(|_| !has_warned) {
+            tracing::warn!(%partition, %error, "cannot delete remote segments of a deleted topic yet");
+        }
+        has_warned = failure.is_some();
+    }
+}
+
+/// The partitions whose topics this broker does not know, among those that it is to look after.
+fn of_unknown_topics(broker: &Broker, storage: &RemoteStorage) -> BTreeSet<PartitionId> {
+    let Some(count) = current(broker).map(|topic| partition_count(&topic)) else {
+        return BTreeSet::new();
+    };
+    let (image, catalogue) = (broker.image(), storage.catalogue());
+    let is_led_here = |partition: &PartitionId| {
+        let listing = broker.replicas.get(METADATA_TOPIC, partition.metadata_partition(count));
+        listing.is_some_and(|listing| listing.is_leader())
+    };
+    let unknown = catalogue
+        .partitions()
+        .into_iter()
+        .filter(|partition| image.topics.by_id(partition.topic_id).is_none());
+    unknown.filter(|partition| catalogue.is_loaded(partition) && is_led_here(partition)).collect()
+}
+
+/// The topics among these that are deleted for certain. Each of them has existed before this call.
+async fn gone(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<BTreeSet<Uuid>, ErrorCode> {
+    if topic_ids.is_empty() {
+        return Ok(topic_ids);
+    }
+    // A controller that was deposed and has not noticed would answer from old metadata. It cannot commit a record, and the
+    // grant of producer ids is one without another effect.
+    allocate_producer_ids(broker).await?;
+    // No topic has this partition, so nothing changes; the error says whether the topic is known.
+    let partitions = vec![PartitionData { partition_index: -1, ..Default::default() }];
+    let topic =
+        |topic_id| TopicData { topic_id, partitions: partitions.clone(), ..Default::default() };
+    let request = AlterPartitionRequest {
+        broker_id: broker.node_id,
+        broker_epoch: broker.image().broker(broker.node_id).map_or(-1, |own| own.epoch),
+        topics: topic_ids.into_iter().map(topic).collect(),
+        ..Default::default()
+    };
+    let request = RequestBody::AlterPartition(Box::new(request));
+    let answer = broker.controller.ask(request, ALTER_PARTITION_VERSION, Requester::BROKER).await?;
+    let ResponseBody::AlterPartition(answer) = answer else {
+        return Err(ErrorCode::UnknownServerError);
+    };
+    let unknown = ErrorCode::UnknownTopicId.code();
+    let topics = answer.topics.into_iter();
+    let gone = topics
+        .filter(|topic| topic.partitions.iter().any(|partition| partition.error_code == unknown));
+    Ok(gone.map(|topic| topic.topic_id).collect())
+}

@@ -1,0 +1,222 @@
+//! Follows all partitions of `__remote_log_metadata`, with one fetch for each of their leaders.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_metadata::config::tiering;
+use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
+use ottla_remote_log::METADATA_TOPIC;
+use ottla_replicas::timestamp;
+use ottla_wire::ErrorCode;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::leader::{Found, Leader, Led};
+use super::progress::{Position, Progress};
+use super::snapshot::SnapshotFile;
+use crate::broker::Broker;
+use crate::forward::Requester;
+
+/// Interval at which the metadata is looked at for other leaders, and pause after a failed fetch.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Pause between two attempts to create the topic.
+const CREATION_PAUSE: Duration = Duration::from_secs(1);
+
+/// Time for which the topic may be missing or unreadable before the log says so, and says it again.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Runs until it is dropped.
+pub(super) async fn run(
+    broker: Arc<Broker>,
+    progress: Arc<Progress>,
+    snapshots: Arc<SnapshotFile>,
+) {
+    let mut known_id = None;
+    loop {
+        let topic = created(&broker).await;
+        if known_id.replace(topic.id) != Some(topic.id) {
+            snapshots.load(topic.id).await;
+        }
+        let mut followers = JoinSet::new();
+        for (leader, partitions) in by_leader(&topic) {
+            let (broker, progress) = (Arc::clone(&broker), Arc::clone(&progress));
+            let follower =
+                Follower { broker, progress, leader, partition_count: partition_count(&topic) };
+            followers.spawn(follower.run(partitions));
+        }
+        while current(&broker).is_some_and(|now| Arc::ptr_eq(&now, &topic)) {
+            sleep(PAUSE).await;
+        }
+        followers.shutdown().await;
+        if current(&broker).is_none_or(|now| now.id != topic.id)
+            && has_tiered_topics(&broker.image())
+        {
+            tracing::error!(
+                "{METADATA_TOPIC} was deleted: segments that are only in remote storage can't be read after the next start"
+            );
+        }
+    }
+}
+
+pub(super) fn current(broker: &Broker) -> Option<Arc<TopicImage>> {
+    broker.image().topics.by_name(METADATA_TOPIC).cloned()
+}
+
+pub(super) fn partition_count(topic: &TopicImage) -> i32 {
+    i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1)
+}
+
+/// Waits for the topic, and creates it once another one is tiered.
+async fn created(broker: &Broker) -> Arc<TopicImage> {
+    let (mut trouble, mut attempt_due) = (Trouble::default(), Instant::now());
+    // The offset of the last metadata without a tiered topic.
+    let mut untiered_at = None;
+    loop {
+        if let Some(topic) = current(broker) {
+            return topic;
+        }
+        let offset = Some(broker.image().provenance.offset);
+        if untiered_at != offset && Instant::now() >= attempt_due {
+            if has_tiered_topics(&broker.image()) {
+                broker.topics.create_missing(METADATA_TOPIC, Requester::BROKER).await;
+                attempt_due = Instant::now() + CREATION_PAUSE;
+                if trouble.has_lasted() {
+                    tracing::warn!(
+                        "cannot create {METADATA_TOPIC}, so no segment is copied to remote storage; hint: the cluster \
+                         needs as many brokers as rlmm.config.remote.log.metadata.topic.replication.factor, 3 unless set"
+                    );
+                }
+            } else {
+                untiered_at = offset;
+            }
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+fn has_tiered_topics(image: &MetadataImage) -> bool {
+    let mut configs = image.configs.iter();
+    configs.any(|(resource, own)| resource.kind == ResourceType::Topic && tiering::is_enabled(own))
+}
+
+fn by_leader(topic: &TopicImage) -> BTreeMap<i32, Vec<Led>> {
+    let mut led: BTreeMap<i32, Vec<Led>> = BTreeMap::new();
+    for (index, partition) in &topic.partitions {
+        led.entry(partition.leader)
+            .or_default()
+            .push(Led { index: *index, leader_epoch: partition.leader_epoch });
+    }
+    led
+}
+
+/// Reads the partitions of one leader.
+struct Follower {
+    broker: Arc<Broker>,
+    progress: Arc<Progress>,
+    leader: i32,
+    partition_count: i32,
+}
+
+impl Follower {
+    async fn run(self, partitions: Vec<Led>) {
+        // The partitions that are not read to their end yet, with that end once the leader has told it.
+        let mut loading: Vec<(Led, Option<i64>)> =
+            partitions.iter().map(|led| (*led, None)).collect();
+        let mut trouble = Trouble::default();
+        loop {
+            let noted = self.note_loaded(&mut loading).await;
+            let Err(code) = self.fetch(&partitions).await.and(noted) else {
+                trouble = Trouble::default();
+                continue;
+            };
+            if trouble.has_lasted() {
+                tracing::warn!(
+                    leader = self.leader,
+                    code = code.name(),
+                    "cannot read {METADATA_TOPIC}: tiered partitions wait for it"
+                );
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Reads each partition once. The error is that of the last one that failed.
+    async fn fetch(&self, partitions: &[Led]) -> Result<(), ErrorCode> {
+        let asked: Vec<(Led, Position)> =
+            partitions.iter().map(|led| (*led, self.progress.position(led.index))).collect();
+        let leader = Leader::new(&self.broker, self.leader);
+        let mut outcome = Ok(());
+        for ((led, from), found) in asked.iter().zip(leader.fetch(&asked).await) {
+            let taken = match found {
+                Ok(Found::Batches(batches)) => {
+                    self.progress.apply(led.index, batches).map_err(|_| ErrorCode::CorruptMessage)
+                }
+                Ok(Found::Diverged(position)) => self.go_on_at(*led, *from, position),
+                Err(ErrorCode::OffsetOutOfRange) => {
+                    match leader.offset(*led, timestamp::EARLIEST).await {
+                        Ok(start) => self.go_on_at(*led, *from, Position::at(start)),
+                        Err(code) => Err(code),
+                    }
+                }
+                Err(code) => Err(code),
+            };
+            outcome = taken.and(outcome);
+        }
+        outcome
+    }
+
+    fn go_on_at(&self, led: Led, from: Position, to: Position) -> Result<(), ErrorCode> {
+        if from == to {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        tracing::warn!(
+            partition = led.index,
+            from = from.offset,
+            to = to.offset,
+            "{METADATA_TOPIC} has lost the events between two offsets, and their segments may stay in the store unread; \
+             hint: its retention.ms and retention.bytes are to be -1, and its elections clean"
+        );
+        self.progress.seek(led.index, to);
+        Ok(())
+    }
+
+    /// Tells the catalogue of the partitions that are read to their ends, and keeps the others.
+    async fn note_loaded(&self, loading: &mut Vec<(Led, Option<i64>)>) -> Result<(), ErrorCode> {
+        let mut outcome = Ok(());
+        for (led, end) in loading.iter_mut().filter(|(_, end)| end.is_none()) {
+            // The high watermark in a fetch is no end: that of a new leader may be behind.
+            match Leader::new(&self.broker, self.leader).offset(*led, timestamp::LATEST).await {
+                Ok(offset) => *end = Some(offset),
+                Err(code @ ErrorCode::NetworkException) => return Err(code),
+                Err(code) => outcome = Err(code),
+            }
+        }
+        loading.retain(|(led, end)| {
+            let is_loaded = end.is_some_and(|end| self.progress.position(led.index).offset >= end);
+            if is_loaded {
+                self.progress.catalogue.mark_loaded(led.index, self.partition_count);
+            }
+            !is_loaded
+        });
+        outcome
+    }
+}
+
+/// Failures in a row.
+#[derive(Default)]
+struct Trouble {
+    since: Option<Instant>,
+}
+
+impl Trouble {
+    /// Counts one; true once in every [`PATIENCE`].
+    fn has_lasted(&mut self) -> bool {
+        let has_lasted = self.since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE;
+        if has_lasted {
+            self.since = None;
+        }
+        has_lasted
+    }
+}

@@ -1,0 +1,208 @@
+//! Requests to one leader of partitions of `__remote_log_metadata`: this broker, or another one of Ottla or Apache Kafka.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_log::{EpochEnd, Isolation};
+use ottla_remote_log::METADATA_TOPIC;
+use ottla_replicas::{Fetch, OffsetQuery, PartitionRequest, Until, Waiter};
+use ottla_wire::api::Request;
+use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use ottla_wire::messages::fetch_response::PartitionData;
+use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_wire::messages::{FetchRequest, ListOffsetsRequest};
+use ottla_wire::{ErrorCode, Records};
+
+use super::progress::Position;
+use crate::broker::Broker;
+
+/// Time for which a fetch waits for events.
+const FETCH_WAIT: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const PARTITION_BYTES_MAX: i32 = 256 << 10;
+const FETCH_BYTES_MAX: i32 = 16 << 20;
+
+/// Versions in which a new leader says that it does not know its high watermark yet.
+const LIST_OFFSETS_VERSIONS: RangeInclusive<i16> = 5..=9;
+/// The version that has both names of topics and diverging epochs.
+const FETCH_VERSIONS: RangeInclusive<i16> = 12..=12;
+
+/// A partition of the topic, in the leader epoch that this broker knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Led {
+    pub index: i32,
+    pub leader_epoch: i32,
+}
+
+/// The outcome of a fetch in one partition.
+pub(super) enum Found {
+    /// Committed batches, or none.
+    Batches(Bytes),
+    /// The leader's log lacks events that were read, from this position on.
+    Diverged(Position),
+}
+
+/// One broker, as a leader.
+#[derive(Clone, Copy)]
+pub(super) struct Leader<'a> {
+    broker: &'a Broker,
+    id: i32,
+}
+
+impl<'a> Leader<'a> {
+    pub fn new(broker: &'a Broker, id: i32) -> Self {
+        Self { broker, id }
+    }
+
+    /// The start or the committed end of a partition, by one of the special timestamps.
+    pub async fn offset(self, partition: Led, timestamp: i64) -> Result<i64, ErrorCode> {
+        if self.id == self.broker.node_id {
+            let query = OffsetQuery {
+                timestamp,
+                current_leader_epoch: Some(partition.leader_epoch),
+                isolation: Some(Isolation::HighWatermark),
+                only_from_leader: true,
+            };
+            let here = self.broker.replicas.get(METADATA_TOPIC, partition.index);
+            let found = here.ok_or(ErrorCode::NotLeaderOrFollower)?.offset_for(&query)?;
+            return found.map(|found| found.offset).ok_or(ErrorCode::OffsetNotAvailable);
+        }
+        let partitions = vec![ListOffsetsPartition {
+            partition_index: partition.index,
+            current_leader_epoch: partition.leader_epoch,
+            timestamp,
+            ..Default::default()
+        }];
+        let topic =
+            ListOffsetsTopic { name: METADATA_TOPIC.to_owned(), partitions, ..Default::default() };
+        let request =
+            ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
+        let response =
+            self.call("ends of remote metadata", &request, LIST_OFFSETS_VERSIONS).await?;
+        let found = response.topics.first().and_then(|topic| topic.partitions.first());
+        let found = found.ok_or(ErrorCode::UnknownServerError)?;
+        succeeded(found.error_code).map(|()| found.offset)
+    }
+
+    /// Reads from these positions, and waits a while if no partition has events or an error. The outcomes have the order
+    /// of `asked`.
+    pub async fn fetch(self, asked: &[(Led, Position)]) -> Vec<Result<Found, ErrorCode>> {
+        if self.id == self.broker.node_id {
+            return self.fetch_here(asked).await;
+        }
+        let response = self.call("remote metadata", &fetch_request(asked), FETCH_VERSIONS).await;
+        let outcome = |(led, _): &(Led, Position)| {
+            let response = response.as_ref().map_err(|code| *code)?;
+            succeeded(response.error_code)?;
+            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+            let answer = partitions.find(|answer| answer.partition_index == led.index);
+            found_in(answer.ok_or(ErrorCode::UnknownServerError)?)
+        };
+        asked.iter().map(outcome).collect()
+    }
+
+    async fn fetch_here(self, asked: &[(Led, Position)]) -> Vec<Result<Found, ErrorCode>> {
+        let waiter = Waiter::for_bytes(1);
+        let here =
+            asked.iter().filter_map(|(led, _)| self.broker.replicas.get(METADATA_TOPIC, led.index));
+        let _joined: Vec<_> =
+            here.map(|partition| partition.waiters().join(&waiter, Until::Bytes)).collect();
+        let read = || -> Vec<_> {
+            asked.iter().map(|(led, position)| self.read(*led, *position)).collect()
+        };
+        let found = read();
+        if !found.iter().all(|found| matches!(found, Ok(Found::Batches(bytes)) if bytes.is_empty()))
+        {
+            // A long topic leaves the thread to others between two reads.
+            tokio::task::yield_now().await;
+            return found;
+        }
+        let _ = tokio::time::timeout(FETCH_WAIT, waiter.woken()).await;
+        read()
+    }
+
+    fn read(self, led: Led, position: Position) -> Result<Found, ErrorCode> {
+        let request = PartitionRequest {
+            fetch_offset: position.offset,
+            log_start_offset: -1,
+            bytes_max: PARTITION_BYTES_MAX,
+            current_leader_epoch: Some(led.leader_epoch),
+            last_fetched_epoch: (position.last_epoch >= 0).then_some(position.last_epoch),
+        };
+        let fetch = Fetch {
+            replica: None,
+            replica_epoch: -1,
+            only_from_leader: true,
+            isolation: Isolation::HighWatermark,
+            bytes_left: usize::MAX,
+            min_one_batch: true,
+        };
+        let partition = self.broker.replicas.get(METADATA_TOPIC, led.index);
+        let fetched = partition.ok_or(ErrorCode::NotLeaderOrFollower)?.fetch(&request, &fetch)?;
+        if let Some(EpochEnd { leader_epoch, end_offset }) = fetched.diverging {
+            return Ok(Found::Diverged(Position { offset: end_offset, last_epoch: leader_epoch }));
+        }
+        let bytes =
+            fetched.slice.filter(|slice| !slice.is_empty()).map(|slice| slice.read()).transpose();
+        Ok(Found::Batches(bytes.map_err(|_| ErrorCode::KafkaStorageError)?.unwrap_or_default()))
+    }
+
+    /// Sends a request on the connection for its purpose.
+    async fn call<R: Request>(
+        self,
+        purpose: &'static str,
+        request: &R,
+        versions: RangeInclusive<i16>,
+    ) -> Result<R::Response, ErrorCode> {
+        let connections = self.broker.replicas.broker_connections().filter(|_| self.id >= 0);
+        let connections = connections.ok_or(ErrorCode::LeaderNotAvailable)?;
+        let failed = |error: &dyn std::fmt::Display| {
+            tracing::debug!(broker = self.id, %error, "a leader of {METADATA_TOPIC} does not answer");
+            ErrorCode::NetworkException
+        };
+        let connection =
+            connections.shared_for(self.id, purpose).await.map_err(|error| failed(&error))?;
+        let version = connection.newest_version::<R>(&versions).map_err(|error| failed(&error))?;
+        connection.call(request, version, ANSWER_TIMEOUT).await.map_err(|error| failed(&error))
+    }
+}
+
+fn fetch_request(asked: &[(Led, Position)]) -> FetchRequest {
+    let partitions = asked.iter().map(|(led, position)| FetchPartition {
+        partition: led.index,
+        current_leader_epoch: led.leader_epoch,
+        fetch_offset: position.offset,
+        last_fetched_epoch: position.last_epoch,
+        partition_max_bytes: PARTITION_BYTES_MAX,
+        ..Default::default()
+    });
+    let topic = METADATA_TOPIC.to_owned();
+    FetchRequest {
+        replica_id: -1,
+        max_wait_ms: FETCH_WAIT.as_millis() as i32,
+        min_bytes: 1,
+        max_bytes: FETCH_BYTES_MAX,
+        session_epoch: -1,
+        topics: vec![FetchTopic { topic, partitions: partitions.collect(), ..Default::default() }],
+        ..Default::default()
+    }
+}
+
+fn found_in(answer: &PartitionData) -> Result<Found, ErrorCode> {
+    succeeded(answer.error_code)?;
+    let end = &answer.diverging_epoch;
+    if end.end_offset >= 0 {
+        return Ok(Found::Diverged(Position { offset: end.end_offset, last_epoch: end.epoch }));
+    }
+    Ok(Found::Batches(
+        answer.records.as_ref().and_then(Records::bytes).cloned().unwrap_or_default(),
+    ))
+}
+
+fn succeeded(code: i16) -> Result<(), ErrorCode> {
+    match ErrorCode::from_code(code) {
+        ErrorCode::None => Ok(()),
+        code => Err(code),
+    }
+}

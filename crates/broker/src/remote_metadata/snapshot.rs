@@ -1,0 +1,247 @@
+//! The catalogue in a file, so that a start reads only the events since. The topic has all that the file has.
+//!
+//! The file is record batches with one event in each record. Its last record has the id of the topic as its key and the
+//! positions as its value, so a file that was cut is known.
+
+use std::error::Error;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use ottla_remote_log::{Event, METADATA_TOPIC};
+use ottla_wire::Uuid;
+use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
+use ottla_world::Disk;
+use ottla_world::disk::{read_file, replace_file};
+use parking_lot::Mutex;
+
+use super::progress::{Position, Positions, Progress, records_of};
+
+/// New events that are worth a snapshot while the broker runs.
+const NEW_EVENTS_MIN: i64 = 100_000;
+const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+const EVENTS_PER_BATCH: usize = 1_000;
+const FILE_BYTES_MAX: u64 = 16 << 30;
+
+type Failure = Box<dyn Error + Send + Sync>;
+
+/// The snapshot of one broker.
+pub(super) struct SnapshotFile {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    progress: Arc<Progress>,
+    /// Number of the topic's events that the file stands for. Held while the file is used.
+    written: Mutex<i64>,
+}
+
+impl SnapshotFile {
+    pub fn new(disk: Arc<dyn Disk>, path: PathBuf, progress: Arc<Progress>) -> Self {
+        Self { disk, path, progress, written: Mutex::new(0) }
+    }
+
+    /// Begins with the topic of this id: from the file if that is of this topic, else from nothing.
+    pub async fn load(self: &Arc<Self>, topic_id: Uuid) {
+        self.blocking(move |file, written| {
+            let found = file.read().unwrap_or_else(|error| {
+                let path = file.path.display();
+                tracing::warn!(%path, %error, "cannot use a snapshot: {METADATA_TOPIC} is read from its beginning");
+                None
+            });
+            let own = found.filter(|(positions, _)| positions.topic_id == topic_id);
+            let (positions, events) = own.unwrap_or((Positions { topic_id, ..Positions::default() }, Vec::new()));
+            *written = positions.event_count();
+            file.progress.begin(positions, &events);
+        })
+        .await;
+    }
+
+    /// Writes the file whenever many events have come. Runs until it is dropped.
+    pub async fn keep_current(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            self.write_after(NEW_EVENTS_MIN).await;
+        }
+    }
+
+    /// Writes the file if it lacks events.
+    pub async fn write_if_behind(self: &Arc<Self>) {
+        self.write_after(1).await;
+    }
+
+    async fn write_after(self: &Arc<Self>, new_events_min: i64) {
+        self.blocking(move |file, written| {
+            if file.progress.event_count() - *written < new_events_min {
+                return;
+            }
+            let (positions, events) = file.progress.snapshot();
+            let replace = |bytes: Vec<u8>| Ok(replace_file(file.disk.as_ref(), &file.path, &bytes)?);
+            match encode(&positions, &events).and_then(replace) {
+                Ok(()) => *written = positions.event_count(),
+                Err(error) => {
+                    let path = file.path.display();
+                    tracing::warn!(%path, %error, "cannot write a snapshot of {METADATA_TOPIC}: the next start takes longer");
+                }
+            }
+        })
+        .await;
+    }
+
+    async fn blocking(self: &Arc<Self>, work: impl FnOnce(&Self, &mut i64) + Send + 'static) {
+        let file = Arc::clone(self);
+        let done = tokio::task::spawn_blocking(move || work(&file, &mut file.written.lock())).await;
+        if let Some(panic) = done.err().and_then(|error| error.try_into_panic().ok()) {
+            std::panic::resume_unwind(panic);
+        }
+    }
+
+    fn read(&self) -> Result<Option<(Positions, Vec<Event>)>, Failure> {
+        match read_file(self.disk.as_ref(), &self.path, FILE_BYTES_MAX) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            bytes => decode(bytes?.into()).map(Some),
+        }
+    }
+}
+
+fn encode(positions: &Positions, events: &[Event]) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    for events in events.chunks(EVENTS_PER_BATCH) {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        for event in events {
+            batch.append(0, None, Some(&event.encode()?), &[])?;
+        }
+        bytes.extend_from_slice(&batch.build()?);
+    }
+    let mut value = Vec::new();
+    for (partition, position) in &positions.by_partition {
+        value.put_i32(*partition);
+        value.put_i64(position.offset);
+        value.put_i32(position.last_epoch);
+    }
+    let mut last = BatchBuilder::new(BatchOptions::default());
+    last.append(0, Some(positions.topic_id.as_bytes()), Some(&value), &[])?;
+    bytes.extend_from_slice(&last.build()?);
+    Ok(bytes)
+}
+
+fn decode(bytes: Bytes) -> Result<(Positions, Vec<Event>), Failure> {
+    let mut events = Vec::new();
+    for batch in Batches::new(bytes) {
+        for record in records_of(&batch?)? {
+            let mut value = record.value.unwrap_or_default();
+            let Some(key) = record.key else {
+                events.extend(Event::decode(&value)?);
+                continue;
+            };
+            let mut positions = Positions {
+                topic_id: Uuid::from_bytes(key[..].try_into()?),
+                ..Positions::default()
+            };
+            while value.has_remaining() {
+                let partition = value.try_get_i32()?;
+                let position =
+                    Position { offset: value.try_get_i64()?, last_epoch: value.try_get_i32()? };
+                positions.by_partition.insert(partition, position);
+            }
+            return Ok((positions, events));
+        }
+    }
+    Err("its end is missing".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_remote_log::{Change, PartitionId, RemoteSegment, SegmentState, Writer};
+    use ottla_world::memory::MemoryDisk;
+
+    use super::*;
+
+    const TOPIC_ID: Uuid = Uuid::from_bytes([1; 16]);
+
+    fn partition() -> PartitionId {
+        PartitionId { topic_id: Uuid::from_bytes([2; 16]), partition: 0, topic: "a".to_owned() }
+    }
+
+    /// The events of a segment up to a state.
+    fn events(number: u8, last: SegmentState, leader_epoch: i32) -> Vec<Event> {
+        use SegmentState::{CopyFinished, DeleteFinished, DeleteStarted};
+        let (segment_id, offset) = (Uuid::from_bytes([number; 16]), i64::from(number));
+        let segment = RemoteSegment {
+            id: segment_id,
+            start_offset: offset,
+            end_offset: offset,
+            max_timestamp_ms: 7,
+            leader_epochs: Vec::new(),
+            bytes: 9,
+            is_transaction_index_empty: true,
+        };
+        let states = [CopyFinished, DeleteStarted, DeleteFinished]
+            .into_iter()
+            .filter(|state| *state <= last);
+        let changes = [Change::Added(segment)]
+            .into_iter()
+            .chain(states.map(|state| Change::Updated { segment_id, state }));
+        let writer = Some(Writer { leader_epoch, spares_finished: false });
+        let event = |(timestamp_ms, change)| Event {
+            partition: partition(),
+            broker_id: 1,
+            timestamp_ms,
+            change,
+            writer,
+        };
+        (100..).zip(changes).map(event).collect()
+    }
+
+    fn append(progress: &Progress, events: &[Event]) {
+        let base_offset = progress.position(3).offset;
+        let mut batch = BatchBuilder::new(BatchOptions { base_offset, ..BatchOptions::default() });
+        batch.append(0, None, Some(b"no event"), &[]).expect("a record");
+        for event in events {
+            batch.append(0, None, Some(&event.encode().expect("an event")), &[]).expect("a record");
+        }
+        progress.apply(3, batch.build().expect("a batch").freeze()).expect("whole");
+    }
+
+    async fn started(disk: &Arc<MemoryDisk>, topic_id: Uuid) -> Arc<SnapshotFile> {
+        let file =
+            Arc::new(SnapshotFile::new(Arc::clone(disk) as _, "/snapshot".into(), Arc::default()));
+        file.load(topic_id).await;
+        file
+    }
+
+    #[tokio::test]
+    async fn catalogue_from_a_snapshot_goes_on_as_the_one_from_the_topic() {
+        use SegmentState::{CopyFinished, CopyStarted, DeleteFinished, DeleteStarted};
+        let disk = Arc::new(MemoryDisk::new(1));
+        let first = started(&disk, TOPIC_ID).await;
+        for (number, state) in (1..).zip([CopyStarted, CopyFinished, DeleteStarted, DeleteFinished])
+        {
+            append(&first.progress, &events(number, state, 5));
+        }
+        first.write_if_behind().await;
+        let second = started(&disk, TOPIC_ID).await;
+        assert_eq!(second.progress.snapshot(), first.progress.snapshot());
+        // The deletion by a deposed leader stays ignored.
+        append(&second.progress, &events(2, DeleteStarted, 4)[2..]);
+        let segments = second.progress.catalogue.segments(&partition());
+        let states: Vec<SegmentState> = segments.into_iter().map(|(_, state)| state).collect();
+        assert_eq!(states, [CopyStarted, CopyFinished, DeleteStarted]);
+        let of_another_topic = started(&disk, Uuid::from_bytes([9; 16])).await;
+        assert!(of_another_topic.progress.catalogue.partitions().is_empty());
+    }
+
+    #[test]
+    fn snapshot_that_is_cut_or_damaged_is_refused() {
+        let positions =
+            Positions { topic_id: TOPIC_ID, by_partition: [(3, Position::at(2))].into() };
+        let bytes = encode(&positions, &events(1, SegmentState::CopyFinished, 0)).expect("encoded");
+        assert!(decode(bytes.clone().into()).is_ok());
+        for length in 0..bytes.len() {
+            assert!(decode(Bytes::copy_from_slice(&bytes[..length])).is_err(), "{length}");
+        }
+        let mut damaged = bytes;
+        damaged[100] ^= 1;
+        assert!(decode(damaged.into()).is_err());
+    }
+}

@@ -1,0 +1,122 @@
+//! Creation of `__remote_log_metadata`, appends, and waits for its end.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use ottla_remote_log::{Event, METADATA_TOPIC, MetadataError, MetadataLog, PartitionId};
+use ottla_replicas::timestamp;
+use ottla_wire::records::{BatchBuilder, BatchOptions};
+use ottla_wire::{ErrorCode, Uuid};
+use tokio::time::Instant;
+
+use super::leader::{Leader, Led};
+use super::progress::Progress;
+use crate::broker::Broker;
+use crate::forward::Requester;
+use crate::producer::{Parcel, Producer};
+
+/// Time for which a request is tried again, as long as an election may take. Rounds try again later.
+const RETRY_TIME: Duration = Duration::from_secs(30);
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+const CONNECTION: &str = "events of remote segments";
+
+/// The size with which the topic is created.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MetadataTopicShape {
+    pub partitions: i32,
+    /// `None`: as for the offsets topic.
+    pub replication: Option<i16>,
+    /// `None`: as for transactions.
+    pub min_isr: Option<i32>,
+}
+
+/// The topic as rounds use it.
+pub(super) struct MetadataTopic {
+    /// The broker's partitions own this value.
+    broker: Weak<Broker>,
+    producer: Producer,
+    progress: Arc<Progress>,
+}
+
+/// The partition of the topic that has the events of one tiered partition.
+struct Place {
+    topic_id: Uuid,
+    leader: i32,
+    partition: Led,
+}
+
+#[async_trait]
+impl MetadataLog for MetadataTopic {
+    async fn append(&self, event: &Event) -> Result<(), MetadataError> {
+        let batch = batch_of(event).map_err(|error| MetadataError(error.to_string()))?;
+        // An event that is appended twice has its effect once.
+        retried(|| self.send(event, &batch)).await?;
+        self.catch_up(&event.partition).await
+    }
+
+    async fn catch_up(&self, partition: &PartitionId) -> Result<(), MetadataError> {
+        let (place, end) = retried(|| self.end(partition)).await?;
+        self.progress.reached(place.topic_id, place.partition.index, end).await;
+        Ok(())
+    }
+}
+
+impl MetadataTopic {
+    pub fn new(broker: &Arc<Broker>, progress: Arc<Progress>) -> Self {
+        let producer = Producer::new(broker.node_id, &broker.replicas, CONNECTION);
+        Self { broker: Arc::downgrade(broker), producer, progress }
+    }
+
+    async fn send(&self, event: &Event, batch: &Bytes) -> Result<(), ErrorCode> {
+        let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
+        let place = place_of(&broker, &event.partition).await?;
+        let (topic, partition) = (METADATA_TOPIC.to_owned(), place.partition.index);
+        let parcel = Parcel { topic, partition, batch: batch.clone() };
+        self.producer.send(place.leader, parcel, broker.clock.now_ms()).await
+    }
+
+    /// The offset behind the committed events of a partition.
+    async fn end(&self, partition: &PartitionId) -> Result<(Place, i64), ErrorCode> {
+        let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
+        let place = place_of(&broker, partition).await?;
+        let end =
+            Leader::new(&broker, place.leader).offset(place.partition, timestamp::LATEST).await?;
+        Ok((place, end))
+    }
+}
+
+async fn place_of(broker: &Broker, partition: &PartitionId) -> Result<Place, ErrorCode> {
+    broker.topics.create_missing(METADATA_TOPIC, Requester::BROKER).await;
+    let image = broker.image();
+    let topic = image.topics.by_name(METADATA_TOPIC).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let index = partition.metadata_partition(super::follow::partition_count(topic));
+    let found = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition = Led { index, leader_epoch: found.leader_epoch };
+    Ok(Place { topic_id: topic.id, leader: found.leader, partition })
+}
+
+fn batch_of(event: &Event) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(event.timestamp_ms, None, Some(&event.encode()?), &[])?;
+    Ok(builder.build()?.freeze())
+}
+
+async fn retried<T, F>(attempt: impl Fn() -> F) -> Result<T, MetadataError>
+where
+    F: Future<Output = Result<T, ErrorCode>>,
+{
+    let (deadline, mut pause) = (Instant::now() + RETRY_TIME, FIRST_PAUSE);
+    loop {
+        match attempt().await {
+            Ok(done) => return Ok(done),
+            Err(code) if code.is_retriable() && Instant::now() < deadline => {}
+            Err(code) => return Err(MetadataError(format!("{}: {}", code.name(), code.message()))),
+        }
+        tokio::time::sleep(pause).await;
+        pause = PAUSE_MAX.min(pause * 2);
+    }
+}

@@ -1,0 +1,15 @@
+//! Object storage of a node.
+//!
+//! # Layout
+//! - `store`: the place of the store, by Ottla's keys or those of Aiven's plug-in; `plug_in`: the keys of Kafka's plug-ins
+//! - `prefixed`: a store whose keys begin with a text
+//! - `tiering`: tiered storage of a broker: the checks before its start, its start and its stop
+mod plug_in;
+mod prefixed;
+mod store;
+mod tiering;
+
+pub use store::store_settings;
+
+pub(crate) use store::store_url;
+pub(crate) use tiering::{RunningTiering, Tiering, refuse_tiered_topics};

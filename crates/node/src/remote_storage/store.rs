@@ -1,0 +1,185 @@
+//! The place of a node's store, by Ottla's own keys or else by those of Aiven's plug-in for Kafka.
+
+use std::sync::Arc;
+
+use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::tiering::{STORAGE_PREFIX, STORE_URL};
+use ottla_object_store::{Credentials, Environment, ObjectStore, Secret, StoreSettings};
+
+use super::plug_in::PlugInKeys;
+use super::prefixed::Prefixed;
+use crate::error::StartError;
+
+const OWN_ENDPOINT: &str = "ottla.remote.storage.endpoint";
+const OWN_REGION: &str = "ottla.remote.storage.region";
+
+const BACKEND: &str = "storage.backend.class";
+const BUCKET: &str = "storage.s3.bucket.name";
+const ROOT: &str = "storage.root";
+const KEY_PREFIX: &str = "key.prefix";
+const ENDPOINT: &str = "storage.s3.endpoint.url";
+const REGION: &str = "storage.s3.region";
+const PATH_STYLE: &str = "storage.s3.path.style.access.enabled";
+const KEY_ID: &str = "storage.aws.access.key.id";
+const SECRET: &str = "storage.aws.secret.access.key";
+const SESSION_TOKEN: &str = "storage.aws.session.token";
+const ENCRYPTION: &str = "encryption.enabled";
+const FORMAT: &str = "segment.format";
+
+/// The store that a node's configuration and the variables of its process name; `None` if they name none.
+///
+/// # Errors
+/// A key of Aiven's plug-in is wrong, or asks for something that Ottla does not do.
+pub fn store_settings(config: &ServerConfig) -> Result<Option<StoreSettings>, StartError> {
+    settings_in(config, Environment::new(std::env::vars_os())).map_err(unusable)
+}
+
+/// The store of tiered segments.
+pub(super) fn segment_store(
+    config: &ServerConfig,
+) -> Result<Option<Arc<dyn ObjectStore>>, StartError> {
+    let Some(settings) = store_settings(config)? else { return Ok(None) };
+    let store = settings.open().map_err(unusable)?;
+    Ok(Some(match name_prefix(config) {
+        "" => store,
+        prefix => Arc::new(Prefixed { store, prefix: prefix.to_owned() }),
+    }))
+}
+
+/// The keys of the plug-in that are set in vain.
+pub(super) fn idle_keys(config: &ServerConfig) -> Vec<&str> {
+    let mut read = vec![PATH_STYLE, KEY_ID, SECRET, SESSION_TOKEN, ENCRYPTION, FORMAT];
+    for (own_key, others) in [
+        (STORE_URL, &[BACKEND, BUCKET, ROOT, KEY_PREFIX][..]),
+        (OWN_ENDPOINT, &[ENDPOINT]),
+        (OWN_REGION, &[REGION]),
+    ] {
+        if own(config, own_key).is_none() {
+            read.extend(others);
+        }
+    }
+    PlugInKeys::new(config, STORAGE_PREFIX).others(&read)
+}
+
+fn unusable(reason: String) -> StartError {
+    StartError::new("cannot use remote storage", reason)
+}
+
+fn settings_in(
+    config: &ServerConfig,
+    environment: Environment,
+) -> Result<Option<StoreSettings>, String> {
+    let Some(url) = store_url(config) else { return Ok(None) };
+    let keys = PlugInKeys::new(config, STORAGE_PREFIX);
+    if keys.parsed(ENCRYPTION)? == Some(true) {
+        return Err(format!(
+            "{}=true is not served: Ottla neither encrypts segments nor reads encrypted ones",
+            keys.full_name(ENCRYPTION)
+        ));
+    }
+    if let Some(format) = keys.text(FORMAT).filter(|format| !format.eq_ignore_ascii_case("kafka")) {
+        return Err(format!(
+            "{}={format} is not served: remote segments have Kafka's format, and ottla.iceberg.mode makes tables",
+            keys.full_name(FORMAT)
+        ));
+    }
+    let either =
+        |own_key, other| own(config, own_key).or_else(|| keys.text(other)).map(str::to_owned);
+    let mut settings = StoreSettings::new(&url, environment);
+    settings.endpoint = either(OWN_ENDPOINT, ENDPOINT);
+    settings.region = either(OWN_REGION, REGION);
+    settings.is_bucket_in_host = keys.parsed(PATH_STYLE)? == Some(false);
+    settings.credentials = credentials(keys)?;
+    Ok(Some(settings))
+}
+
+/// The URL of the store. Of the plug-in's key prefix it has the folders.
+pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
+    if let Some(url) = own(config, STORE_URL) {
+        return Some(url.to_owned());
+    }
+    let keys = PlugInKeys::new(config, STORAGE_PREFIX);
+    let place = match keys.text(BACKEND).and_then(|class| class.rsplit('.').next()) {
+        Some("FileSystemStorage") => format!("file://{}", keys.text(ROOT)?.trim_end_matches('/')),
+        Some("S3Storage") | None => format!("s3://{}", keys.text(BUCKET)?),
+        Some(_) => return None,
+    };
+    Some(match keys.text(KEY_PREFIX).and_then(|prefix| prefix.rsplit_once('/')) {
+        Some((folders, _)) => format!("{place}/{folders}"),
+        None => place,
+    })
+}
+
+/// The rest of the plug-in's key prefix, behind its folders.
+fn name_prefix(config: &ServerConfig) -> &str {
+    let prefix = PlugInKeys::new(config, STORAGE_PREFIX).text(KEY_PREFIX);
+    let prefix = prefix.filter(|_| own(config, STORE_URL).is_none());
+    prefix.and_then(|prefix| prefix.rsplit('/').next()).unwrap_or_default()
+}
+
+fn own<'a>(config: &'a ServerConfig, key: &str) -> Option<&'a str> {
+    config.text(key).filter(|value| !value.is_empty())
+}
+
+fn credentials(keys: PlugInKeys<'_>) -> Result<Option<Credentials>, String> {
+    let secret = |name| keys.text(name).map(|text| Secret(text.to_owned()));
+    match (keys.text(KEY_ID), secret(SECRET)) {
+        (Some(key_id), Some(key)) => Ok(Some(Credentials {
+            key_id: key_id.to_owned(),
+            secret: key,
+            session_token: secret(SESSION_TOKEN),
+        })),
+        (None, None) => Ok(None),
+        _ => Err(format!(
+            "{} and {} are set together",
+            keys.full_name(KEY_ID),
+            keys.full_name(SECRET)
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_metadata::config::properties::parse;
+
+    use super::*;
+
+    const S3: &str = "rsm.config.storage.s3.bucket.name=b\n";
+
+    fn config(file: &str) -> ServerConfig {
+        let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
+        assert_eq!(notices, []);
+        config
+    }
+
+    #[test]
+    fn keys_of_the_plug_in_name_the_objects_that_it_would() {
+        for (file, expected) in [
+            (S3.to_owned(), Some(("s3://b", ""))),
+            (format!("{S3}rsm.config.key.prefix=a/b/"), Some(("s3://b/a/b", ""))),
+            (format!("{S3}rsm.config.key.prefix=a/b-"), Some(("s3://b/a", "b-"))),
+            (format!("{S3}rsm.config.key.prefix=a\n{STORE_URL}=s3://c"), Some(("s3://c", ""))),
+            (format!("{STORAGE_PREFIX}=x.\nx.storage.s3.bucket.name=d"), Some(("s3://d", ""))),
+            (format!("{S3}rsm.config.storage.backend.class=a.GcsStorage"), None),
+            (String::new(), None),
+        ] {
+            let config = config(&file);
+            let url = store_url(&config);
+            assert_eq!(url.as_deref().map(|url| (url, name_prefix(&config))), expected, "{file}");
+        }
+    }
+
+    #[test]
+    fn own_keys_go_before_those_of_the_plug_in() {
+        let config = config(&format!(
+            "{S3}rsm.config.{REGION}=north\n{OWN_REGION}=south\nrsm.config.{ENDPOINT}=http://127.0.0.1:1\n\
+             rsm.config.{PATH_STYLE}=false\nrsm.config.chunk.size=1"
+        ));
+        let settings =
+            settings_in(&config, Environment::default()).expect("valid").expect("a store");
+        assert_eq!(settings.effective_region(), "south");
+        assert_eq!(settings.effective_endpoint(), Some("http://127.0.0.1:1"));
+        assert!(settings.is_bucket_in_host);
+        assert_eq!(idle_keys(&config), ["rsm.config.chunk.size", "rsm.config.storage.s3.region"]);
+    }
+}

@@ -1,0 +1,184 @@
+//! Tiered storage of a broker: the checks before its start, its start and its stop.
+
+use std::num::NonZeroU16;
+use std::path::Path;
+use std::sync::Arc;
+
+use ottla_broker::{Broker, MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
+use ottla_metadata::config::tiering::{
+    METADATA_PREFIX, Retention, STORE_URL, SYSTEM_ENABLE, is_enabled,
+};
+use ottla_metadata::config::{Layers, ServerConfig, broker, resolve, topic};
+use ottla_metadata::{MetadataImage, ResourceType};
+use ottla_object_store::ObjectStore;
+use ottla_replicas::{RemoteStorageParts, ReplicaManager};
+
+use super::plug_in::PlugInKeys;
+use super::store::{idle_keys, segment_store};
+use crate::error::StartError;
+use crate::node::Environment;
+
+const METADATA_MANAGER: &str = "remote.log.metadata.manager.class.name";
+const PARTITIONS: &str = "remote.log.metadata.topic.num.partitions";
+const REPLICATION: &str = "remote.log.metadata.topic.replication.factor";
+const MIN_ISR: &str = "remote.log.metadata.topic.min.isr";
+const RETENTION: &str = "remote.log.metadata.topic.retention.ms";
+
+/// Kafka's number of partitions of `__remote_log_metadata`.
+const PARTITIONS_DEFAULT: i32 = 50;
+
+/// Name of the snapshot of that topic, in the metadata directory.
+const SNAPSHOT_FILE: &str = "ottla-remote-log-metadata";
+
+/// Tiered storage as a broker's configuration asks for it.
+pub(crate) struct Tiering {
+    store: Arc<dyn ObjectStore>,
+    shape: MetadataTopicShape,
+}
+
+/// Tiered storage that runs.
+pub(crate) struct RunningTiering {
+    partitions: Arc<ReplicaManager>,
+    metadata: RemoteMetadata,
+}
+
+impl Tiering {
+    /// Reads and checks the configuration; `None` where tiering is off. No request is sent.
+    ///
+    /// # Errors
+    /// The configuration names no store, or is wrong.
+    pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
+        warn_of_idle_keys(config);
+        if !config.flag(SYSTEM_ENABLE) {
+            return Ok(None);
+        }
+        let Some(store) = segment_store(config)? else {
+            let hint = format!("set {STORE_URL} to s3://BUCKET/PREFIX or file:///FOLDER");
+            return Err(
+                refused(format!("{SYSTEM_ENABLE}=true, and {STORE_URL} is not set")).hint(hint)
+            );
+        };
+        let built_in = broker::find(METADATA_MANAGER).and_then(|entry| entry.key.default);
+        if let Some(class) = config.text(METADATA_MANAGER).filter(|class| Some(*class) != built_in)
+        {
+            return Err(refused(format!(
+                "{METADATA_MANAGER}={class} is a Java class, which Ottla can't load; the segments that it lists would be lost"
+            )));
+        }
+        let layers = Layers { broker: None, cluster: None, file: config.values() };
+        let in_force = |name: &str| {
+            resolve::topic_value(topic::find(name).expect("a key of topics"), None, layers)
+        };
+        for unit in ["bytes", "ms"] {
+            Retention::of(unit, "log.", in_force).check_local().map_err(refused)?;
+        }
+        Ok(Some(Self { store, shape: shape(config).map_err(refused)? }))
+    }
+
+    /// Starts to follow the list of remote segments, and the work on tiered partitions.
+    pub(crate) fn start(
+        self,
+        broker: &Arc<Broker>,
+        environment: &Environment,
+        metadata_directory: &Path,
+    ) -> RunningTiering {
+        tracing::info!(store = self.store.url(""), "tiered storage is on");
+        let parts = RemoteMetadataParts {
+            shape: self.shape,
+            disk: Arc::clone(&environment.disk),
+            snapshot_file: metadata_directory.join(SNAPSHOT_FILE),
+        };
+        let mut metadata = RemoteMetadata::start(broker, parts);
+        let parts = RemoteStorageParts {
+            store: self.store,
+            catalogue: metadata.catalogue(),
+            metadata: metadata.log(),
+        };
+        let storage = broker.replicas.start_remote_storage(parts, &broker.values());
+        metadata.delete_for_deleted_topics(storage);
+        RunningTiering { partitions: Arc::clone(&broker.replicas), metadata }
+    }
+}
+
+impl RunningTiering {
+    /// Ends copies and deletions under way. The next leader of their partitions finishes or removes them.
+    pub(crate) async fn stop(self) {
+        self.partitions.stop_remote_storage().await;
+        self.metadata.stop().await;
+    }
+}
+
+/// Keeps a broker without tiering from serving tiered topics: it would take the start of its disk for that of the log.
+///
+/// # Errors
+/// A topic is tiered.
+pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartError> {
+    let mut configs = image.configs.iter();
+    let tiered =
+        configs.find(|(resource, own)| resource.kind == ResourceType::Topic && is_enabled(own));
+    let Some((topic, _)) = tiered else { return Ok(()) };
+    let detail = "You have to delete all topics with the property remote.storage.enable=true before disabling tiered storage \
+                  cluster-wide";
+    Err(StartError::new(format!("cannot serve the tiered topic {}", topic.name), detail)
+        .hint(format!("start with {SYSTEM_ENABLE}=true and {STORE_URL}")))
+}
+
+fn refused(detail: impl std::fmt::Display) -> StartError {
+    StartError::new("cannot start tiered storage", detail)
+}
+
+fn shape(config: &ServerConfig) -> Result<MetadataTopicShape, String> {
+    let keys = PlugInKeys::new(config, METADATA_PREFIX);
+    let count = |name| Ok::<_, String>(keys.parsed::<NonZeroU16>(name)?.map(NonZeroU16::get));
+    Ok(MetadataTopicShape {
+        partitions: count(PARTITIONS)?.map_or(PARTITIONS_DEFAULT, i32::from),
+        replication: count(REPLICATION)?.map(|count| i16::try_from(count).unwrap_or(i16::MAX)),
+        min_isr: count(MIN_ISR)?.map(i32::from),
+    })
+}
+
+fn warn_of_idle_keys(config: &ServerConfig) {
+    let keys = PlugInKeys::new(config, METADATA_PREFIX);
+    let mut read = vec![PARTITIONS, REPLICATION, MIN_ISR];
+    // An event is needed for as long as its segment is there, so the topic keeps all of them.
+    read.extend((keys.text(RETENTION) == Some("-1")).then_some(RETENTION));
+    let names = [idle_keys(config), keys.others(&read)].concat();
+    if !names.is_empty() {
+        tracing::warn!(
+            "these keys of plug-ins for tiered storage have no effect in Ottla: {}",
+            names.join(", ")
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_metadata::config::properties::parse;
+
+    use super::*;
+
+    #[test]
+    fn configurations_that_would_lose_records_or_protection_are_refused() {
+        for (line, expected) in [
+            ("", None),
+            ("ottla.remote.storage.url=", Some("ottla.remote.storage.url is not set")),
+            ("ottla.remote.storage.url=gs://a", Some("s3://BUCKET/PREFIX")),
+            ("rsm.config.encryption.enabled=TRUE", Some("neither encrypts")),
+            ("rsm.config.segment.format=iceberg", Some("Kafka's format")),
+            ("rsm.config.storage.aws.access.key.id=a", Some("are set together")),
+            ("remote.log.metadata.manager.class.name=com.example.Table", Some("would be lost")),
+            ("log.local.retention.ms=-1", Some("Value must not be -1")),
+            ("rlmm.config.remote.log.metadata.topic.num.partitions=0", Some("Invalid value 0")),
+        ] {
+            let file = format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///store\n{line}");
+            let (config, _) = ServerConfig::new(parse(&file)).expect("valid");
+            match (Tiering::of(&config).err(), expected) {
+                (None, None) => {}
+                (Some(error), Some(words)) => {
+                    assert!(error.detail.contains(words), "{line}: {error}")
+                }
+                (found, _) => panic!("{line}: {found:?}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! A follower whose next records are in remote storage only begins anew after a remote segment.
+//!
+//! That is a task of its own: the fetcher's other partitions do not wait for the store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_remote_log::{Error, LeaderStart, LockedLog};
+use tokio::time::{Instant, sleep};
+
+use super::followed::{Followed, FollowedPartition};
+use super::manager::Shared;
+use super::questions::Questions;
+use crate::partition::{ReplicaLog, timestamp};
+use crate::remote::RemoteLogManager;
+
+/// Pause before the second try. Each later one is twice as long.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+/// Longest pause between two tries.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// The start of one follower from the store.
+pub(super) struct StartFromStore {
+    pub remote: Arc<RemoteLogManager>,
+    pub shared: Arc<Shared>,
+    pub leader: i32,
+    pub followed: FollowedPartition,
+    /// The end of the log, from which the leader has refused a fetch.
+    pub log_end: i64,
+}
+
+impl StartFromStore {
+    /// Takes the partition out of its fetcher's requests until the log has begun anew, or has no need to any more.
+    pub fn spawn(self, fetcher: Arc<Followed>) {
+        let FollowedPartition { partition, leader_epoch, .. } = &self.followed;
+        let (id, leader_epoch) = ((partition.topic_id(), partition.index()), *leader_epoch);
+        fetcher.wait_for_metadata(id, leader_epoch);
+        Arc::clone(&self.remote).spawn(async move {
+            self.run().await;
+            fetcher.resume(id, leader_epoch, Instant::now() + self.shared.config.backoff);
+        });
+    }
+
+    /// True for an empty log that is to copy only the records that are not remote (KIP-1023).
+    pub fn skips_copied(&self) -> bool {
+        self.remote.config.load().starts_at_last_tiered
+            && self.log().with_log(|log| log.tiering().is_some() && log.size() == 0) == Some(true)
+    }
+
+    async fn run(&self) {
+        let (log, mut pause) = (self.log(), PAUSE_MIN);
+        let (topic, partition) = (log.partition.topic(), log.partition.index());
+        while log.with_log(|log| log.tiering().is_some()) == Some(true) {
+            let outcome = self.remote.starts.run(self.attempt(&log)).await;
+            let failure = outcome.err().filter(|error| !matches!(error, Error::Over));
+            self.remote.accounts.add(topic, |counts| {
+                counts.start_requests += 1;
+                counts.start_errors += u64::from(failure.is_some());
+            });
+            let Some(failure) = failure else { return };
+            log.report(&failure);
+            if pause == PAUSE_MIN {
+                let error = &failure as &dyn std::error::Error;
+                tracing::warn!(%topic, partition, error, "a follower cannot begin from remote storage, will retry");
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    async fn attempt(&self, log: &ReplicaLog) -> Result<(), Error> {
+        let connection = self.shared.connections.shared_for(self.leader, "remote storage").await;
+        let connection = connection.map_err(|error| Error::Leader(error.to_string()))?;
+        let leader =
+            Questions { shared: &self.shared, connection: &connection, followed: &self.followed };
+        let log_start = leader.offset(timestamp::EARLIEST).await.map_err(Error::Leader)?;
+        let mut fetch_from =
+            leader.offset(timestamp::EARLIEST_LOCAL).await.map_err(Error::Leader)?;
+        if self.skips_copied() {
+            // Leaders before Kafka 4.2 refuse the question, and a new one does not know yet.
+            let pending = leader.offset(timestamp::EARLIEST_PENDING_UPLOAD).await;
+            fetch_from = fetch_from.max(pending.unwrap_or(-1));
+        }
+        let (id, start) = (log.partition.remote_id(), LeaderStart { log_start, fetch_from });
+        let epoch_end = |leader_epoch| leader.epoch_end(leader_epoch);
+        self.remote.storage.start_from_store(&id, log, start, epoch_end).await.map(drop)
+    }
+
+    fn log(&self) -> ReplicaLog {
+        let FollowedPartition { partition, leader_epoch, .. } = &self.followed;
+        ReplicaLog { log_end: Some(self.log_end), ..ReplicaLog::in_epoch(partition, *leader_epoch) }
+    }
+}

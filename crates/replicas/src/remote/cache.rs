@@ -1,0 +1,237 @@
+//! Remote reads that are under way, and their records until they are fetched.
+//!
+//! A read is never given up with the fetch that began it: a store that is slower than `remote.fetch.max.wait.ms` would
+//! serve no record at all. Reads ahead grow, and take only room that no consumer needs.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_log::ReadOptions;
+use tokio::time::Instant;
+
+use super::chunk::{Chunk, Part};
+use crate::cluster::PartitionId;
+
+/// Memory for all chunks, with that of reads under way. A first batch may exceed its read. Half is open to reads ahead.
+const CACHE_BYTES_MAX: usize = 128 << 20;
+/// Size of the read that a fetch begins.
+const FIRST_BYTES: usize = 1 << 20;
+/// Size of the largest read ahead.
+const AHEAD_BYTES_MAX: usize = 8 << 20;
+/// Memory that a chunk counts for at least, which bounds their number.
+const CHUNK_BYTES_MIN: usize = 64 << 10;
+/// Time for which a chunk is kept for the fetch that has asked for it, however full the cache is.
+const RESERVED: Duration = Duration::from_secs(10);
+/// Time after which a chunk that is not used is dropped.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// The origin of a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Source {
+    pub partition: PartitionId,
+    /// An unclean election changes the records of an offset.
+    pub leader_epoch: i32,
+    /// True for `read_committed`.
+    pub has_aborted: bool,
+}
+
+/// A read that the cache has made room for. It has to be ended by [`Cache::finish`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Read {
+    pub source: Source,
+    pub offset: i64,
+    pub bytes_max: usize,
+}
+
+/// The reads that may be under way at one time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub reads_max: usize,
+    /// No read ahead begins while there are so many.
+    pub reads_ahead_max: usize,
+    /// First offset that is read from the disk.
+    pub local_start: i64,
+}
+
+/// The reason to keep a chunk, the weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    /// It was fetched to its end. Another consumer may follow.
+    Over,
+    /// It was read ahead, or fetched in part.
+    Likely,
+    /// A fetch has asked for it, and has got nothing yet.
+    Certain,
+}
+
+#[derive(Debug)]
+struct Entry {
+    /// `None` while it is read.
+    chunk: Option<Chunk>,
+    bytes_max: usize,
+    need: Need,
+    used_at: Instant,
+}
+
+impl Entry {
+    fn bytes(&self) -> usize {
+        self.chunk.as_ref().map_or(self.bytes_max, Chunk::bytes).max(CHUNK_BYTES_MIN)
+    }
+}
+
+/// Chunks by the offset from which they were read.
+#[derive(Debug, Default)]
+pub(super) struct Cache {
+    entries: BTreeMap<(Source, i64), Entry>,
+    bytes: usize,
+    reads: usize,
+}
+
+impl Cache {
+    /// The records for a fetch if they are here, and the read to begin for this fetch or a later one.
+    pub fn fetch(
+        &mut self,
+        source: Source,
+        options: &ReadOptions,
+        limits: Limits,
+        now: Instant,
+    ) -> (Option<Part>, Option<Read>) {
+        let offset = options.start_offset;
+        let Some(Entry { chunk: Some(chunk), bytes_max, need, used_at }) =
+            self.holding(source, offset)
+        else {
+            let read = Read { source, offset, bytes_max: FIRST_BYTES };
+            return (None, self.begin(read, Need::Certain, limits.reads_max, now));
+        };
+        let part = chunk.part(options);
+        *used_at = now;
+        if !part.records.is_empty() {
+            *need = if part.is_last { Need::Over } else { Need::Likely };
+        }
+        let bytes_max = (*bytes_max * 4).min(AHEAD_BYTES_MAX);
+        let next = Read { source, offset: chunk.next_offset(), bytes_max };
+        if next.offset >= limits.local_start || self.holding(source, next.offset).is_some() {
+            return (Some(part), None);
+        }
+        (Some(part), self.begin(next, Need::Likely, limits.reads_ahead_max, now))
+    }
+
+    /// Ends a read. Without a chunk the next fetch begins another.
+    pub fn finish(&mut self, read: Read, chunk: Option<Chunk>, now: Instant) {
+        let Some(entry) = self.remove((read.source, read.offset)) else { return };
+        self.reads -= 1;
+        if chunk.is_some() {
+            self.insert(read, Entry { chunk, used_at: now, ..entry });
+        }
+    }
+
+    /// Drops the chunks that were not used for long.
+    pub fn expire(&mut self, now: Instant) {
+        self.entries.retain(|_, entry| entry.chunk.is_none() || now - entry.used_at < IDLE_MAX);
+        self.bytes = self.entries.values().map(Entry::bytes).sum();
+    }
+
+    /// The number of reads under way.
+    pub fn reads(&self) -> usize {
+        self.reads
+    }
+
+    fn holding(&mut self, source: Source, offset: i64) -> Option<&mut Entry> {
+        let before = self.entries.range_mut((source, i64::MIN)..=(source, offset)).rev();
+        let mut entries = before.map(|(_, entry)| entry);
+        entries.find(|entry| entry.chunk.as_ref().is_some_and(|chunk| offset < chunk.next_offset()))
+    }
+
+    fn begin(&mut self, read: Read, need: Need, reads_max: usize, now: Instant) -> Option<Read> {
+        let may_begin = !self.entries.contains_key(&(read.source, read.offset))
+            && self.reads < reads_max
+            && self.make_room(read.bytes_max, need, now);
+        may_begin.then(|| {
+            self.reads += 1;
+            self.insert(read, Entry { chunk: None, bytes_max: read.bytes_max, need, used_at: now });
+            read
+        })
+    }
+
+    /// Drops chunks that are needed less until so many bytes fit; false if they don't.
+    fn make_room(&mut self, bytes: usize, need: Need, now: Instant) -> bool {
+        let bytes_max = if need == Need::Certain { CACHE_BYTES_MAX } else { CACHE_BYTES_MAX / 2 };
+        while self.bytes + bytes > bytes_max {
+            let may_go = self.entries.iter().filter(|(_, entry)| {
+                entry.chunk.is_some() && (entry.need < need || now - entry.used_at > RESERVED)
+            });
+            let first = may_go.min_by_key(|(_, entry)| (entry.need, entry.used_at));
+            let Some((&key, _)) = first else { return false };
+            self.remove(key);
+        }
+        true
+    }
+
+    fn insert(&mut self, read: Read, entry: Entry) {
+        self.bytes += entry.bytes();
+        self.entries.insert((read.source, read.offset), entry);
+    }
+
+    fn remove(&mut self, key: (Source, i64)) -> Option<Entry> {
+        self.entries.remove(&key).inspect(|entry| self.bytes -= entry.bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_log::Isolation;
+    use ottla_remote_log::RemoteRecords;
+    use ottla_wire::Uuid;
+
+    use super::*;
+    use crate::fixture::batch;
+
+    const LIMITS: Limits = Limits { reads_max: 110, reads_ahead_max: 10, local_start: 100 };
+    const FIRST: ReadOptions = ReadOptions {
+        start_offset: 0,
+        max_bytes: 1,
+        min_one_batch: true,
+        isolation: Isolation::HighWatermark,
+    };
+
+    fn source(index: i32) -> Source {
+        Source { partition: (Uuid::ZERO, index), leader_epoch: 0, has_aborted: false }
+    }
+
+    #[test]
+    fn more_consumers_than_fit_are_all_served_within_the_bound() {
+        let (mut cache, now) = (Cache::default(), Instant::now());
+        let records = batch(&[&"x".repeat(FIRST_BYTES - 1000)]);
+        let read = RemoteRecords { records, aborted_transactions: None };
+        let mut unserved: Vec<i32> = (0..500).collect();
+        for _ in 0..20 {
+            let mut begun = Vec::new();
+            unserved.retain(|index| {
+                let (part, read) = cache.fetch(source(*index), &FIRST, LIMITS, now);
+                begun.extend(read);
+                assert!(cache.bytes <= CACHE_BYTES_MAX && cache.reads <= LIMITS.reads_max);
+                part.is_none()
+            });
+            for each in begun {
+                cache.finish(each, Chunk::new(read.clone()).filter(|_| each.offset == 0), now);
+            }
+        }
+        assert_eq!(unserved, [0; 0]);
+        cache.expire(now + IDLE_MAX);
+        assert_eq!((cache.bytes, cache.entries.len()), (0, 0));
+    }
+
+    #[test]
+    fn read_begins_once_and_a_larger_one_follows_its_fetch() {
+        let (mut cache, now, source) = (Cache::default(), Instant::now(), source(0));
+        let first = Read { source, offset: 0, bytes_max: FIRST_BYTES };
+        assert_eq!(cache.fetch(source, &FIRST, LIMITS, now), (None, Some(first)));
+        assert_eq!(cache.fetch(source, &FIRST, LIMITS, now), (None, None));
+        let read = RemoteRecords { records: batch(&["a", "b"]), aborted_transactions: None };
+        cache.finish(first, Chunk::new(read), now);
+        let at_the_end = Limits { local_start: 2, ..LIMITS };
+        assert!(matches!(cache.fetch(source, &FIRST, at_the_end, now), (Some(_), None)));
+        let ahead = Read { source, offset: 2, bytes_max: 4 * FIRST_BYTES };
+        assert_eq!(cache.fetch(source, &FIRST, LIMITS, now).1, Some(ahead));
+    }
+}

@@ -1,0 +1,82 @@
+//! Counters of remote storage by topic, and the quotas.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use ottla_metadata::MetadataImage;
+use ottla_remote_log::{Activity, Observer, PartitionId};
+use parking_lot::Mutex;
+
+use super::quota::Quota;
+
+/// Counts that only grow, by their names in Kafka's `BrokerTopicMetrics`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RemoteCounts {
+    /// `RemoteFetchRequestsPerSec`.
+    pub fetch_requests: u64,
+    /// `RemoteFetchBytesPerSec`.
+    pub fetch_bytes: u64,
+    /// `RemoteFetchErrorsPerSec`.
+    pub fetch_errors: u64,
+    /// `RemoteCopyRequestsPerSec`.
+    pub copy_requests: u64,
+    /// `RemoteCopyBytesPerSec`.
+    pub copy_bytes: u64,
+    /// `RemoteCopyErrorsPerSec`.
+    pub copy_errors: u64,
+    /// `RemoteDeleteRequestsPerSec`.
+    pub delete_requests: u64,
+    /// `RemoteDeleteErrorsPerSec`.
+    pub delete_errors: u64,
+    /// `BuildRemoteLogAuxStateRequestsPerSec`: tries of followers to begin from the store.
+    pub start_requests: u64,
+    /// `BuildRemoteLogAuxStateErrorsPerSec`.
+    pub start_errors: u64,
+}
+
+/// The counts of a broker, and those of its topics.
+#[derive(Clone, Debug, Default)]
+pub(super) struct AllCounts {
+    pub total: RemoteCounts,
+    pub by_topic: BTreeMap<String, RemoteCounts>,
+}
+
+/// The use that a broker makes of remote storage.
+#[derive(Debug, Default)]
+pub(crate) struct Accounts {
+    pub(super) copy_quota: Quota,
+    pub(super) fetch_quota: Quota,
+    pub(super) counts: Mutex<AllCounts>,
+}
+
+impl Accounts {
+    /// Changes the counts of a topic and the totals.
+    pub fn add(&self, topic: &str, add: impl Fn(&mut RemoteCounts)) {
+        let mut counts = self.counts.lock();
+        add(&mut counts.total);
+        add(counts.by_topic.entry(topic.to_owned()).or_default());
+    }
+
+    /// Forgets the counts of deleted topics. The totals keep them.
+    pub(super) fn retain(&self, image: &MetadataImage) {
+        self.counts.lock().by_topic.retain(|topic, _| image.topics.by_name(topic).is_some());
+    }
+}
+
+#[async_trait]
+impl Observer for Accounts {
+    async fn before_copy(&self, bytes: u64) {
+        self.copy_quota.take(bytes).await;
+    }
+
+    fn count(&self, partition: &PartitionId, activity: Activity) {
+        self.add(&partition.topic, |counts| match activity {
+            Activity::CopyBegun => counts.copy_requests += 1,
+            Activity::Copied { bytes } => counts.copy_bytes += bytes,
+            Activity::CopyFailed => counts.copy_errors += 1,
+            Activity::DeleteBegun => counts.delete_requests += 1,
+            Activity::DeleteFailed => counts.delete_errors += 1,
+        });
+    }
+}

@@ -1,0 +1,104 @@
+//! Keeps a task for each tiered partition, and replaces it when the partition's role or settings change.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
+
+use super::RemoteLogManager;
+use super::rounds::{Progress, Rounds};
+use crate::cluster::PartitionId;
+use crate::{Partition, ReplicaManager};
+
+/// Longest time between two reviews.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
+/// Shortest time between two reviews: each looks at every partition, and changes come in crowds.
+const REVIEW_PAUSE: Duration = Duration::from_millis(50);
+
+/// The work that remote storage needs of a replica in one leader epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Duty {
+    pub leader_epoch: i32,
+    pub is_leader: bool,
+    /// False when tiering was turned off, and the remote records are to go.
+    pub is_tiered: bool,
+}
+
+/// The tasks of the partitions.
+#[derive(Debug, Default)]
+pub(super) struct Duties {
+    pub changed: Notify,
+    pub tasks: Mutex<HashMap<PartitionId, Task>>,
+}
+
+/// The task of one duty. It ends when this is dropped.
+#[derive(Debug)]
+pub(super) struct Task {
+    pub partition: Weak<Partition>,
+    pub duty: Duty,
+    pub progress: Arc<Mutex<Progress>>,
+    handle: AbortHandle,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.handle.abort();
+    }
+}
+
+impl RemoteLogManager {
+    /// Reviews the tasks after changes and by a timer.
+    pub(super) async fn supervise(self: Arc<Self>, replicas: Weak<ReplicaManager>) {
+        loop {
+            let Some(replicas) = replicas.upgrade() else { return };
+            // Settings of an earlier day could delete records that are to be kept.
+            if replicas.is_caught_up() {
+                self.review(&replicas.all());
+                self.accounts.retain(&replicas.cluster.image());
+            }
+            drop(replicas);
+            self.reads.expire();
+            sleep(REVIEW_PAUSE).await;
+            let _ = timeout(REVIEW_INTERVAL, self.duties.changed.notified()).await;
+        }
+    }
+
+    fn review(self: &Arc<Self>, partitions: &[Arc<Partition>]) {
+        let due: Vec<_> = (partitions.iter())
+            .filter_map(|partition| {
+                let duty = partition.remote_duty()?;
+                Some((partition, duty, partition.with_log(|log| log.highest_remote_offset())?))
+            })
+            .collect();
+        let interval = self.config.load().interval;
+        let mut tasks = self.duties.tasks.lock();
+        let mut former = std::mem::take(&mut *tasks);
+        for (partition, duty, highest_remote_offset) in due {
+            let id = (partition.topic_id(), partition.index());
+            let is_same = |task: &Task| {
+                task.duty == duty && task.partition.as_ptr() == Arc::as_ptr(partition)
+            };
+            let task = former.remove(&id).filter(is_same);
+            let task = task.unwrap_or_else(|| self.begin(partition, duty));
+            if let Some(time) = task.progress.lock().stalled(highest_remote_offset, interval) {
+                tracing::warn!(
+                    topic = %partition.topic(), partition = id.1, seconds = time.as_secs(),
+                    "a tiered partition makes no progress with remote storage, and keeps its segments on the disk; \
+                     hint: check the store, the copy quota and the topic __remote_log_metadata"
+                );
+            }
+            tasks.insert(id, task);
+        }
+    }
+
+    fn begin(self: &Arc<Self>, partition: &Arc<Partition>, duty: Duty) -> Task {
+        let rounds = Rounds::new(Arc::clone(self), partition, duty);
+        let progress = Arc::clone(&rounds.progress);
+        let handle = self.spawn(rounds.run());
+        Task { partition: Arc::downgrade(partition), duty, progress, handle }
+    }
+}

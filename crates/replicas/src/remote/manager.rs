@@ -1,0 +1,162 @@
+//! Start, configuration and stop of tiered storage.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use ottla_metadata::config::BrokerValues;
+use ottla_object_store::ObjectStore;
+use ottla_remote_log::{Catalogue, MetadataLog, Parts, RemoteStorage};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+
+use super::counts::Accounts;
+use super::duties::Duties;
+use super::pool::Pool;
+use super::reads::Reads;
+use crate::ReplicaManager;
+
+/// Followers that begin from the store at one time.
+const STARTS_MAX: usize = 10;
+
+/// The store of a broker, and the list of the segments in it.
+pub struct RemoteStorageParts {
+    pub store: Arc<dyn ObjectStore>,
+    /// The caller feeds it from `__remote_log_metadata`. Reads and rounds wait until it is loaded.
+    pub catalogue: Arc<Catalogue>,
+    pub metadata: Arc<dyn MetadataLog>,
+}
+
+/// Tiered storage of one broker.
+pub(crate) struct RemoteLogManager {
+    pub storage: Arc<RemoteStorage>,
+    pub config: ArcSwap<RemoteConfig>,
+    pub accounts: Arc<Accounts>,
+    pub starts: Pool,
+    pub(super) copiers: Pool,
+    pub(super) expirers: Pool,
+    pub(super) readers: Pool,
+    pub(super) duties: Duties,
+    pub(super) reads: Reads,
+    runtime: Handle,
+    /// Every task holds a receiver.
+    is_stopped: watch::Sender<bool>,
+}
+
+/// The keys that no pool and no quota keeps.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RemoteConfig {
+    /// `remote.log.manager.task.interval.ms`.
+    pub interval: Duration,
+    /// `remote.fetch.max.wait.ms`.
+    pub fetch_wait_max: Duration,
+    /// `remote.list.offsets.request.timeout.ms`.
+    pub search_time_max: Duration,
+    /// `remote.log.reader.max.pending.tasks`.
+    pub waiting_reads_max: usize,
+    /// `follower.fetch.last.tiered.offset.enable`.
+    pub starts_at_last_tiered: bool,
+}
+
+impl ReplicaManager {
+    /// Copies, expires and reads the segments of tiered partitions from now on, on the present runtime. Call it once,
+    /// before requests are served. Later values arrive by [`ReplicaManager::configure`].
+    ///
+    /// The segments of deleted topics are left to the caller, which gets the storage for a [`ottla_remote_log::Deleter`].
+    pub fn start_remote_storage(
+        self: &Arc<Self>,
+        parts: RemoteStorageParts,
+        values: &BrokerValues,
+    ) -> Arc<RemoteStorage> {
+        let accounts = Arc::<Accounts>::default();
+        let storage = Arc::new(RemoteStorage::new(Parts {
+            store: parts.store,
+            catalogue: parts.catalogue,
+            metadata: parts.metadata,
+            observer: accounts.clone(),
+            clock: Arc::clone(&self.environment.clock),
+            random: Arc::clone(&self.environment.random),
+            broker_id: self.broker_id(),
+        }));
+        let remote = Arc::new(RemoteLogManager {
+            storage: Arc::clone(&storage),
+            config: ArcSwap::default(),
+            accounts,
+            starts: Pool::new(STARTS_MAX),
+            copiers: Pool::new(0),
+            expirers: Pool::new(0),
+            readers: Pool::new(0),
+            duties: Duties::default(),
+            reads: Reads::default(),
+            runtime: Handle::current(),
+            is_stopped: watch::Sender::new(false),
+        });
+        remote.configure(values);
+        self.cluster.remote.store(Some(Arc::clone(&remote)));
+        remote.spawn(Arc::clone(&remote).supervise(Arc::downgrade(self)));
+        storage
+    }
+
+    /// Ends all copies and reads, and lets go of the parts. Call it before the logs are closed.
+    pub async fn stop_remote_storage(&self) {
+        let Some(remote) = self.cluster.remote.swap(None) else { return };
+        remote.is_stopped.send_replace(true);
+        remote.is_stopped.closed().await;
+    }
+
+    /// The time for which a fetch waits for remote records.
+    #[must_use]
+    pub fn remote_fetch_wait_max(&self) -> Duration {
+        let remote = self.cluster.remote.load_full();
+        remote.map_or(Duration::ZERO, |remote| remote.config.load().fetch_wait_max)
+    }
+
+    /// Has the tasks compared with the roles and settings of the partitions.
+    pub(crate) fn review_remote_duties(&self) {
+        if let Some(remote) = &*self.cluster.remote.load() {
+            remote.duties.changed.notify_one();
+        }
+    }
+}
+
+impl RemoteLogManager {
+    /// Applies the values in force.
+    pub fn configure(&self, values: &BrokerValues) {
+        let time = |name: &str| values.duration(name).unwrap_or_default();
+        self.config.store(Arc::new(RemoteConfig {
+            interval: time("remote.log.manager.task.interval.ms"),
+            fetch_wait_max: time("remote.fetch.max.wait.ms"),
+            search_time_max: time("remote.list.offsets.request.timeout.ms"),
+            waiting_reads_max: values.size("remote.log.reader.max.pending.tasks"),
+            starts_at_last_tiered: values.flag("follower.fetch.last.tiered.offset.enable"),
+        }));
+        self.copiers.resize(values.size("remote.log.manager.copier.thread.pool.size"));
+        self.expirers.resize(values.size("remote.log.manager.expiration.thread.pool.size"));
+        self.readers.resize(values.size("remote.log.reader.threads"));
+        self.accounts.copy_quota.configure(values, "remote.log.manager.copy");
+        self.accounts.fetch_quota.configure(values, "remote.log.manager.fetch");
+        let index_bytes = values.size("remote.log.index.file.cache.total.size.bytes");
+        self.storage.set_index_cache_bytes(index_bytes as u64);
+    }
+
+    /// Runs a task until it ends or tiered storage stops.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        let (mut is_stopped, task) = (self.is_stopped.subscribe(), Box::pin(task));
+        let until_stopped = async move {
+            tokio::select! {
+                biased;
+                _ = is_stopped.wait_for(|is_stopped| *is_stopped) => {}
+                () = task => {}
+            }
+        };
+        self.runtime.spawn(until_stopped).abort_handle()
+    }
+}
+
+impl fmt::Debug for RemoteLogManager {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("RemoteLogManager").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,78 @@
+//! A limit on the work at one time. It stands for one of Kafka's pools of threads.
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+/// Lets so many futures run at once; others wait in their order.
+#[derive(Debug)]
+pub(crate) struct Pool {
+    permits: Semaphore,
+    sizes: Mutex<Sizes>,
+}
+
+#[derive(Debug)]
+struct Sizes {
+    size: usize,
+    /// Permits beyond the size, which are taken out when they come by.
+    surplus: usize,
+}
+
+impl Pool {
+    pub fn new(size: usize) -> Self {
+        Self { permits: Semaphore::new(size), sizes: Mutex::new(Sizes { size, surplus: 0 }) }
+    }
+
+    /// Changes the size. Work that has begun goes on.
+    pub fn resize(&self, size: usize) {
+        let mut sizes = self.sizes.lock();
+        self.permits.add_permits(size.saturating_sub(sizes.size));
+        sizes.surplus += sizes.size.saturating_sub(size);
+        sizes.surplus -= self.permits.forget_permits(sizes.surplus);
+        sizes.size = size;
+    }
+
+    /// Runs `work` in its turn.
+    pub async fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        loop {
+            let permit = self.permits.acquire().await.expect("the semaphore is never closed");
+            if !self.take_surplus() {
+                return work.await;
+            }
+            permit.forget();
+        }
+    }
+
+    pub fn size(&self) -> usize {
+        self.sizes.lock().size
+    }
+
+    /// The number of futures that could begin now.
+    pub fn idle(&self) -> usize {
+        self.permits.available_permits().saturating_sub(self.sizes.lock().surplus)
+    }
+
+    fn take_surplus(&self) -> bool {
+        let mut sizes = self.sizes.lock();
+        sizes.surplus.checked_sub(1).inspect(|rest| sizes.surplus = *rest).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn pool_that_shrinks_while_busy_runs_fewer_at_once() {
+        let (pool, begun) = (Pool::new(2), Instant::now());
+        let work = || pool.run(async { sleep(Duration::from_secs(1)).await });
+        tokio::join!(work(), work(), work(), work(), async { pool.resize(1) });
+        assert_eq!((begun.elapsed().as_secs(), pool.idle()), (3, 1));
+        pool.resize(3);
+        tokio::join!(work(), work(), work());
+        assert_eq!((begun.elapsed().as_secs(), pool.idle()), (4, 3));
+    }
+}

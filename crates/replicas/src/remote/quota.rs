@@ -1,0 +1,101 @@
+//! A limit on the bytes that a broker copies to remote storage, or reads from it (KIP-956).
+
+use std::time::Duration;
+
+use ottla_metadata::config::BrokerValues;
+use ottla_security::quota::{Rate, Windows};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+/// Longest pause before the rate is looked at again. The limit may change meanwhile.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// One quota.
+#[derive(Debug)]
+pub(super) struct Quota {
+    begun: Instant,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    bytes_per_second_max: f64,
+    windows: Windows,
+    rate: Rate,
+    throttled: Duration,
+}
+
+impl Default for Quota {
+    fn default() -> Self {
+        Self { begun: Instant::now(), state: Mutex::default() }
+    }
+}
+
+impl Quota {
+    /// Applies the keys that begin with `prefix`.
+    pub fn configure(&self, values: &BrokerValues, prefix: &str) {
+        let number = |name: &str| values.whole(&format!("{prefix}.{name}")).max(1);
+        let mut state = self.state.lock();
+        state.bytes_per_second_max = number("max.bytes.per.second") as f64;
+        state.windows = Windows {
+            count: number("quota.window.num") as u32,
+            size_ms: number("quota.window.size.seconds") * 1000,
+        };
+    }
+
+    /// Waits until the rate is not above the limit, and counts bytes.
+    pub async fn take(&self, bytes: u64) {
+        while let Some(pause) = self.try_take(bytes) {
+            sleep(pause).await;
+        }
+    }
+
+    /// Counts the difference between the bytes that were taken and those that were used.
+    pub fn settle(&self, taken: usize, used: usize) {
+        let State { windows, rate, .. } = &mut *self.state.lock();
+        rate.record(used as f64 - taken as f64, *windows, self.now_ms());
+    }
+
+    /// The sum of all pauses.
+    pub fn throttled(&self) -> Duration {
+        self.state.lock().throttled
+    }
+
+    fn try_take(&self, bytes: u64) -> Option<Duration> {
+        let State { bytes_per_second_max, windows, rate, throttled } = &mut *self.state.lock();
+        let pause_ms = rate.throttle_time_ms(*bytes_per_second_max, *windows, self.now_ms());
+        if pause_ms <= 0 {
+            rate.record(bytes as f64, *windows, self.now_ms());
+            return None;
+        }
+        let pause = Duration::from_millis(pause_ms.unsigned_abs()).min(PAUSE_MAX);
+        *throttled += pause;
+        Some(pause)
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.begun.elapsed().as_millis() as i64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ottla_metadata::MetadataImage;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn bytes_keep_to_the_rate_after_a_burst() {
+        let limit = ("remote.log.manager.copy.max.bytes.per.second".to_owned(), "1000".to_owned());
+        let values = BrokerValues::new(Arc::new([limit].into()), 1, &MetadataImage::empty());
+        let (quota, begun) = (Quota::default(), Instant::now());
+        quota.configure(&values, "remote.log.manager.copy");
+        for _ in 0..100 {
+            quota.take(1000).await;
+        }
+        assert!((80..=100).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
+        assert_eq!(quota.throttled().as_secs(), begun.elapsed().as_secs());
+    }
+}

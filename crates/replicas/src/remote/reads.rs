@@ -1,0 +1,131 @@
+//! Reads of remote records for fetches, and searches by time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_log::{Isolation, ReadOptions, TimestampOffset};
+use ottla_remote_log::{Error, PartitionId};
+use ottla_wire::ErrorCode;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::RemoteLogManager;
+use super::cache::{Cache, Limits, Read, Source};
+use super::chunk::{Chunk, Part};
+use crate::partition::{ReplicaLog, timestamp};
+
+/// Pause before a read that has brought nothing is tried again.
+const RETRY: Duration = Duration::from_millis(500);
+/// Shortest time between two warnings: every consumer of old records meets an outage.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The state of a broker's remote reads.
+#[derive(Debug, Default)]
+pub(super) struct Reads {
+    pub cache: Mutex<Cache>,
+    /// The time that all reads took.
+    pub time: Mutex<Duration>,
+    warned_at: Mutex<Option<Instant>>,
+}
+
+impl Reads {
+    /// Frees the memory of records that no fetch has come for.
+    pub fn expire(&self) {
+        self.cache.lock().expire(Instant::now());
+    }
+
+    fn warn(&self, partition: &PartitionId, failure: &Error) {
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *warned_at = Some(Instant::now());
+            let error = failure as &dyn std::error::Error;
+            tracing::warn!(%partition, error, "cannot read remote records: consumers wait and try again");
+        }
+    }
+}
+
+impl RemoteLogManager {
+    /// The records from an offset before `local_start`. `None` until they are here: the partition's waiters are woken then.
+    pub fn fetch(
+        self: &Arc<Self>,
+        log: ReplicaLog,
+        options: &ReadOptions,
+        local_start: i64,
+    ) -> Option<Part> {
+        let source = Source {
+            partition: (log.partition.topic_id(), log.partition.index()),
+            leader_epoch: log.leader_epoch,
+            has_aborted: options.isolation == Isolation::TransactionCommitted,
+        };
+        let readers = self.readers.size();
+        let reads_max = readers + self.config.load().waiting_reads_max;
+        let limits = Limits { reads_max, reads_ahead_max: readers, local_start };
+        let (part, read) = self.reads.cache.lock().fetch(source, options, limits, Instant::now());
+        if let Some(read) = read {
+            self.spawn(Arc::clone(self).serve(log, read, options.isolation));
+        }
+        part
+    }
+
+    async fn serve(self: Arc<Self>, log: ReplicaLog, read: Read, isolation: Isolation) {
+        let (start_offset, max_bytes) = (read.offset, read.bytes_max);
+        let options = ReadOptions { start_offset, max_bytes, min_one_batch: true, isolation };
+        let chunk = self.readers.run(self.read(&log, options)).await;
+        if chunk.is_none() {
+            sleep(RETRY).await;
+        }
+        self.reads.cache.lock().finish(read, chunk, Instant::now());
+        log.partition.waiters().changed();
+    }
+
+    /// A failure is not told to the consumer: it would stop, or skip records that are only out of reach.
+    async fn read(&self, log: &ReplicaLog, options: ReadOptions) -> Option<Chunk> {
+        let (id, quota) = (log.partition.remote_id(), &self.accounts.fetch_quota);
+        quota.take(options.max_bytes as u64).await;
+        let begun = Instant::now();
+        let read = self.storage.read(&id, log, options).await;
+        *self.reads.time.lock() += begun.elapsed();
+        let bytes = read.as_ref().map_or(0, |read| read.records.len());
+        quota.settle(options.max_bytes, bytes);
+        let failure = read.as_ref().err();
+        let failure =
+            failure.filter(|error| !matches!(error, Error::Over | Error::OutOfRange { .. }));
+        self.accounts.add(&id.topic, |counts| {
+            counts.fetch_requests += 1;
+            counts.fetch_bytes += bytes as u64;
+            counts.fetch_errors += u64::from(failure.is_some());
+        });
+        if let Some(failure) = failure {
+            log.report(failure);
+            self.reads.warn(&id, failure);
+        }
+        read.ok().and_then(Chunk::new)
+    }
+
+    /// Finds the first record from a time on, or by [`timestamp::MAX`], among the remote and the local ones.
+    pub async fn search(
+        &self,
+        log: &ReplicaLog,
+        time: i64,
+        time_max: Option<Duration>,
+    ) -> Result<Option<TimestampOffset>, ErrorCode> {
+        let id = log.partition.remote_id();
+        let search = self.readers.run(async {
+            match time {
+                timestamp::MAX => self.storage.max_timestamp_offset(&id, log).await,
+                _ => self.storage.offset_for_timestamp(&id, log, time).await,
+            }
+        });
+        let time_max = time_max.unwrap_or(self.config.load().search_time_max);
+        let found = timeout(time_max, search).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        found.map_err(|failure| match failure {
+            Error::Over => ErrorCode::NotLeaderOrFollower,
+            Error::Log(ottla_log::Error::RecordTooLarge { .. }) => ErrorCode::InvalidRecord,
+            failure => {
+                log.report(&failure);
+                self.reads.warn(&id, &failure);
+                ErrorCode::KafkaStorageError
+            }
+        })
+    }
+}

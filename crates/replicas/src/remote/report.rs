@@ -1,0 +1,114 @@
+//! The figures of tiered storage, for the metrics.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_remote_log::Status;
+
+use super::RemoteCounts;
+use super::counts::AllCounts;
+use super::duties::Task;
+use super::pool::Pool;
+use crate::{Partition, ReplicaManager};
+
+/// Tiered storage of a broker at one moment.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RemoteReport {
+    pub total: RemoteCounts,
+    pub by_topic: BTreeMap<String, RemoteCounts>,
+    /// The tiered partitions that the broker leads.
+    pub partitions: Vec<RemotePartitionReport>,
+    /// Share of the places for copying and expiry that are free, from 0 to 1.
+    pub tasks_idle: f64,
+    /// Share of the places for reads that are free.
+    pub readers_idle: f64,
+    pub waiting_reads: usize,
+    /// The time that all reads took.
+    pub read_time: Duration,
+    /// The time for which reads have waited for their quota.
+    pub fetch_throttled: Duration,
+    /// The time for which copies have waited for their quota.
+    pub copy_throttled: Duration,
+}
+
+/// A tiered partition as of its last round.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RemotePartitionReport {
+    pub topic: Arc<str>,
+    pub index: i32,
+    pub status: Status,
+    /// The time that it took to compute `status`.
+    pub status_time: Duration,
+    /// Time since a round last succeeded or a segment was copied.
+    pub since_progress: Duration,
+    /// Size of the whole log in percent of `retention.bytes`; 0 without a limit.
+    pub retention_percent: u64,
+    /// Size on the disk in percent of `local.retention.bytes`; 0 without a limit.
+    pub local_retention_percent: u64,
+}
+
+impl ReplicaManager {
+    /// The figures of tiered storage; `None` on a broker without it.
+    #[must_use]
+    pub fn remote_report(&self) -> Option<RemoteReport> {
+        let remote = self.cluster.remote.load_full()?;
+        let AllCounts { total, by_topic } = remote.accounts.counts.lock().clone();
+        let of_leader = |task: &Task| {
+            let progress = task.progress.lock();
+            let partition = task.partition.upgrade().filter(|_| task.duty.is_leader)?;
+            Some((partition, progress.status, progress.made_at.elapsed()))
+        };
+        let led: Vec<_> = remote.duties.tasks.lock().values().filter_map(of_leader).collect();
+        let mut partitions: Vec<_> = (led.into_iter())
+            .filter_map(|(partition, status, since)| partition_report(&partition, status, since))
+            .collect();
+        partitions
+            .sort_by(|left, right| (&left.topic, left.index).cmp(&(&right.topic, right.index)));
+        let reads = remote.reads.cache.lock().reads();
+        let read_time = *remote.reads.time.lock();
+        Some(RemoteReport {
+            total,
+            by_topic,
+            partitions,
+            tasks_idle: idle(&[&remote.copiers, &remote.expirers]),
+            readers_idle: idle(&[&remote.readers]),
+            waiting_reads: reads.saturating_sub(remote.readers.size()),
+            read_time,
+            fetch_throttled: remote.accounts.fetch_quota.throttled(),
+            copy_throttled: remote.accounts.copy_quota.throttled(),
+        })
+    }
+}
+
+fn partition_report(
+    partition: &Partition,
+    (status, status_time): (Status, Duration),
+    since_progress: Duration,
+) -> Option<RemotePartitionReport> {
+    let percent = |bytes: u64, limit: i64| {
+        let limit = u64::try_from(limit).unwrap_or(0);
+        bytes.saturating_mul(100).checked_div(limit).unwrap_or(0)
+    };
+    partition.with_log(|log| {
+        let local_limit = log.tiering()?.effective_local_retention_bytes(log.config());
+        let only_local = log.bytes_from(log.highest_remote_offset().unwrap_or(-1) + 1).ok()?;
+        let bytes = status.remote_bytes + only_local;
+        Some(RemotePartitionReport {
+            topic: Arc::clone(partition.topic()),
+            index: partition.index(),
+            status,
+            status_time,
+            since_progress,
+            retention_percent: percent(bytes, log.config().retention_bytes),
+            local_retention_percent: percent(log.size(), local_limit),
+        })
+    })?
+}
+
+fn idle(pools: &[&Pool]) -> f64 {
+    let sum = |count: fn(&Pool) -> usize| pools.iter().map(|pool| count(pool)).sum::<usize>();
+    sum(Pool::idle) as f64 / sum(Pool::size).max(1) as f64
+}

@@ -1,0 +1,163 @@
+//! The task of one tiered partition in one leader epoch.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_remote_log::{Error, Leader, LockedLog, PartitionId, Status};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::{Duty, RemoteLogManager};
+use crate::partition::{Partition, ReplicaLog};
+
+/// Time without progress, beyond the interval of the rounds, after which a warning is logged and repeated.
+const STALL: Duration = Duration::from_secs(5 * 60);
+
+/// The state of a task, for metrics and warnings.
+#[derive(Debug)]
+pub(super) struct Progress {
+    /// The gauges of a leader, and the time that it took to compute them.
+    pub status: (Status, Duration),
+    /// The last time at which a round succeeded or a segment was copied.
+    pub made_at: Instant,
+    warned_at: Instant,
+    highest_remote_offset: Option<i64>,
+}
+
+impl Progress {
+    /// The time without progress, if a warning is due.
+    pub fn stalled(&mut self, highest: Option<i64>, interval: Duration) -> Option<Duration> {
+        let now = Instant::now();
+        if std::mem::replace(&mut self.highest_remote_offset, highest) < highest {
+            self.made_at = now;
+        }
+        let is_due = now - self.made_at.max(self.warned_at) > STALL.saturating_add(interval);
+        is_due.then(|| {
+            self.warned_at = now;
+            now - self.made_at
+        })
+    }
+}
+
+/// The rounds of one replica.
+pub(super) struct Rounds {
+    remote: Arc<RemoteLogManager>,
+    id: PartitionId,
+    log: ReplicaLog,
+    duty: Duty,
+    pub progress: Arc<Mutex<Progress>>,
+    is_failing: bool,
+}
+
+impl Rounds {
+    pub fn new(remote: Arc<RemoteLogManager>, partition: &Arc<Partition>, duty: Duty) -> Self {
+        let now = Instant::now();
+        let progress = Progress {
+            status: Default::default(),
+            made_at: now,
+            warned_at: now,
+            highest_remote_offset: None,
+        };
+        Self {
+            remote,
+            id: partition.remote_id(),
+            log: ReplicaLog::in_epoch(partition, duty.leader_epoch),
+            duty,
+            progress: Arc::new(Mutex::new(progress)),
+            is_failing: false,
+        }
+    }
+
+    /// Runs rounds until the task is aborted.
+    pub async fn run(mut self) {
+        let storage = Arc::clone(&self.remote.storage);
+        let mut leader = Leader::new(storage, self.id.clone(), self.duty.leader_epoch);
+        loop {
+            let outcome = match self.duty {
+                Duty { is_tiered: false, .. } => self.delete_all(&mut leader).await.map(|()| false),
+                Duty { is_leader: true, .. } => self.lead(&mut leader).await,
+                _ => self.remote.storage.follow(&self.id, &self.log).await.map(|()| false),
+            };
+            let has_more = matches!(outcome, Ok(true));
+            self.note(outcome.err());
+            if !has_more {
+                let interval = self.remote.config.load().interval;
+                sleep(interval).await;
+            }
+        }
+    }
+
+    /// Copies and expires. Returns true if more segments may be due.
+    async fn lead(&self, leader: &mut Leader) -> Result<bool, Error> {
+        // Outside of the pools: local retention and ListOffsets wait for it.
+        leader.seed(&self.log).await?;
+        self.measure(leader);
+        let copied = self.remote.copiers.run(leader.copy(&self.log)).await;
+        let expired = self.remote.expirers.run(leader.expire(&self.log)).await;
+        self.measure(leader);
+        copied.and_then(|copied| expired.map(|()| copied.has_more))
+    }
+
+    /// Drops the remote records of a log whose tiering was turned off. The leader deletes their segments.
+    async fn delete_all(&self, leader: &mut Leader) -> Result<(), Error> {
+        let forgotten =
+            self.log.with_log(|log| log.tiering().is_none().then(|| log.forget_remote_records()));
+        forgotten.flatten().ok_or(Error::Over)??;
+        let catalogue = self.remote.storage.catalogue();
+        catalogue.loaded(&self.id).await;
+        if self.duty.is_leader && catalogue.segment_count(&self.id) > 0 {
+            self.remote.expirers.run(leader.delete_disabled(&self.log)).await?;
+        }
+        Ok(())
+    }
+
+    fn measure(&self, leader: &Leader) {
+        let begun = Instant::now();
+        if let Some(status) = leader.status(&self.log) {
+            self.progress.lock().status = (status, begun.elapsed());
+        }
+    }
+
+    /// Logs the first failure of a series, and its end.
+    fn note(&mut self, failure: Option<Error>) {
+        let partition = &self.id;
+        match failure {
+            None => {
+                self.progress.lock().made_at = Instant::now();
+                if std::mem::take(&mut self.is_failing) {
+                    tracing::info!(%partition, "remote storage works again for a partition");
+                }
+            }
+            Some(Error::Over) => {}
+            Some(failure) => {
+                self.log.report(&failure);
+                let error = &failure as &dyn std::error::Error;
+                if std::mem::replace(&mut self.is_failing, true) {
+                    tracing::debug!(%partition, error, "still cannot copy or delete remote segments");
+                } else {
+                    tracing::warn!(%partition, error, "cannot copy or delete remote segments, will retry");
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn warning_is_due_once_a_period_while_nothing_is_copied() {
+        let (now, interval) = (Instant::now(), Duration::from_secs(30));
+        let (status, highest_remote_offset) = (Default::default(), Some(9));
+        let mut progress = Progress { status, made_at: now, warned_at: now, highest_remote_offset };
+        let mut warnings = Vec::new();
+        for minute in 1..=20 {
+            sleep(Duration::from_secs(60)).await;
+            let highest = Some(if minute < 14 { 9 } else { 19 });
+            let stalled = progress.stalled(highest, interval);
+            warnings.extend(stalled.map(|time| (minute, time.as_secs() / 60)));
+        }
+        assert_eq!(warnings, [(6, 6), (12, 12), (20, 6)]);
+    }
+}

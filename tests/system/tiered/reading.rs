@@ -1,0 +1,112 @@
+//! Remote records as transactional consumers and share groups get them, and reads that outlast their fetches.
+
+use std::time::{Duration, Instant};
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord, ShareConsumer, ShareConsumerConfig};
+
+use super::stage::{TIERED, TOPIC, node_with_folder, offloaded, read, value, write};
+use crate::harness::client::Client;
+use crate::harness::records::{self, Settings, at, text};
+use crate::harness::tools::Tools;
+use crate::harness::wait::PATIENCE;
+
+const GROUP: &str = "workers";
+
+fn with(settings: &Settings, key: &str, value: &str) -> Settings {
+    settings.iter().cloned().chain([(key.to_owned(), value.to_owned())]).collect()
+}
+
+async fn transactional(settings: &Settings, id: &str) -> Producer {
+    let config = ProducerConfig::from_pairs(with(settings, "transactional.id", id));
+    let producer = Producer::new(config.expect("good properties")).expect("a producer");
+    producer.init_transactions().await.expect("a producer id");
+    producer
+}
+
+async fn send(producer: &Producer, value: String) {
+    let delivery = producer.send(ProducerRecord::new(TOPIC, value)).await.expect("room");
+    delivery.await.expect("written");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn aborted_transactions_stay_hidden_in_remote_segments() {
+    let setup = node_with_folder().0.set("transaction.state.log.num.partitions", 1);
+    let node = setup.start();
+    let (mut client, settings) = (Client::to(node.address), at(&node.address.to_string()));
+    client.create_topic(TOPIC, 1, &TIERED);
+    let (long, short) =
+        (transactional(&settings, "long").await, transactional(&settings, "short").await);
+    // The marker of this one comes several segments after its first record.
+    long.begin_transaction().expect("begun");
+    let mut committed = Vec::new();
+    for round in 0..12 {
+        send(&long, "aborted".to_owned()).await;
+        short.begin_transaction().expect("begun");
+        let values = (round * 10..round * 10 + 10).map(value);
+        for value in values.clone() {
+            send(&short, value).await;
+        }
+        if round % 3 == 0 {
+            short.abort_transaction().await.expect("aborted");
+        } else {
+            short.commit_transaction().await.expect("committed");
+            committed.extend(values);
+        }
+    }
+    long.abort_transaction().await.expect("aborted");
+    offloaded(&mut client, 145);
+    // Small fetches begin in the middle of what one read has brought.
+    for bytes in ["1048576", "2500"] {
+        let settings = with(&settings, "max.partition.fetch.bytes", bytes);
+        let found = records::read(&settings, TOPIC).await;
+        let offsets: Vec<i64> = found.iter().map(|record| record.offset).collect();
+        let values = found.iter().map(|record| text(record.value.as_ref()));
+        assert!(values.eq(committed.iter().cloned()), "with {bytes} bytes a fetch: {offsets:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
+    let setup = (node_with_folder().0)
+        .set("group.share.min.heartbeat.interval.ms", 200)
+        .set("group.share.heartbeat.interval.ms", 200)
+        .set("offsets.topic.num.partitions", 1)
+        .set("share.coordinator.state.topic.num.partitions", 1);
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic(TOPIC, 1, &TIERED);
+    write(&mut client, 0..200);
+    offloaded(&mut client, 200);
+    let reset = "share.auto.offset.reset=by_duration:PT1H";
+    Tools::at(&setup, node.address.port(), "")
+        .run("configs", &["--group", GROUP, "--alter", "--add-config", reset])
+        .expect("altered");
+    let settings = with(&at(&node.address.to_string()), "group.id", GROUP);
+    let config = ShareConsumerConfig::from_pairs(settings).expect("good properties");
+    let mut member = ShareConsumer::new(config).expect("a consumer");
+    member.subscribe([TOPIC]).await.expect("subscribed");
+    let (mut next, begun) = (0, Instant::now());
+    while next < 200 {
+        assert!(begun.elapsed() < 2 * PATIENCE, "no record at {next}: {}", node.output());
+        for record in &member.poll(Duration::from_millis(100)).await.expect("records") {
+            assert_eq!((record.offset, text(record.value.as_ref())), (next, value(next)));
+            next += 1;
+        }
+    }
+    member.close(PATIENCE).await.expect("closed");
+}
+
+#[test]
+fn reads_that_take_longer_than_any_fetch_waits_serve_later_fetches() {
+    // The quota makes the store slow: reads wait for up to a second.
+    let setup = (node_with_folder().0)
+        .set("remote.fetch.max.wait.ms", 1)
+        .set("remote.log.manager.fetch.max.bytes.per.second", 30_000)
+        .set("remote.log.manager.fetch.quota.window.num", 2);
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic(TOPIC, 1, &TIERED);
+    write(&mut client, 0..120);
+    offloaded(&mut client, 120);
+    read(&mut client, 0..120);
+}

@@ -1,0 +1,142 @@
+//! Nodes that tier at once, topics with small segments, and records that are known by their offsets.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use ottla_wire::ErrorCode;
+use ottla_wire::messages::ListOffsetsRequest;
+use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+
+use crate::harness::client::Client;
+use crate::harness::node::Setup;
+use crate::harness::wait::{until, until_true};
+
+pub const TOPIC: &str = "archive";
+
+/// Times that ListOffsets takes for something else.
+pub const EARLIEST: i64 = -2;
+pub const EARLIEST_LOCAL: i64 = -4;
+pub const LATEST_TIERED: i64 = -5;
+
+/// Settings of nodes whose rounds follow each other quickly.
+pub const QUICK: &str = "remote.log.storage.system.enable=true\nremote.log.manager.task.interval.ms=100\n\
+                         log.retention.check.interval.ms=100\nlog.initial.task.delay.ms=0\n\
+                         log.segment.delete.delay.ms=0\nrlmm.config.remote.log.metadata.topic.num.partitions=3\n";
+
+/// A topic with 20 records in a segment, of which the disk keeps two or three.
+pub const TIERED: [(&str, &str); 3] = [
+    ("remote.storage.enable", "true"),
+    ("internal.segment.bytes", "24000"),
+    ("local.retention.bytes", "30000"),
+];
+
+/// Records that the disk keeps of such a topic at most, once all else is remote.
+const LOCAL_RECORDS_MAX: i64 = 60;
+
+const RECORDS_PER_BATCH: usize = 5;
+pub const VALUE_BYTES: usize = 1000;
+
+/// A single node with these lines of configuration beside [`QUICK`].
+pub fn node_with(lines: &str) -> Setup {
+    let pairs = QUICK.lines().chain(lines.lines()).filter_map(|line| line.split_once('='));
+    pairs.fold(Setup::new(), |setup, (key, value)| setup.set(key, value))
+}
+
+/// A single node, and the folder that is its store.
+pub fn node_with_folder() -> (Setup, PathBuf) {
+    let setup = node_with("");
+    let store = setup.folder().join("store");
+    (setup.set("ottla.remote.storage.url", format!("file://{}", store.display())), store)
+}
+
+/// The value of the record at an offset.
+pub fn value(offset: i64) -> String {
+    format!("{offset:09}.").repeat(VALUE_BYTES / 10)
+}
+
+/// Appends the records of these offsets to partition 0.
+#[track_caller]
+pub fn write(client: &mut Client, offsets: Range<i64>) {
+    for first in offsets.clone().step_by(RECORDS_PER_BATCH) {
+        let values: Vec<String> = (first..offsets.end).take(RECORDS_PER_BATCH).map(value).collect();
+        let values: Vec<&[u8]> = values.iter().map(String::as_bytes).collect();
+        let written =
+            until("a batch is written", || client.produce(TOPIC, &values).expect("an answer").ok());
+        assert_eq!(written, first);
+    }
+}
+
+/// Reads these offsets as a consumer does, and compares their values.
+#[track_caller]
+pub fn read(client: &mut Client, offsets: Range<i64>) {
+    let mut next = offsets.start;
+    while next < offsets.end {
+        let values = until(&format!("the record at {next}"), || {
+            let fetched = client.fetch(TOPIC, next).expect("an answer");
+            assert_ne!(fetched, Err(ErrorCode::OffsetOutOfRange.code()), "at {next}");
+            fetched.ok().filter(|values| !values.is_empty())
+        });
+        for found in values {
+            assert!(found == value(next), "another value at {next}");
+            next += 1;
+        }
+    }
+}
+
+/// The offset that ListOffsets gives for a time.
+#[track_caller]
+pub fn offset_at(client: &mut Client, timestamp: i64) -> i64 {
+    let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
+    let topics =
+        vec![ListOffsetsTopic { name: TOPIC.to_owned(), partitions, ..Default::default() }];
+    let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+    until(&format!("the offset of time {timestamp}"), || {
+        let response = client.call(&request, 9).expect("an answer");
+        let partition = &response.topics[0].partitions[0];
+        (partition.error_code == 0).then_some(partition.offset)
+    })
+}
+
+/// Waits until only the last segments before `end` are on the leader's disk.
+#[track_caller]
+pub fn offloaded(client: &mut Client, end: i64) {
+    until_true("old segments leave the disk", || {
+        offset_at(client, EARLIEST_LOCAL) >= end - LOCAL_RECORDS_MAX
+    });
+}
+
+/// The files below a folder, by their paths from there. Hidden ones are left out.
+pub fn files(folder: &Path) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        match entry.file_type() {
+            _ if name.starts_with('.') => {}
+            Ok(kind) if kind.is_dir() => {
+                found.extend(
+                    files(&entry.path()).into_iter().map(|inner| format!("{name}/{inner}")),
+                );
+            }
+            _ => drop(found.insert(name)),
+        }
+    }
+    found
+}
+
+/// The base offsets of the segments below a folder, in order.
+pub fn segments(folder: &Path) -> Vec<i64> {
+    let names = files(folder)
+        .into_iter()
+        .filter(|name| Path::new(name).extension().is_some_and(|end| end == "log"));
+    let base = |name: String| name.rsplit('/').next()?.get(..20)?.parse().ok();
+    let mut offsets: Vec<i64> = names.filter_map(base).collect();
+    offsets.sort_unstable();
+    offsets
+}
+
+/// The folder of partition 0 in a node's data.
+pub fn log_folder(data: &Path) -> PathBuf {
+    data.join(format!("{TOPIC}-0"))
+}
