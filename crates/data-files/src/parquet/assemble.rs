@@ -1,0 +1,81 @@
+//! Leaves to a row.
+
+use super::column::{Batch, Levels};
+use super::schema::{Field, Type};
+use super::value::Value;
+
+/// Takes the next row from the leaves. `None` if they do not agree with each other.
+pub(super) fn assemble(fields: &[Field], leaves: &mut [Batch]) -> Option<Vec<Value>> {
+    Assembler { leaves, next_leaf: 0 }.fields(fields, Levels::default())
+}
+
+struct Assembler<'a> {
+    leaves: &'a mut [Batch],
+    next_leaf: usize,
+}
+
+impl Assembler<'_> {
+    /// `around` has the highest levels of the group that holds the fields.
+    fn fields(&mut self, fields: &[Field], around: Levels) -> Option<Vec<Value>> {
+        fields.iter().map(|field| self.field(field, around)).collect()
+    }
+
+    fn field(&mut self, field: &Field, mut around: Levels) -> Option<Value> {
+        around.definition += i16::from(field.is_optional);
+        if self.definition()? < around.definition {
+            self.skip(field);
+            return Some(Value::Null);
+        }
+        match &field.kind {
+            Type::Primitive(_) => {
+                self.skip(field);
+                self.leaves[self.next_leaf - 1].values.pop_front()
+            }
+            Type::Struct(fields) => self.fields(fields, around).map(Value::Struct),
+            Type::List(element) => self
+                .repeated(field, around, |this, around| this.field(element, around))
+                .map(Value::List),
+            Type::Map(key, value) => {
+                let entry = |this: &mut Self, around| {
+                    Some((this.field(key, around)?, this.field(value, around)?))
+                };
+                self.repeated(field, around, entry).map(Value::Map)
+            }
+        }
+    }
+
+    fn repeated<T>(
+        &mut self,
+        field: &Field,
+        around: Levels,
+        item: impl Fn(&mut Self, Levels) -> Option<T>,
+    ) -> Option<Vec<T>> {
+        let inner = Levels { repetition: around.repetition + 1, definition: around.definition + 1 };
+        let mut items = Vec::new();
+        if self.definition()? < inner.definition {
+            self.skip(field);
+            return Some(items);
+        }
+        let first_leaf = self.next_leaf;
+        loop {
+            items.push(item(self, inner)?);
+            let next = self.leaves[first_leaf].levels.front();
+            if next.is_none_or(|next| next.repetition != inner.repetition) {
+                return Some(items);
+            }
+            self.next_leaf = first_leaf;
+        }
+    }
+
+    fn definition(&self) -> Option<i16> {
+        self.leaves[self.next_leaf].levels.front().map(|levels| levels.definition)
+    }
+
+    /// Passes one pair of levels in each leaf of the field.
+    fn skip(&mut self, field: &Field) {
+        field.each_leaf(&mut |_, _| {
+            self.leaves[self.next_leaf].levels.pop_front();
+            self.next_leaf += 1;
+        });
+    }
+}

@@ -1,0 +1,66 @@
+//! Counts and bounds of a file.
+
+use std::cmp::Ordering;
+
+use super::schema::Primitive;
+use super::value::Value;
+
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Summary {
+    pub row_count: u64,
+    /// Size of the whole file.
+    pub bytes: u64,
+    /// One for each primitive field, depth first.
+    pub leaves: Vec<LeafSummary>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct LeafSummary {
+    pub id: Option<i32>,
+    pub primitive: Primitive,
+    /// True within a list or a map, where a row has any number of values.
+    pub is_repeated: bool,
+    /// Nulls and NaNs included.
+    pub value_count: u64,
+    /// Counts a null or empty struct, list or map around the leaf too.
+    pub null_count: u64,
+    pub nan_count: u64,
+    /// Least and greatest value by [`Value::compare`], whole, without nulls and NaNs.
+    pub bounds: Option<(Value, Value)>,
+    /// Size in the file.
+    pub bytes: u64,
+}
+
+impl LeafSummary {
+    pub(super) fn new(id: Option<i32>, primitive: Primitive, is_repeated: bool) -> Self {
+        Self {
+            id,
+            primitive,
+            is_repeated,
+            value_count: 0,
+            null_count: 0,
+            nan_count: 0,
+            bounds: None,
+            bytes: 0,
+        }
+    }
+
+    pub(super) fn count(&mut self, value: &Value) {
+        self.value_count += 1;
+        match (value, &mut self.bounds) {
+            (Value::Null, _) => self.null_count += 1,
+            (Value::Float(number), _) if number.is_nan() => self.nan_count += 1,
+            (Value::Double(number), _) if number.is_nan() => self.nan_count += 1,
+            (_, None) => self.bounds = Some((value.clone(), value.clone())),
+            (_, Some((lower, upper))) => {
+                if value.compare(lower) == Some(Ordering::Less) {
+                    *lower = value.clone();
+                } else if value.compare(upper) == Some(Ordering::Greater) {
+                    *upper = value.clone();
+                }
+            }
+        }
+    }
+}

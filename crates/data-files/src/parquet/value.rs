@@ -1,0 +1,112 @@
+//! Values of rows, and whether they fit a schema.
+
+use std::cmp::Ordering;
+
+use super::schema::{Field, Primitive, TimeUnit, Type};
+use crate::Error;
+
+/// Longest string or byte string: the size of a page is a 32-bit number.
+const VALUE_BYTES_MAX: usize = 1 << 30;
+
+/// A row is one value for each field of the schema, in their order.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Value {
+    Null,
+    Boolean(bool),
+    Int(i32),
+    Long(i64),
+    Float(f32),
+    Double(f64),
+    String(String),
+    Bytes(Vec<u8>),
+    /// The digits without the point, at the scale of the type.
+    Decimal(i128),
+    /// One value for each field, in their order.
+    Struct(Vec<Value>),
+    List(Vec<Value>),
+    Map(Vec<(Value, Value)>),
+}
+
+impl Value {
+    /// Orders two values of one primitive type: bytes as unsigned, `-0.0` before `0.0`. `None` for any other pair.
+    pub fn compare(&self, other: &Self) -> Option<Ordering> {
+        Some(match (self, other) {
+            (Self::Boolean(left), Self::Boolean(right)) => left.cmp(right),
+            (Self::Int(left), Self::Int(right)) => left.cmp(right),
+            (Self::Long(left), Self::Long(right)) => left.cmp(right),
+            (Self::Float(left), Self::Float(right)) => left.total_cmp(right),
+            (Self::Double(left), Self::Double(right)) => left.total_cmp(right),
+            (Self::String(left), Self::String(right)) => left.cmp(right),
+            (Self::Bytes(left), Self::Bytes(right)) => left.cmp(right),
+            (Self::Decimal(left), Self::Decimal(right)) => left.cmp(right),
+            _ => return None,
+        })
+    }
+}
+
+impl super::Schema {
+    /// Says whether a writer of this schema takes the row. The error is an [`Error::Row`].
+    pub fn check_row(&self, row: &[Value]) -> Result<(), Error> {
+        if row.len() != self.fields.len() {
+            return Err(refused("it has another number of fields").within(&self.name));
+        }
+        check_each(&self.fields, row)
+    }
+}
+
+fn check_each(fields: &[Field], values: &[Value]) -> Result<(), Error> {
+    fields.iter().zip(values).try_for_each(|(field, value)| check(field, value))
+}
+
+fn check(field: &Field, value: &Value) -> Result<(), Error> {
+    let checked = match (&field.kind, value) {
+        (_, Value::Null) if field.is_optional => Ok(()),
+        (_, Value::Null) => Err(refused("it is required and null")),
+        (Type::Primitive(primitive), value) => check_primitive(*primitive, value),
+        (Type::Struct(fields), Value::Struct(values)) if fields.len() == values.len() => {
+            check_each(fields, values)
+        }
+        (Type::List(element), Value::List(values)) => {
+            values.iter().try_for_each(|value| check(element, value))
+        }
+        (Type::Map(keys, values), Value::Map(entries)) => entries
+            .iter()
+            .try_for_each(|(key, value)| check(keys, key).and_then(|()| check(values, value))),
+        _ => Err(refused("it has another type")),
+    };
+    checked.map_err(|error| error.within(&field.name))
+}
+
+fn check_primitive(primitive: Primitive, value: &Value) -> Result<(), Error> {
+    let unless = |fits: bool, reason| if fits { Ok(()) } else { Err(refused(reason)) };
+    match (primitive, value) {
+        (Primitive::Boolean, Value::Boolean(_))
+        | (Primitive::Int | Primitive::Date, Value::Int(_))
+        | (Primitive::Long | Primitive::Timestamp { .. }, Value::Long(_))
+        | (Primitive::Time { unit: TimeUnit::Milliseconds, .. }, Value::Int(_))
+        | (Primitive::Time { unit: TimeUnit::Microseconds, .. }, Value::Long(_))
+        | (Primitive::Float, Value::Float(_))
+        | (Primitive::Double, Value::Double(_)) => Ok(()),
+        (Primitive::String, Value::String(text)) => {
+            unless(text.len() <= VALUE_BYTES_MAX, "it is too long")
+        }
+        (Primitive::Bytes, Value::Bytes(bytes)) => {
+            unless(bytes.len() <= VALUE_BYTES_MAX, "it is too long")
+        }
+        (Primitive::Fixed(length), Value::Bytes(bytes)) => {
+            unless(bytes.len() == length as usize, "it has another length")
+        }
+        (Primitive::Uuid, Value::Bytes(bytes)) => {
+            unless(bytes.len() == 16, "it has another length")
+        }
+        (Primitive::Decimal { precision, .. }, Value::Decimal(digits)) => {
+            let end = 10_u128.checked_pow(precision);
+            unless(end.is_none_or(|end| digits.unsigned_abs() < end), "it has too many digits")
+        }
+        _ => Err(refused("it has another type")),
+    }
+}
+
+fn refused(reason: &'static str) -> Error {
+    Error::Row { path: String::new(), reason }
+}

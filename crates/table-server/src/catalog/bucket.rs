@@ -1,0 +1,122 @@
+//! The node's own catalog. Its state is in the store alone, so tables outlive the cluster.
+//!
+//! A table's versions are `metadata/v1.metadata.json`, `v2`…, and the highest number is the current one. A commit writes the
+//! next number if it is absent. Old versions are deleted, so a writer that is far behind finds its number absent as well: a
+//! commit counts only if its number is the highest afterwards.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use ottla_object_store::{ObjectStore, StoreError, list_all};
+use ottla_tables::{Commit, Mode, TableMetadata};
+
+use super::{Catalog, NAMESPACE, Version, now_ms, random};
+use crate::error::Error;
+use crate::files::{ROOT, TableFiles};
+
+pub(crate) struct BucketCatalog {
+    store: Arc<dyn ObjectStore>,
+}
+
+impl BucketCatalog {
+    pub fn new(store: Arc<dyn ObjectStore>) -> Self {
+        Self { store }
+    }
+
+    /// Names of all tables.
+    pub async fn names(&self) -> Result<Vec<String>, StoreError> {
+        let (prefix, mut names) = (folder(""), Vec::new());
+        let mut after = None;
+        while let Some(first) = self.store.list(&prefix, after.as_deref()).await?.first() {
+            let rest = first.key.strip_prefix(&prefix).and_then(|rest| rest.split_once('/'));
+            // `0` follows `/`, so the next page begins behind this table's files.
+            after = Some(rest.map_or_else(|| first.key.clone(), |(name, _)| folder(name) + "0"));
+            names.extend(rest.map(|(name, _)| name.to_owned()));
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    /// The current version of a table.
+    pub async fn load(&self, name: &str) -> Result<Option<Version>, Error> {
+        let Some(number) = self.newest(name).await? else { return Ok(None) };
+        let key = key(name, number);
+        let location = self.store.url(&key);
+        let table = TableMetadata::parse(&location, &self.store.get(&key).await?)?;
+        Ok(Some(Version { location, table }))
+    }
+
+    async fn newest(&self, name: &str) -> Result<Option<u64>, StoreError> {
+        let files = list_all(&*self.store, &format!("{}/metadata/v", folder(name))).await?;
+        Ok(files.iter().filter_map(|file| number_of(&file.key)).max())
+    }
+
+    async fn create(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+        let table = TableMetadata::new(&self.store.url(&folder(name)), mode, random(), now_ms());
+        match self.store.put_if_absent(&key(name, 1), table.to_bytes().into()).await {
+            Ok(()) => tracing::info!(topic = name, at = table.location, "created an Iceberg table"),
+            Err(StoreError::AlreadyExists { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        self.load(name).await?.ok_or(Error::Outdated("the new table is not listed in the store"))
+    }
+}
+
+#[async_trait]
+impl Catalog for BucketCatalog {
+    async fn open(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+        let version = match self.load(name).await? {
+            Some(version) => version,
+            None => self.create(name, mode).await?,
+        };
+        // The last writer may have ended between its commit and the hint.
+        let (key, number) = (hint_key(name), Bytes::from(version.number().to_string()));
+        if self.store.get(&key).await.as_ref() != Ok(&number) {
+            self.store.put(&key, number).await?;
+        }
+        Ok(version)
+    }
+
+    async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error> {
+        let applied = base.table.apply(commit, &base.location, now_ms());
+        let applied = applied.map_err(|refusal| Error::Catalog(refusal.to_string()))?;
+        // A table whose folder was deleted must not come back without its files.
+        self.store.size(&key(name, base.number())).await?;
+        let number = base.number().saturating_add(1);
+        let key = key(name, number);
+        self.store.put_if_absent(&key, applied.table.to_bytes().into()).await?;
+        if self.newest(name).await? != Some(number) {
+            return Err(Error::Catalog("another writer has made a later version".to_owned()));
+        }
+        self.store.put(&hint_key(name), number.to_string().into()).await?;
+        let files = TableFiles::new(Arc::clone(&self.store), name, &applied.table.location)?;
+        if let Err(error) = files.delete(&applied.unused).await {
+            tracing::debug!(%error, "an old version of a table is left to the search for orphans");
+        }
+        Ok(Version { location: self.store.url(&key), table: applied.table })
+    }
+}
+
+impl Version {
+    fn number(&self) -> u64 {
+        number_of(&self.location).expect("the versions of this catalog have numbers")
+    }
+}
+
+fn folder(name: &str) -> String {
+    format!("{ROOT}{NAMESPACE}/{name}")
+}
+
+fn key(name: &str, number: u64) -> String {
+    format!("{}/metadata/v{number}.metadata.json", folder(name))
+}
+
+/// The file with the number of the current version, for readers without a catalog.
+fn hint_key(name: &str) -> String {
+    format!("{}/metadata/version-hint.text", folder(name))
+}
+
+fn number_of(key: &str) -> Option<u64> {
+    key.strip_suffix(".metadata.json")?.rsplit_once("/v")?.1.parse().ok()
+}

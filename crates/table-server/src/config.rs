@@ -1,0 +1,210 @@
+//! Settings of the writers, and of the catalog that a node serves.
+
+use std::collections::BTreeMap;
+
+use ottla_client::ClientConfig;
+use ottla_cluster_view::Properties;
+use ottla_http_server::{Address, Https, StartError, tls_settings};
+use ottla_object_store::{Secret, StoreSettings};
+use ottla_registry_client::RegistryClientConfig;
+use ottla_settings::{Key, Kind, Notice, Values, review};
+use ottla_tls::ClientTls;
+
+use crate::catalog::NAMESPACE;
+
+const URI: &str = "iceberg.catalog.uri";
+const CREDENTIAL: &str = "iceberg.catalog.credential";
+
+/// The keys of its own. Those of another catalog are named as in Iceberg's sink for Kafka Connect.
+const KEYS: &[Key] = &[
+    Key::new("iceberg.s3.endpoint", Kind::String, "Endpoint that readers of tables are told."),
+    Key::new(URI, Kind::String, "REST catalog that keeps the tables in place of the node's own."),
+    Key::new("iceberg.catalog.warehouse", Kind::String, "Warehouse in that catalog."),
+    Key::new("iceberg.catalog.namespace", Kind::String, "Namespace there.").or(NAMESPACE),
+    Key::new("iceberg.catalog.token", Kind::Password, "Bearer token for it."),
+    Key::new(CREDENTIAL, Kind::Password, "ID:SECRET of a client, for tokens by OAuth 2."),
+    Key::new("iceberg.catalog.oauth2-server-uri", Kind::String, "Endpoint that grants them."),
+    Key::new("iceberg.catalog.scope", Kind::String, "Their scope.").or("catalog"),
+];
+
+/// Beginnings of the keys of another catalog's certificates, of the listener's, and of the registry's client.
+const OF_CATALOG_TLS: &str = "iceberg.catalog.ssl.";
+const OF_LISTENER: &str = "listener.name.https.";
+const OF_REGISTRY: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+
+/// Checked settings of a [`TableServer`](crate::TableServer).
+#[derive(Clone)]
+pub struct TablesConfig {
+    pub(crate) store: StoreSettings,
+    pub(crate) client: ClientConfig,
+    pub(crate) registry: Option<RegistryClientConfig>,
+    pub(crate) foreign: Option<ForeignConfig>,
+}
+
+/// A REST catalog of others.
+#[derive(Clone)]
+pub(crate) struct ForeignConfig {
+    /// Without a slash at its end.
+    pub uri: String,
+    pub warehouse: Option<String>,
+    pub namespace: String,
+    pub token: Option<Secret>,
+    pub credential: Option<Secret>,
+    pub token_uri: String,
+    pub scope: String,
+    pub tls: Option<ClientTls>,
+}
+
+/// Checked settings of a [`CatalogServer`](crate::CatalogServer).
+#[derive(Clone)]
+pub struct CatalogConfig {
+    pub(crate) store: StoreSettings,
+    pub(crate) listener: Address,
+    pub(crate) https: Option<Https>,
+    /// Settings of the clients that act for its users.
+    pub(crate) users: Properties,
+    /// Endpoint of the store for readers; `None` for Amazon's.
+    pub(crate) endpoint: Option<String>,
+}
+
+impl TablesConfig {
+    /// Reads the keys that begin with `iceberg.` and those of a registry's client; all others are for clients of Kafka.
+    /// Returns warnings as well.
+    ///
+    /// # Errors
+    /// A value cannot be used.
+    pub fn from_properties(
+        values: &Properties,
+        store: StoreSettings,
+    ) -> Result<(Self, Vec<String>), StartError> {
+        let (mut own, mut client) = (Properties::new(), Properties::new());
+        client.insert("client.id".to_owned(), "ottla-tables".to_owned());
+        client.insert("enable.metrics.push".to_owned(), "false".to_owned());
+        for (key, value) in values {
+            let mut elsewhere =
+                OF_REGISTRY.into_iter().chain([OF_CATALOG_TLS, OF_LISTENER, "listeners"]);
+            if !elsewhere.any(|prefix| key.starts_with(prefix)) {
+                let part = if key.starts_with("iceberg.") { &mut own } else { &mut client };
+                part.insert(key.clone(), value.clone());
+            }
+        }
+        let notices = review(&own, KEYS.iter()).map_err(ottla_http_server::ConfigError::from);
+        let notices = notices.map_err(invalid)?;
+        let client = ClientConfig::from_properties(&client).map_err(invalid)?;
+        let mut warnings: Vec<String> = notices.iter().map(Notice::to_string).collect();
+        warnings.extend(client.warnings.iter().map(ToString::to_string));
+        let has_registry = values.get("schema.registry.url").is_some_and(|url| !url.is_empty());
+        let registry = has_registry.then(|| RegistryClientConfig::from_properties(values));
+        let registry = registry.transpose().map_err(invalid)?;
+        let foreign = ForeignConfig::read(values)?;
+        if foreign.is_none() {
+            let idle = own.keys().filter(|key| key.starts_with("iceberg.catalog.") && *key != URI);
+            warnings.extend(idle.map(|key| format!("{key} has no effect without {URI}")));
+        }
+        Ok((Self { store, client: client.config, registry, foreign }, warnings))
+    }
+}
+
+impl ForeignConfig {
+    fn read(values: &Properties) -> Result<Option<Self>, StartError> {
+        let Some(uri) = text(values, URI) else { return Ok(None) };
+        let uri = uri.trim_end_matches('/').to_owned();
+        let token_uri = text(values, "iceberg.catalog.oauth2-server-uri");
+        let token_uri = token_uri.unwrap_or_else(|| format!("{uri}/v1/oauth/tokens"));
+        for (key, uri) in [(URI, &uri), ("iceberg.catalog.oauth2-server-uri", &token_uri)] {
+            let is_http = uri.starts_with("http://") || uri.starts_with("https://");
+            if !is_http || uri.contains('@') || uri.parse::<axum::http::Uri>().is_err() {
+                return Err(StartError::config(key, "expected http:// or https://, and no login"));
+            }
+        }
+        let has_tls = values.keys().any(|key| key.starts_with(OF_CATALOG_TLS));
+        let tls =
+            has_tls.then(|| ClientTls::load(&tls_settings(below(values, "iceberg.catalog."))));
+        let defaults = Values::read(values, KEYS);
+        Ok(Some(Self {
+            uri,
+            warehouse: text(values, "iceberg.catalog.warehouse"),
+            namespace: defaults.string("iceberg.catalog.namespace"),
+            token: text(values, "iceberg.catalog.token").map(Secret),
+            credential: text(values, CREDENTIAL).map(Secret),
+            token_uri,
+            scope: defaults.string("iceberg.catalog.scope"),
+            tls: tls.transpose().map_err(invalid)?,
+        }))
+    }
+}
+
+impl CatalogConfig {
+    /// Reads `listeners` and its certificates. `users` are settings of clients without a login, whose `sasl.mechanism`
+    /// names all mechanisms by which users may log in; none where the cluster asks for no login.
+    ///
+    /// # Errors
+    /// A value cannot be used, or the tables are in another catalog.
+    pub fn from_properties(
+        values: &Properties,
+        store: StoreSettings,
+        users: Properties,
+    ) -> Result<Self, StartError> {
+        if text(values, URI).is_some() {
+            let error =
+                StartError::config(URI, "the tables are in that catalog, and readers ask there");
+            return Err(error.hint("remove this key, or ottla.iceberg.listener"));
+        }
+        let listener = text(values, "listeners").and_then(|text| Address::parse(&text));
+        let expected = "expected host:port or https://host:port";
+        let listener =
+            listener.ok_or_else(|| StartError::config("ottla.iceberg.listener", expected))?;
+        let https =
+            listener.is_secure.then(|| Https::load(tls_settings(below(values, OF_LISTENER))));
+        let https = https.transpose().map_err(invalid)?;
+        let endpoint = text(values, "iceberg.s3.endpoint");
+        let endpoint = endpoint.or_else(|| store.effective_endpoint().map(str::to_owned));
+        Ok(Self { store, listener, https, users, endpoint })
+    }
+}
+
+/// The value of a key, unless it is empty.
+fn text(values: &Properties, key: &str) -> Option<String> {
+    values.get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+/// The keys that have a prefix, without it.
+fn below(values: &Properties, prefix: &str) -> BTreeMap<String, String> {
+    let below = values.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
+    below.map(|(key, value)| (key.to_owned(), value.clone())).collect()
+}
+
+pub(crate) fn invalid(error: impl std::fmt::Display) -> StartError {
+    StartError::new("invalid configuration of Iceberg tables", error)
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_object_store::Environment;
+
+    use super::*;
+
+    fn read(lines: &[&str]) -> Result<(TablesConfig, Vec<String>), String> {
+        let pairs = lines.iter().chain(&["bootstrap.servers=a:1"]);
+        let pairs = pairs.filter_map(|line| line.split_once('='));
+        let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let store = StoreSettings::new("file:///none", Environment::default());
+        TablesConfig::from_properties(&values, store).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn keys_that_are_misspelt_or_idle_are_named() {
+        let lines = ["iceberg.catalog.url=http://c", "schema.registry.url=http://r", "acks=1"];
+        let (config, warnings) = read(&lines).expect("valid");
+        assert!(config.registry.is_some() && config.foreign.is_none());
+        let all = warnings.join("\n");
+        assert!(all.contains("did you mean iceberg.catalog.uri") && all.contains("acks"), "{all}");
+        assert!(!all.contains("schema.registry"), "{all}");
+    }
+
+    #[test]
+    fn logins_in_the_address_of_a_catalog_are_refused_and_not_shown() {
+        let error = read(&["iceberg.catalog.uri=https://ann:hush@c"]).err().expect("refused");
+        assert!(error.contains("no login") && !error.contains("hush"), "{error}");
+    }
+}

@@ -1,0 +1,100 @@
+//! Iceberg's REST catalog, for readers. It tells where a table's files lie; the store decides who may read them.
+//!
+//! # Layout
+//! - `routes`: the endpoints; `refusal`: their errors
+//! - `users`: logins, which are the cluster's, and the topics that a user may read
+
+mod refusal;
+mod routes;
+mod users;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::response::{IntoResponse as _, Response};
+use ottla_http_server::{
+    Gate, HttpConfig, HttpListener, HttpServer, Pages, StartError, is_loopback,
+};
+use serde_json::{Value, json};
+
+use self::refusal::Refusal;
+use self::users::Users;
+use crate::catalog::BucketCatalog;
+use crate::config::{CatalogConfig, invalid};
+
+/// Time for requests under way when the catalog stops.
+const STOP_PATIENCE: Duration = Duration::from_secs(1);
+
+/// A catalog that listens.
+pub struct CatalogServer {
+    http: HttpServer,
+}
+
+/// State that all requests share.
+struct Rest {
+    gate: Gate,
+    catalog: BucketCatalog,
+    users: Users,
+    /// Settings by which readers find the store.
+    reader_config: Value,
+}
+
+impl CatalogServer {
+    /// Listens. Neither store nor broker is asked before a reader asks.
+    ///
+    /// # Errors
+    /// The address is taken, or the settings of the store are wrong.
+    pub async fn start(config: CatalogConfig) -> Result<Self, StartError> {
+        let catalog = BucketCatalog::new(config.store.open().map_err(invalid)?);
+        let (address, users) = (&config.listener, Users::new(config.users.clone()));
+        let listener =
+            HttpListener::bind(address, config.https.as_ref()).await.map_err(|error| {
+                StartError::new(format!("cannot listen on {address}"), error)
+                    .hint("choose another address as ottla.iceberg.listener")
+            })?;
+        if users.must_log_in() && !address.is_secure && !is_loopback(&address.authority) {
+            tracing::warn!(
+                "logins reach the Iceberg catalog at {address} unencrypted; hint: listen on https://"
+            );
+        }
+        let gate = HttpConfig::default().gate(&listener, Pages::OfThisMachine);
+        let rest = Arc::new(Rest { gate, catalog, users, reader_config: reader_config(&config) });
+        let http = HttpServer::start(listener, || Router::new().fallback(serve).with_state(rest));
+        Ok(Self { http })
+    }
+
+    /// Address at which it listens, with its protocol.
+    #[must_use]
+    pub fn url(&self) -> String {
+        self.http.url()
+    }
+
+    /// Stops listening.
+    pub async fn stop(self) {
+        self.http.stop(STOP_PATIENCE).await;
+    }
+}
+
+/// Region and endpoint by the names of Iceberg's clients, and never credentials.
+fn reader_config(CatalogConfig { store, endpoint, .. }: &CatalogConfig) -> Value {
+    if store.url.starts_with("file:") {
+        return json!({});
+    }
+    let region = store.effective_region();
+    let mut config = json!({"client.region": region, "s3.region": region});
+    if let Some(endpoint) = endpoint {
+        let protocol = if endpoint.contains("://") { "" } else { "https://" };
+        config["s3.endpoint"] = format!("{protocol}{endpoint}").into();
+        config["s3.path-style-access"] = (!store.is_bucket_in_host).to_string().into();
+    }
+    config
+}
+
+async fn serve(State(rest): State<Arc<Rest>>, request: Request) -> Response {
+    let rest = &*rest;
+    let foreign = "Host or Origin names another site";
+    let answer = |request| async move { routes::answer(rest, request).await.into_response() };
+    rest.gate.pass(request, |_| Refusal::forbidden(foreign).into_response(), answer).await
+}

@@ -1,0 +1,200 @@
+//! Users of the catalog, which are the cluster's. Each request logs in there, so a changed password or ACL counts at once.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ottla_client::admin::AclOperation;
+use ottla_client::wire::messages::MetadataRequest;
+use ottla_client::wire::messages::metadata_request::MetadataRequestTopic;
+use ottla_client::{ClientConfig, Cluster, Target};
+use ottla_cluster_view::Properties;
+use ottla_cluster_view::logins::{
+    BEARER, Brake, Mechanism, bearer_settings, is_bearer_token, is_let_in,
+};
+use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::text::visible;
+use parking_lot::Mutex;
+
+use super::refusal::Refusal;
+use crate::catalog::random;
+
+/// Time for which a granted token counts, and for which the mechanism of a password is remembered.
+pub(super) const TOKEN_LIFETIME: Duration = Duration::from_hours(1);
+/// Logins that are remembered. One more replaces the oldest.
+const KNOWN_MAX: usize = 10_000;
+
+/// Defaults of the users' clients: a request waits for each answer.
+const CLIENT_DEFAULTS: [(&str, &str); 3] = [
+    ("client.id", "ottla-catalog"),
+    ("request.timeout.ms", "10000"),
+    ("default.api.timeout.ms", "10000"),
+];
+
+/// The login that a request shows.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) enum Login {
+    Password { user: String, password: String },
+    Token(String),
+}
+
+impl Login {
+    /// Reads `Authorization`: Basic or Bearer.
+    pub fn of(headers: &HeaderMap) -> Option<Self> {
+        let (scheme, text) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        let text = text.trim();
+        if scheme.eq_ignore_ascii_case("bearer") {
+            return is_bearer_token(text).then(|| Self::Token(text.to_owned()));
+        }
+        let bytes = STANDARD.decode(text).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let (user, password) = str::from_utf8(&bytes).ok()?.split_once(':')?;
+        Self::password(user, password)
+    }
+
+    pub fn password(user: &str, password: &str) -> Option<Self> {
+        let is_whole = !user.is_empty() && !password.is_empty();
+        is_whole.then(|| Self::Password { user: user.to_owned(), password: password.to_owned() })
+    }
+}
+
+/// A client of the cluster that acts for the sender of one request.
+pub(super) struct User {
+    settings: Properties,
+    client: Cluster,
+}
+
+impl User {
+    fn new(settings: Properties) -> Result<Self, Refusal> {
+        let config = ClientConfig::from_properties(&settings).map_err(Refusal::unavailable)?;
+        Ok(Self { client: Cluster::new(config.config).map_err(Refusal::unavailable)?, settings })
+    }
+
+    /// The user, if the cluster takes the login in these settings.
+    async fn checked(settings: Properties) -> Result<Option<Self>, Refusal> {
+        let user = Self::new(settings)?;
+        Ok(is_let_in(&user.client).await.map_err(Refusal::unavailable)?.then_some(user))
+    }
+
+    /// Keeps the topics that the user may read. ACLs decide about deleted ones too.
+    pub async fn readable(&self, topics: Vec<String>) -> Result<Vec<String>, Refusal> {
+        let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
+        let request = MetadataRequest {
+            topics: Some(topics.into_iter().map(topic).collect()),
+            allow_auto_topic_creation: false,
+            include_topic_authorized_operations: true,
+            ..MetadataRequest::default()
+        };
+        let response = self.client.send(&Target::Any, &request).await;
+        let mut topics = response.map_err(Refusal::unavailable)?.topics;
+        topics.retain(|topic| {
+            let rights = Some(topic.topic_authorized_operations).filter(|bits| *bits >= 0);
+            Rights(rights).grants(AclOperation::Read)
+        });
+        let mut names: Vec<String> = topics.into_iter().filter_map(|topic| topic.name).collect();
+        names.sort();
+        Ok(names)
+    }
+}
+
+pub(super) struct Users {
+    /// Settings of clients, without a login.
+    client: Properties,
+    mechanisms: Vec<Mechanism>,
+    takes_tokens: bool,
+    brake: Mutex<Brake>,
+    /// Passwords that the cluster has taken and tokens that were granted here, with their settings and their time.
+    known: Mutex<HashMap<Login, (Properties, Instant)>>,
+}
+
+impl Users {
+    pub fn new(mut client: Properties) -> Self {
+        let named = client.remove("sasl.mechanism").unwrap_or_default();
+        let is_named = |name: &str| named.split(',').any(|one| one == name);
+        let mechanisms = Mechanism::ALL.into_iter().filter(|one| is_named(one.name())).collect();
+        client.extend(CLIENT_DEFAULTS.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let (brake, known) = (Mutex::default(), Mutex::default());
+        Self { client, mechanisms, takes_tokens: is_named(BEARER), brake, known }
+    }
+
+    pub fn must_log_in(&self) -> bool {
+        self.takes_tokens || !self.mechanisms.is_empty()
+    }
+
+    pub async fn log_in(&self, login: Option<Login>, peer: IpAddr) -> Result<User, Refusal> {
+        if !self.must_log_in() {
+            return User::new(self.client.clone());
+        }
+        let missing = "A login of the cluster is needed: a name with its password, or a token";
+        let login = login.ok_or_else(|| Refusal::unauthorized(missing))?;
+        let known = self.known.lock().get(&login).cloned();
+        if let Some((settings, _)) = known.filter(|(_, since)| since.elapsed() < TOKEN_LIFETIME) {
+            match User::checked(settings).await? {
+                Some(user) => return Ok(user),
+                None => drop(self.known.lock().remove(&login)),
+            }
+        }
+        let (name, user) = match &login {
+            Login::Password { user, password } => {
+                let found = self.by_password(user, password, peer).await?;
+                found.iter().for_each(|found| self.remember(login.clone(), found.settings.clone()));
+                (format!("User:{}", visible(user)), found)
+            }
+            Login::Token(token) if self.takes_tokens => (
+                "BearerToken".to_owned(),
+                User::checked(bearer_settings(&self.client, token)).await?,
+            ),
+            Login::Token(_) => ("BearerToken".to_owned(), None),
+        };
+        user.ok_or_else(|| {
+            // Brokers see the catalog's address only.
+            tracing::info!(
+                target: "ottla_audit",
+                "Principal = {name} is Denied to log in to the Iceberg catalog from host = {peer}"
+            );
+            Refusal::unauthorized("The password is wrong, or the token counts no more")
+        })
+    }
+
+    /// A token that stands for the user's login, in this process.
+    pub fn grant(&self, user: User) -> String {
+        let token = format!("{:032x}{:032x}", random(), random());
+        self.remember(Login::Token(token.clone()), user.settings);
+        token
+    }
+
+    /// Tries each mechanism, for a user has a password for some of them only.
+    async fn by_password(
+        &self,
+        name: &str,
+        password: &str,
+        peer: IpAddr,
+    ) -> Result<Option<User>, Refusal> {
+        self.brake.lock().admit(name, peer, Instant::now()).map_err(|pause| {
+            let message = format!("Too many logins have failed: wait {} s", pause.as_secs() + 1);
+            Refusal::new(StatusCode::TOO_MANY_REQUESTS, "TooManyRequestsException", message)
+        })?;
+        for mechanism in &self.mechanisms {
+            let settings = mechanism.settings(&self.client, name, password, false);
+            if let Some(user) = User::checked(settings).await? {
+                self.brake.lock().forgive(name, peer);
+                return Ok(Some(user));
+            }
+        }
+        Ok(None)
+    }
+
+    fn remember(&self, login: Login, settings: Properties) {
+        let mut known = self.known.lock();
+        known.retain(|_, (_, since)| since.elapsed() < TOKEN_LIFETIME);
+        if known.len() >= KNOWN_MAX {
+            let oldest = known.iter().min_by_key(|(_, (_, since))| *since);
+            let oldest = oldest.map(|(login, _)| login.clone());
+            oldest.and_then(|oldest| known.remove(&oldest));
+        }
+        known.insert(login, (settings, Instant::now()));
+    }
+}

@@ -1,0 +1,59 @@
+//! The topics that ask for tables. Pure.
+
+use std::time::Duration;
+
+use ottla_client::Uuid;
+use ottla_tables::{Mode, Source, WriteMode};
+
+/// Time between two looks at the settings of topics.
+pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Longest interval of commits. Files that wait for days would be taken for orphans.
+const COMMIT_INTERVAL_MAX: Duration = Duration::from_hours(12);
+
+/// The work that a cluster's metadata ask for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Wanted {
+    pub topics: Vec<TableTopic>,
+    /// False for the only broker of a cluster, which needs no election.
+    pub has_other_brokers: bool,
+}
+
+/// A topic whose `ottla.iceberg.mode` is not `off`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TableTopic {
+    pub name: String,
+    pub(crate) source: Source,
+    pub(crate) partitions: i32,
+    pub(crate) commit_interval: Duration,
+}
+
+impl TableTopic {
+    /// Reads the valid settings of a topic; `None` if it asks for no table.
+    pub fn read<'a>(
+        name: &str,
+        id: Uuid,
+        partitions: i32,
+        setting: impl Fn(&str) -> Option<&'a str>,
+    ) -> Option<Self> {
+        let setting = |key| setting(key).map(str::trim);
+        let mode = match setting("ottla.iceberg.mode")? {
+            "raw" => Mode::Raw,
+            "schema" => Mode::Schema,
+            _ => return None,
+        };
+        let write_mode = match setting("ottla.iceberg.write.mode") {
+            Some("upsert") => WriteMode::Upsert,
+            Some("debezium") => WriteMode::Debezium,
+            _ => WriteMode::Append,
+        };
+        let interval = setting("ottla.iceberg.commit.interval.ms").and_then(|ms| ms.parse().ok());
+        let interval = interval.map_or(Duration::from_mins(1), Duration::from_millis);
+        Some(Self {
+            name: name.to_owned(),
+            source: Source { topic_id: id.to_string(), mode, write_mode },
+            partitions,
+            commit_interval: interval.min(COMMIT_INTERVAL_MAX),
+        })
+    }
+}

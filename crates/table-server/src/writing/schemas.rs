@@ -1,0 +1,50 @@
+//! Schemas from the registry. Only its own word that it has none makes a record a bad one.
+
+use ottla_registry::framing::SchemaId;
+use ottla_registry::schema::ParsedSchema;
+use ottla_registry_client::{ClientError, RegistryClient};
+
+use crate::error::Outage;
+
+/// The registry's codes for a subject, a version and a schema that it does not have.
+const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;
+
+const NO_REGISTRY: &str = "this node knows no schema registry; hint: set ottla.registry.listener, or \
+     schema.registry.url in the file that ottla.iceberg.config names";
+
+/// The schema that a value of a topic names, or the reason why there is none. Waits while the registry is away.
+pub(super) async fn find(
+    registry: Option<&RegistryClient>,
+    topic: &str,
+    id: SchemaId,
+) -> Result<ParsedSchema, String> {
+    let mut outage = Outage::new(topic, "get a schema");
+    loop {
+        let error = match registry {
+            None => NO_REGISTRY.to_owned(),
+            Some(registry) => match ask(registry, topic, id).await {
+                Err(ClientError::Refused { code, message }) if NOT_FOUND.contains(&code) => {
+                    return Err(message);
+                }
+                Err(error) => error.to_string(),
+                Ok(found) => {
+                    outage.end();
+                    return found;
+                }
+            },
+        };
+        outage.pause(&error).await;
+    }
+}
+
+async fn ask(
+    registry: &RegistryClient,
+    topic: &str,
+    id: SchemaId,
+) -> Result<Result<ParsedSchema, String>, ClientError> {
+    let details = registry.details(id, &format!("{topic}-value")).await?;
+    let schema = &details.schema;
+    let dependencies = registry.dependencies(&schema.references).await?;
+    let parsed = ParsedSchema::parse(schema.schema_type, &schema.schema, &dependencies, false);
+    Ok(parsed.map_err(|error| error.to_string()))
+}

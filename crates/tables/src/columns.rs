@@ -1,0 +1,127 @@
+//! Records as rows of a table, whose columns grow with the schemas that come. No record and no schema is refused: one that cannot
+//! be read becomes a row with its bytes and the reason.
+//!
+//! # Layout
+//! - `avro`, `protobuf`, `json_schema`: a writer's schema as a type, and its data as values; `moment`: dates and times
+//! - `decoder`: one of these three, and the part of a value that is the row
+//! - `evolve`: columns for the fields of that type; `placement`: values in their order
+//! - `layout`: the table's columns, and our own among them
+//! - `bounds`: limits of schemas and rows
+
+pub mod avro;
+mod bounds;
+mod decoder;
+mod evolve;
+mod json_schema;
+mod layout;
+mod moment;
+mod placement;
+mod protobuf;
+
+use std::collections::HashMap;
+
+use ottla_data_files::parquet::Value;
+use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
+use ottla_registry::schema::ParsedSchema;
+
+pub use self::bounds::Budget;
+use self::decoder::Decoders;
+pub use self::layout::{Columns, KAFKA, first_schema};
+use self::layout::{Layout, error_field, value_field};
+pub use self::placement::Placement;
+use crate::record::{Mode, Record, Source, WriteMode};
+
+/// Schemas that are remembered. With one more, all are asked for again.
+const SCHEMAS_MAX: usize = 1000;
+
+/// A record as the table sees it.
+#[derive(Debug)]
+pub enum Outcome {
+    /// A value for each of the columns as they are now.
+    Row(Vec<Value>),
+    /// The same for a record that cannot be read, and the reason.
+    Bad(Vec<Value>, String),
+    /// The row of its key goes.
+    Deletion,
+}
+
+/// Makes rows of a topic's records.
+#[derive(Debug)]
+pub struct Rows {
+    pub columns: Columns,
+    mode: Mode,
+    write_mode: WriteMode,
+    schemas: HashMap<SchemaId, Result<Decoders, String>>,
+    tombstone: Layout,
+    raw: Layout,
+    bad: Layout,
+}
+
+impl Rows {
+    pub fn new(columns: Columns, source: &Source) -> Self {
+        Self {
+            columns,
+            mode: source.mode,
+            write_mode: source.write_mode,
+            schemas: HashMap::new(),
+            tombstone: Layout::own(None),
+            raw: Layout::own(Some(value_field())),
+            bad: Layout::own(Some(error_field())),
+        }
+    }
+
+    pub fn missing_schema(&self, record: &Record<'_>) -> Option<SchemaId> {
+        let id = framed(record).filter(|_| self.mode == Mode::Schema)?.id;
+        (!self.schemas.contains_key(&id)).then_some(id)
+    }
+
+    pub fn learn(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
+        if self.schemas.len() >= SCHEMAS_MAX {
+            self.schemas.clear();
+        }
+        let is_envelope = self.write_mode == WriteMode::Debezium;
+        self.schemas.insert(id, schema.map(|schema| Decoders::new(schema, is_envelope)));
+    }
+
+    /// Has schemas that the registry lacked asked for again: they may have been imported since.
+    pub fn forget_missing(&mut self) {
+        self.schemas.retain(|_, schema| schema.is_ok());
+    }
+
+    pub fn outcome(&mut self, record: &Record<'_>) -> Outcome {
+        let Some(value) = record.value else {
+            return match (self.write_mode, record.key) {
+                (WriteMode::Upsert | WriteMode::Debezium, Some(_)) => Outcome::Deletion,
+                _ => Outcome::Row(self.columns.own_row(&mut self.tombstone, record, None)),
+            };
+        };
+        let bytes = || Value::Bytes(value.to_vec());
+        if self.mode == Mode::Raw {
+            return Outcome::Row(self.columns.own_row(&mut self.raw, record, Some(bytes())));
+        }
+        self.decode(record).unwrap_or_else(|reason| {
+            let error = Value::Struct(vec![Value::String(reason.clone()), bytes()]);
+            Outcome::Bad(self.columns.own_row(&mut self.bad, record, Some(error)), reason)
+        })
+    }
+
+    fn decode(&mut self, record: &Record<'_>) -> Result<Outcome, String> {
+        let framed = framed(record).ok_or("the value does not begin with the id of a schema")?;
+        let of_schema = |reason: &str| format!("schema {}: {reason}", framed.id);
+        let decoders = match self.schemas.get_mut(&framed.id) {
+            Some(Ok(decoders)) => decoders,
+            Some(Err(reason)) => return Err(of_schema(reason)),
+            None => return Err(of_schema("it was not looked up")),
+        };
+        match decoders.decode(framed).map_err(|reason| of_schema(&reason))? {
+            Some((layout, values)) => self.columns.row(layout, record, values).map(Outcome::Row),
+            None if record.key.is_some() => Ok(Outcome::Deletion),
+            None => Err("a deletion without a key names no row".to_owned()),
+        }
+    }
+}
+
+fn framed<'a>(record: &Record<'a>) -> Option<Framed<'a>> {
+    let header = record.headers.iter().rfind(|(key, _)| *key == VALUE_HEADER.as_bytes());
+    Framed::read(header.and_then(|(_, value)| *value), record.value?)
+}

@@ -1,0 +1,148 @@
+//! Values of one writer's schema as the fields of a row.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
+use ottla_data_files::parquet::Value;
+use ottla_registry::framing::Framed;
+use ottla_registry::schema::ParsedSchema;
+use ottla_registry::schema::avro::AvroSchema;
+use prost_reflect::MessageDescriptor;
+
+use super::layout::{Layout, VALUE};
+use super::{avro, json_schema, protobuf};
+use crate::metadata::{Field, Type};
+
+/// A schema, with a decoder for each of its messages that has come. Other formats than Protobuf have one.
+#[derive(Debug)]
+pub struct Decoders {
+    schema: ParsedSchema,
+    is_envelope: bool,
+    by_message: HashMap<Vec<usize>, Decoder>,
+}
+
+#[derive(Debug)]
+struct Decoder {
+    format: Format,
+    envelope: Option<Envelope>,
+    layout: Layout,
+}
+
+#[derive(Debug)]
+enum Format {
+    Avro(AvroSchema, avro::Step),
+    Json(json_schema::Step),
+    Protobuf(MessageDescriptor, Type),
+}
+
+/// Places of the fields of Debezium's envelope.
+#[derive(Clone, Copy, Debug)]
+struct Envelope {
+    operation: usize,
+    after: usize,
+}
+
+impl Decoders {
+    pub fn new(schema: ParsedSchema, is_envelope: bool) -> Self {
+        Self { schema, is_envelope, by_message: HashMap::new() }
+    }
+
+    /// The values of a row in the order of their layout. `None` for a change that deletes.
+    pub fn decode(
+        &mut self,
+        framed: Framed<'_>,
+    ) -> Result<Option<(&mut Layout, Vec<Value>)>, String> {
+        let (message, bytes) = match self.schema {
+            ParsedSchema::Protobuf(_) => framed.message().ok_or("the value names no message")?,
+            _ => (Vec::new(), framed.data()),
+        };
+        let decoder = match self.by_message.entry(message) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => {
+                let decoder = Decoder::new(&self.schema, place.key(), self.is_envelope)?;
+                place.insert(decoder)
+            }
+        };
+        let value = decoder.format.read(bytes)?;
+        let row = match decoder.envelope {
+            Some(envelope) => envelope.open(value)?,
+            None => Some(value),
+        };
+        Ok(row.map(|row| match row {
+            Value::Struct(values) => (&mut decoder.layout, values),
+            other => (&mut decoder.layout, vec![other]),
+        }))
+    }
+}
+
+impl Decoder {
+    fn new(schema: &ParsedSchema, message: &[usize], is_envelope: bool) -> Result<Self, String> {
+        let (kind, format) = match schema {
+            ParsedSchema::Avro(schema) => {
+                avro::plan(schema).map(|(kind, step)| (kind, Format::Avro(schema.clone(), step)))?
+            }
+            ParsedSchema::Json(schema) => {
+                json_schema::plan(schema).map(|(kind, step)| (kind, Format::Json(step)))?
+            }
+            ParsedSchema::Protobuf(schema) => {
+                let missing = || format!("there is no message at {message:?}");
+                let message = schema.message_at(message).ok_or_else(missing)?;
+                let kind = protobuf::plan(&message)?;
+                (kind.clone(), Format::Protobuf(message, kind))
+            }
+        };
+        let mut fields = fields_of(kind);
+        let envelope = is_envelope.then(|| Envelope::find(&fields)).transpose()?;
+        if let Some(envelope) = envelope {
+            fields = fields_of(fields.swap_remove(envelope.after).kind);
+        }
+        Ok(Self { format, envelope, layout: Layout::written(fields) })
+    }
+}
+
+/// A value that has no fields is one.
+fn fields_of(kind: Type) -> Vec<Field> {
+    match kind {
+        Type::Struct { fields } => fields,
+        other => vec![Field::optional(VALUE, other)],
+    }
+}
+
+impl Format {
+    fn read(&self, bytes: &[u8]) -> Result<Value, String> {
+        match self {
+            Self::Avro(schema, step) => match avro::read(schema, step, bytes)? {
+                (value, []) => Ok(value),
+                (_, rest) => Err(format!("{} bytes follow the Avro data", rest.len())),
+            },
+            Self::Json(step) => json_schema::read(step, bytes),
+            Self::Protobuf(message, kind) => protobuf::read(message, kind, bytes),
+        }
+    }
+}
+
+impl Envelope {
+    fn find(fields: &[Field]) -> Result<Self, String> {
+        let place = |name: &str| {
+            let missing = || format!("it is not Debezium's envelope, which has a field {name}");
+            fields.iter().position(|field| field.name == name).ok_or_else(missing)
+        };
+        Ok(Self { operation: place("op")?, after: place("after")? })
+    }
+
+    /// The row after the change; `None` if it is deleted.
+    fn open(self, envelope: Value) -> Result<Option<Value>, String> {
+        let Value::Struct(mut values) = envelope else {
+            return Err("the envelope is null".to_owned());
+        };
+        let after = std::mem::replace(&mut values[self.after], Value::Null);
+        match (&values[self.operation], after) {
+            (Value::String(operation), _) if operation == "d" => Ok(None),
+            (Value::String(operation), Value::Null) => {
+                Err(format!("operation {operation} has no row, and is not applied"))
+            }
+            (_, Value::Null) => Err("the envelope has no operation and no row".to_owned()),
+            (_, after) => Ok(Some(after)),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The columns of a table while it is written, and rows in their order. Each row begins with the struct `kafka`.
+
+use ottla_data_files::parquet::Value;
+use serde_json::json;
+
+use super::bounds::{Budget, FIELDS_MAX};
+use super::evolve;
+use super::placement::Placement;
+use crate::metadata::{Field, Primitive, Schema, Type};
+use crate::record::{Mode, Record};
+
+pub const KAFKA: &str = "kafka";
+pub const VALUE: &str = "value";
+const ERROR: &str = "kafka_error";
+
+/// The columns of a table, with those that are not committed yet.
+#[derive(Debug)]
+pub struct Columns {
+    pub fields: Vec<Field>,
+    pub last_id: i32,
+    /// Counts the changes.
+    pub version: u64,
+}
+
+/// The fields of some rows, and their places among the columns of one version.
+#[derive(Debug)]
+pub struct Layout {
+    fields: Vec<Field>,
+    /// False for our own, which hold any record whatever the bounds say.
+    is_bounded: bool,
+    placed: Option<(u64, Result<Placement, String>)>,
+}
+
+/// The schema of a new table, and its highest id.
+pub fn first_schema(mode: Mode) -> (Schema, i32) {
+    let mut fields = vec![kafka_field()];
+    if mode == Mode::Raw {
+        fields.push(Field { id: 10, ..value_field() });
+    }
+    let schema = Schema::new(fields);
+    let last_id = schema.highest_field_id();
+    (schema, last_id)
+}
+
+fn kafka_field() -> Field {
+    let header = json!({"type": "struct", "fields": [
+        {"id": 8, "name": "key", "required": true, "type": "string"},
+        {"id": 9, "name": "value", "required": false, "type": "binary"},
+    ]});
+    let headers =
+        json!({"type": "list", "element-id": 7, "element-required": true, "element": header});
+    let kafka = json!({"type": "struct", "fields": [
+        {"id": 2, "name": "partition", "required": true, "type": "int"},
+        {"id": 3, "name": "offset", "required": true, "type": "long"},
+        {"id": 4, "name": "timestamp", "required": false, "type": "timestamptz"},
+        {"id": 5, "name": "key", "required": false, "type": "binary"},
+        {"id": 6, "name": "headers", "required": true, "type": headers},
+    ]});
+    let field = json!({"id": 1, "name": KAFKA, "required": true, "type": kafka});
+    serde_json::from_value(field).expect("this is a field")
+}
+
+fn kafka_value(record: &Record<'_>) -> Value {
+    let bytes =
+        |bytes: Option<&[u8]>| bytes.map_or(Value::Null, |bytes| Value::Bytes(bytes.to_vec()));
+    let headers = record.headers.iter().map(|(key, value)| {
+        Value::Struct(vec![Value::String(String::from_utf8_lossy(key).into_owned()), bytes(*value)])
+    });
+    let micros = record.timestamp_ms.checked_mul(1000).filter(|micros| *micros >= 0);
+    Value::Struct(vec![
+        Value::Int(record.partition),
+        Value::Long(record.offset),
+        micros.map_or(Value::Null, Value::Long),
+        bytes(record.key),
+        Value::List(headers.collect()),
+    ])
+}
+
+pub fn value_field() -> Field {
+    Field::optional(VALUE, Primitive::Binary)
+}
+
+/// The column of bad records, which a table gets with the first one.
+pub fn error_field() -> Field {
+    let fields = vec![Field::optional("reason", Primitive::String), value_field()];
+    Field::optional(ERROR, Type::Struct { fields })
+}
+
+impl Layout {
+    pub fn own(field: Option<Field>) -> Self {
+        let fields = std::iter::once(kafka_field()).chain(field).collect();
+        Self { fields, is_bounded: false, placed: None }
+    }
+
+    /// The fields of a writer's schema.
+    pub fn written(mut fields: Vec<Field>) -> Self {
+        // The name is kept free for the first bad record. `kafka` is taken in every row.
+        for field in fields.iter_mut().filter(|field| field.name.eq_ignore_ascii_case(ERROR)) {
+            field.name.push_str("__2");
+        }
+        fields.insert(0, kafka_field());
+        Self { fields, is_bounded: true, placed: None }
+    }
+}
+
+impl Columns {
+    pub fn new(fields: Vec<Field>, last_id: i32) -> Self {
+        Self { fields, last_id, version: 0 }
+    }
+
+    /// The row of a record whose value has these fields. Adds the columns that they need, unless there would be too many.
+    pub fn row(
+        &mut self,
+        layout: &mut Layout,
+        record: &Record<'_>,
+        mut values: Vec<Value>,
+    ) -> Result<Vec<Value>, String> {
+        let placement = match layout.placed.take() {
+            Some((version, placement)) if version == self.version => placement,
+            _ => self.extend(layout),
+        };
+        let (_, placement) = layout.placed.insert((self.version, placement));
+        let budget = if layout.is_bounded { Budget::of_row() } else { Budget::unlimited() };
+        values.insert(0, kafka_value(record));
+        placement.as_ref().map_err(String::clone)?.row(values, budget)
+    }
+
+    /// The same for one of [our own](Layout::own).
+    pub fn own_row(
+        &mut self,
+        layout: &mut Layout,
+        record: &Record<'_>,
+        value: Option<Value>,
+    ) -> Vec<Value> {
+        self.row(layout, record, Vec::from_iter(value)).expect("our own layouts have no bounds")
+    }
+
+    fn extend(&mut self, layout: &Layout) -> Result<Placement, String> {
+        let (mut fields, mut last_id) = (self.fields.clone(), self.last_id);
+        let placement = evolve::extend(&mut fields, &layout.fields, &mut last_id);
+        if layout.is_bounded && last_id > self.last_id && last_id as usize > FIELDS_MAX {
+            return Err(format!("the table would have more than {FIELDS_MAX} fields"));
+        }
+        self.replace(fields, last_id);
+        Ok(placement)
+    }
+
+    pub fn replace(&mut self, fields: Vec<Field>, last_id: i32) {
+        self.version += u64::from(fields != self.fields);
+        (self.fields, self.last_id) = (fields, last_id);
+    }
+}

@@ -1,0 +1,63 @@
+//! Values of a writer's schema, or of an old file, in the order and the types of the table's columns.
+
+use ottla_data_files::parquet::Value;
+
+use super::bounds::Budget;
+
+/// The way from a value of the writer's type to one of the column's. It holds until the columns change.
+#[derive(Debug)]
+pub enum Placement {
+    Same,
+    /// An `int` in a column of `long`, or a `float` in one of `double`.
+    Widened,
+    /// The place of each of the writer's fields among `width` of the table, unless it is left out.
+    Struct {
+        width: usize,
+        places: Vec<Option<(usize, Placement)>>,
+    },
+    /// Each element costs `leaves` in the file, even if it is null.
+    List {
+        leaves: usize,
+        element: Box<Placement>,
+    },
+    Map {
+        leaves: usize,
+        value: Box<Placement>,
+    },
+}
+
+impl Placement {
+    /// The row as its table holds it. Fails if it would be too large.
+    pub fn row(&self, values: Vec<Value>, mut budget: Budget) -> Result<Vec<Value>, String> {
+        match self.place(Value::Struct(values), &mut budget)? {
+            Value::Struct(row) => Ok(row),
+            _ => unreachable!("a struct is placed as a struct"),
+        }
+    }
+
+    fn place(&self, value: Value, budget: &mut Budget) -> Result<Value, String> {
+        Ok(match (self, value) {
+            (Self::Widened, Value::Int(number)) => Value::Long(number.into()),
+            (Self::Widened, Value::Float(number)) => Value::Double(number.into()),
+            (Self::Struct { width, places }, Value::Struct(values)) => {
+                let mut placed = vec![Value::Null; *width];
+                for (place, value) in places.iter().zip(values) {
+                    let Some((place, placement)) = place else { continue };
+                    placed[*place] = placement.place(value, budget)?;
+                }
+                Value::Struct(placed)
+            }
+            (Self::List { leaves, element }, Value::List(values)) => {
+                budget.spend(values.len().saturating_mul(*leaves))?;
+                let placed = values.into_iter().map(|value| element.place(value, budget));
+                Value::List(placed.collect::<Result<_, _>>()?)
+            }
+            (Self::Map { leaves, value: placement }, Value::Map(entries)) => {
+                budget.spend(entries.len().saturating_mul(*leaves))?;
+                let entry = |(key, value)| Ok((key, placement.place(value, budget)?));
+                Value::Map(entries.into_iter().map(entry).collect::<Result<_, String>>()?)
+            }
+            (_, value) => value,
+        })
+    }
+}

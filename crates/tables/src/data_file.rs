@@ -1,0 +1,141 @@
+//! Rows in files of Parquet, whose columns have the ids of the table's fields.
+//!
+//! # Layout
+//! - `statistics`: counts and bounds, by which readers skip files
+
+mod statistics;
+
+use bytes::Bytes;
+use ottla_data_files::parquet::{self, Codec, Options, Reader, TimeUnit, Value, Writer};
+
+use crate::columns::{Budget, Placement};
+use crate::error::Error;
+use crate::files::Files;
+use crate::manifest::DataFile;
+use crate::metadata::{Field, Primitive, Type};
+
+/// The end of the names of data files that were written here.
+pub const OWN_SUFFIX: &str = "-ottla.parquet";
+
+/// A file in memory that takes rows.
+pub struct OpenFile {
+    location: String,
+    writer: Writer,
+}
+
+impl OpenFile {
+    pub fn new(location: String, fields: &[Field]) -> Result<Self, Error> {
+        let schema = parquet::Schema { name: "table".to_owned(), fields: stored_fields(fields)? };
+        let options = Options { codec: Codec::Zstd, ..Options::default() };
+        Ok(Self { location, writer: Writer::new(schema, &options).map_err(unwritable)? })
+    }
+
+    pub fn push(&mut self, row: &[Value]) -> Result<(), Error> {
+        self.writer.append(row).map_err(unwritable)
+    }
+
+    /// Size in memory.
+    pub fn bytes(&self) -> usize {
+        self.writer.buffered_bytes()
+    }
+
+    /// Ends the file and stores it, unless it has no rows.
+    pub async fn write(self, files: &dyn Files) -> Result<Option<DataFile>, Error> {
+        if self.writer.row_count() == 0 {
+            return Ok(None);
+        }
+        let (bytes, summary) = self.writer.finish().map_err(unwritable)?;
+        files.write(&self.location, bytes.into()).await?;
+        Ok(Some(statistics::describe(self.location, &summary)))
+    }
+}
+
+/// Rows fit their columns, unless another program has added one that is required.
+fn unwritable(error: ottla_data_files::Error) -> Error {
+    Error::Unsupported(error.to_string())
+}
+
+/// Gives each row of a file with the values of these fields, whatever fields the table had when it was written.
+pub fn read(
+    location: &str,
+    bytes: Bytes,
+    fields: &[Field],
+    mut take: impl FnMut(Vec<Value>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let reader = Reader::new(bytes).map_err(|error| Error::invalid(location, error))?;
+    let placement = by_id(&reader.schema().fields, fields);
+    for row in reader {
+        let row = row.map_err(|error| Error::invalid(location, error))?;
+        take(placement.row(row, Budget::unlimited()).expect("there is no bound"))?;
+    }
+    Ok(())
+}
+
+fn by_id(stored: &[parquet::Field], fields: &[Field]) -> Placement {
+    let places = stored.iter().map(|stored| {
+        let place = fields.iter().position(|field| Some(field.id) == stored.id)?;
+        Some((place, placement(stored, &fields[place].kind)))
+    });
+    Placement::Struct { width: fields.len(), places: places.collect() }
+}
+
+fn placement(stored: &parquet::Field, kind: &Type) -> Placement {
+    match (&stored.kind, kind) {
+        (parquet::Type::Struct(stored), Type::Struct { fields }) => by_id(stored, fields),
+        (parquet::Type::List(stored), Type::List { element, .. }) => {
+            Placement::List { leaves: 0, element: Box::new(placement(stored, element)) }
+        }
+        (parquet::Type::Map(_, stored), Type::Map { value, .. }) => {
+            Placement::Map { leaves: 0, value: Box::new(placement(stored, value)) }
+        }
+        (_, Type::Primitive(Primitive::Long | Primitive::Double)) => Placement::Widened,
+        _ => Placement::Same,
+    }
+}
+
+fn stored_fields(fields: &[Field]) -> Result<Vec<parquet::Field>, Error> {
+    fields.iter().map(|field| stored(field.id, &field.name, field.required, &field.kind)).collect()
+}
+
+fn stored(id: i32, name: &str, is_required: bool, kind: &Type) -> Result<parquet::Field, Error> {
+    let kind = match kind {
+        Type::Struct { fields } => parquet::Type::Struct(stored_fields(fields)?),
+        Type::List { element_id, element, element_required } => {
+            parquet::Type::List(stored(*element_id, "element", *element_required, element)?.into())
+        }
+        Type::Map { key_id, key, value_id, value, value_required } => parquet::Type::Map(
+            stored(*key_id, "key", true, key)?.into(),
+            stored(*value_id, "value", *value_required, value)?.into(),
+        ),
+        Type::Primitive(primitive) => {
+            let unknown = || Error::Unsupported(format!("field {name} has the type {primitive}"));
+            stored_primitive(primitive).ok_or_else(unknown)?.into()
+        }
+    };
+    Ok(parquet::Field { name: name.to_owned(), id: Some(id), is_optional: !is_required, kind })
+}
+
+fn stored_primitive(primitive: &Primitive) -> Option<parquet::Primitive> {
+    use parquet::Primitive as Stored;
+    let unit = TimeUnit::Microseconds;
+    Some(match primitive {
+        Primitive::Boolean => Stored::Boolean,
+        Primitive::Int => Stored::Int,
+        Primitive::Long => Stored::Long,
+        Primitive::Float => Stored::Float,
+        Primitive::Double => Stored::Double,
+        Primitive::Decimal { precision, scale } => {
+            Stored::Decimal { precision: (*precision).into(), scale: (*scale).into() }
+        }
+        Primitive::Date => Stored::Date,
+        Primitive::Time => Stored::Time { unit, is_utc: false },
+        Primitive::Timestamp => Stored::Timestamp { unit, is_utc: false },
+        Primitive::Timestamptz => Stored::Timestamp { unit, is_utc: true },
+        Primitive::String => Stored::String,
+        Primitive::Binary => Stored::Bytes,
+        Primitive::Other(name) if name == "uuid" => Stored::Uuid,
+        Primitive::Other(name) => {
+            Stored::Fixed(name.strip_prefix("fixed[")?.strip_suffix(']')?.trim().parse().ok()?)
+        }
+    })
+}

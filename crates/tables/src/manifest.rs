@@ -1,0 +1,85 @@
+//! Manifests, which name the files of a table, and the list of a snapshot's manifests. Both are files of Avro.
+//!
+//! # Layout
+//! - `read`: files of any writer, by the names of their fields; `write`: files for a table without partitions
+
+mod read;
+mod write;
+
+use std::collections::BTreeMap;
+
+pub use read::{read_entries, read_list};
+pub use write::{list_bytes, manifest_bytes};
+
+/// Values of `content` in an entry. A manifest of either kind of deletes has [`POSITION_DELETES`].
+pub const DATA: i64 = 0;
+pub const POSITION_DELETES: i64 = 1;
+
+/// A manifest, as its list has it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Manifest {
+    pub location: String,
+    pub bytes: i64,
+    pub spec_id: i64,
+    pub content: i64,
+    pub sequence_number: i64,
+    pub min_sequence_number: i64,
+    pub snapshot_id: i64,
+    /// Counts for each [`Status`], in the order added, existing, deleted.
+    pub files: [i64; 3],
+    pub rows: [i64; 3],
+    /// Only other programs write manifests with partitions.
+    pub partitions: Vec<PartitionSummary>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionSummary {
+    pub contains_null: bool,
+    pub contains_nan: Option<bool>,
+    pub lower_bound: Option<Vec<u8>>,
+    pub upper_bound: Option<Vec<u8>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    Existing = 0,
+    Added = 1,
+    Deleted = 2,
+}
+
+/// A file in a manifest, with the numbers that it inherits filled in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub status: Status,
+    pub snapshot_id: i64,
+    pub sequence_number: i64,
+    pub file_sequence_number: i64,
+    pub file: DataFile,
+}
+
+/// A file of rows or of deletes. Its statistics are by the ids of fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DataFile {
+    pub content: i64,
+    pub location: String,
+    pub format: String,
+    pub rows: i64,
+    pub bytes: i64,
+    pub column_sizes: BTreeMap<i64, i64>,
+    pub value_counts: BTreeMap<i64, i64>,
+    pub null_counts: BTreeMap<i64, i64>,
+    pub nan_counts: BTreeMap<i64, i64>,
+    pub lower_bounds: BTreeMap<i64, Vec<u8>>,
+    pub upper_bounds: BTreeMap<i64, Vec<u8>>,
+    pub equality_ids: Vec<i64>,
+}
+
+impl Manifest {
+    pub fn live_files(&self) -> i64 {
+        self.files[0].saturating_add(self.files[1])
+    }
+
+    pub fn live_rows(&self) -> i64 {
+        self.rows[0].saturating_add(self.rows[1])
+    }
+}

@@ -1,0 +1,216 @@
+//! A table's metadata, as its JSON file and the REST catalog have them. Members that are not known here are kept.
+//!
+//! # Layout
+//! - `schema`: columns and their types
+//! - `commit`: requirements and updates; `apply`: the table that they make
+
+mod apply;
+mod commit;
+mod schema;
+
+use std::collections::{BTreeMap, HashMap};
+
+pub use apply::{Applied, Refusal};
+pub use commit::{Commit, Requirement, Update};
+pub use schema::{Field, Primitive, Schema, Type};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::columns;
+use crate::error::Error;
+use crate::record::Mode;
+
+/// The branch that readers see.
+pub(crate) const MAIN: &str = "main";
+
+/// Earlier metadata files that a table names and keeps, unless its property of this name says otherwise.
+const METADATA_LOG_MAX: (&str, usize) = ("write.metadata.previous-versions-max", 100);
+
+pub type Properties = BTreeMap<String, String>;
+
+/// Members of an object that have no meaning here.
+pub type Other = serde_json::Map<String, Value>;
+
+/// One version of a table.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct TableMetadata {
+    pub format_version: i32,
+    pub table_uuid: String,
+    pub location: String,
+    #[serde(default)]
+    pub last_sequence_number: i64,
+    pub last_updated_ms: i64,
+    pub last_column_id: i32,
+    pub schemas: Vec<Schema>,
+    pub current_schema_id: i32,
+    pub partition_specs: Vec<PartitionSpec>,
+    #[serde(default)]
+    pub properties: Properties,
+    /// Some write -1 for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub current_snapshot_id: Option<i64>,
+    #[serde(default)]
+    pub snapshots: Vec<Snapshot>,
+    #[serde(default)]
+    pub refs: BTreeMap<String, Reference>,
+    #[serde(default)]
+    pub snapshot_log: Vec<SnapshotLogEntry>,
+    #[serde(default)]
+    pub metadata_log: Vec<MetadataLogEntry>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct PartitionSpec {
+    pub spec_id: i32,
+    pub fields: Vec<Value>,
+}
+
+/// The files of a table at one time.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Snapshot {
+    pub snapshot_id: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent_snapshot_id: Option<i64>,
+    #[serde(default)]
+    pub sequence_number: i64,
+    pub timestamp_ms: i64,
+    pub manifest_list: String,
+    #[serde(default)]
+    pub summary: Properties,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_id: Option<i32>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+/// A branch or a tag.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Reference {
+    pub snapshot_id: i64,
+    /// `branch` or `tag`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SnapshotLogEntry {
+    pub snapshot_id: i64,
+    pub timestamp_ms: i64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct MetadataLogEntry {
+    pub metadata_file: String,
+    pub timestamp_ms: i64,
+}
+
+impl TableMetadata {
+    /// An empty table without partitions, for a catalog of our own. `seed` is random, and becomes its UUID.
+    #[must_use]
+    pub fn new(location: &str, mode: Mode, seed: u128, now_ms: i64) -> Self {
+        let (schema, last_column_id) = columns::first_schema(mode);
+        let table = json!({
+            "format-version": 2,
+            "table-uuid": uuid::Builder::from_random_bytes(seed.to_be_bytes()).into_uuid().to_string(),
+            "location": location.trim_end_matches('/'),
+            "last-updated-ms": now_ms,
+            "last-column-id": last_column_id,
+            "schemas": [schema],
+            "current-schema-id": 0,
+            "partition-specs": [{"spec-id": 0, "fields": []}],
+            "default-spec-id": 0,
+            "last-partition-id": 999,
+            "sort-orders": [{"order-id": 0, "fields": []}],
+            "default-sort-order-id": 0,
+        });
+        serde_json::from_value(table).expect("these are the members of a table")
+    }
+
+    /// Body of the request that creates the same table in another REST catalog, which chooses the location if there is none.
+    #[must_use]
+    pub fn create_request(name: &str, location: Option<&str>, mode: Mode) -> Value {
+        let mut request = json!({
+            "name": name,
+            "schema": columns::first_schema(mode).0,
+            "partition-spec": {"spec-id": 0, "fields": []},
+            "stage-create": false,
+            "properties": {
+                "format-version": "2",
+                "write.metadata.delete-after-commit.enabled": "true",
+            },
+        });
+        if let Some(location) = location {
+            request["location"] = location.into();
+        }
+        request
+    }
+
+    /// Reads the file at `location`. Inside a catalog's answer, the table is read with `serde`.
+    ///
+    /// # Errors
+    /// The bytes are not a table's metadata.
+    pub fn parse(location: &str, bytes: &[u8]) -> Result<Self, Error> {
+        serde_json::from_slice(bytes).map_err(|error| Error::invalid(location, error))
+    }
+
+    /// The bytes of its file.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("all keys are texts")
+    }
+
+    #[must_use]
+    pub fn current_schema(&self) -> Option<&Schema> {
+        self.schemas.iter().find(|schema| schema.schema_id == self.current_schema_id)
+    }
+
+    #[must_use]
+    pub fn current_snapshot(&self) -> Option<&Snapshot> {
+        self.snapshot(self.current_snapshot_id?)
+    }
+
+    #[must_use]
+    pub fn snapshot(&self, id: i64) -> Option<&Snapshot> {
+        self.snapshots.iter().rev().find(|snapshot| snapshot.snapshot_id == id)
+    }
+
+    /// The current snapshot, its parent, and so on while the table has them.
+    pub(crate) fn ancestors(&self) -> impl Iterator<Item = &Snapshot> {
+        self.ancestors_of(self.current_snapshot_id)
+    }
+
+    pub(crate) fn ancestors_of(&self, id: Option<i64>) -> impl Iterator<Item = &Snapshot> {
+        let mut left: HashMap<_, _> =
+            self.snapshots.iter().map(|snapshot| (snapshot.snapshot_id, snapshot)).collect();
+        let first = id.and_then(|id| left.remove(&id));
+        std::iter::successors(first, move |child| left.remove(&child.parent_snapshot_id?))
+    }
+
+    /// The value of a property, if it is set and valid.
+    pub(crate) fn property<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+        self.properties.get(name)?.parse().ok()
+    }
+
+    /// The current schema, and the id of the partition spec that files are written with.
+    pub(crate) fn writable(&self) -> Result<(&Schema, i32), Error> {
+        let unsupported = |reason: &str| Error::Unsupported(reason.to_owned());
+        if self.format_version != 2 {
+            let version = self.format_version;
+            return Err(unsupported(&format!("it has format version {version}, not 2")));
+        }
+        let schema =
+            self.current_schema().ok_or_else(|| unsupported("it has no current schema"))?;
+        let spec = self.partition_specs.iter().find(|spec| spec.fields.is_empty());
+        Ok((schema, spec.ok_or_else(|| unsupported("it was created with partitions"))?.spec_id))
+    }
+}

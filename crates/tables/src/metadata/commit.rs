@@ -1,0 +1,67 @@
+//! A change of a table, as the body of the REST catalog's `POST …/tables/{table}`.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Properties, Reference, Schema, Snapshot};
+
+/// Updates that a catalog makes all at once, if the table meets the requirements. Read and written with `serde`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Commit {
+    pub requirements: Vec<Requirement>,
+    pub updates: Vec<Update>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all_fields = "kebab-case")]
+#[non_exhaustive]
+pub enum Requirement {
+    #[serde(rename = "assert-table-uuid")]
+    TableUuid { uuid: String },
+    /// Without an id, the branch or tag must not exist.
+    #[serde(rename = "assert-ref-snapshot-id")]
+    Reference {
+        #[serde(rename = "ref")]
+        name: String,
+        snapshot_id: Option<i64>,
+    },
+    #[serde(rename = "assert-last-assigned-field-id")]
+    LastFieldId { last_assigned_field_id: i32 },
+    #[serde(rename = "assert-current-schema-id")]
+    CurrentSchema { current_schema_id: i32 },
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
+#[non_exhaustive]
+pub enum Update {
+    AddSchema {
+        schema: Schema,
+        /// Older catalogs need it; newer ones count for themselves.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        last_column_id: Option<i32>,
+    },
+    /// -1 is the schema that this commit has added.
+    SetCurrentSchema {
+        schema_id: i32,
+    },
+    AddSnapshot {
+        snapshot: Snapshot,
+    },
+    SetSnapshotRef {
+        ref_name: String,
+        #[serde(flatten)]
+        reference: Reference,
+    },
+    RemoveSnapshotRef {
+        ref_name: String,
+    },
+    RemoveSnapshots {
+        snapshot_ids: Vec<i64>,
+    },
+    SetProperties {
+        updates: Properties,
+    },
+    RemoveProperties {
+        removals: Vec<String>,
+    },
+}

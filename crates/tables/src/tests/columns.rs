@@ -1,0 +1,271 @@
+//! Schemas as columns, and records that fit none.
+
+use ottla_registry::schema::{ParsedSchema, SchemaType};
+use prost_reflect::DynamicMessage;
+use prost_reflect::prost::Message as _;
+use serde_json::json;
+
+use super::bench::{Bench, longs, record, text};
+use crate::upkeep::Limits;
+use crate::{Mode, Record, WriteMode};
+
+fn bench() -> Bench {
+    Bench::new(Mode::Schema, WriteMode::Append)
+}
+
+#[test]
+fn raw_rows_have_all_of_their_records() {
+    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
+    let headers = vec![(&b"a"[..], Some(&b"1"[..])), (b"a", None)];
+    let (key, value) = (Some(&b"k"[..]), Some(&b"v"[..]));
+    bench
+        .append(&Record { partition: 2, offset: 7, timestamp_ms: 5, key, value, headers })
+        .unwrap();
+    bench
+        .append(&Record { partition: 2, offset: 9, timestamp_ms: -1, ..Record::default() })
+        .unwrap();
+    bench.commit();
+    let headers = json!([{"key": "a", "value": "1"}, {"key": "a"}]);
+    let kafka =
+        json!({"partition": 2, "offset": 7, "timestamp": 5000, "key": "k", "headers": headers});
+    let tombstone = json!({"kafka": {"partition": 2, "offset": 9, "headers": []}});
+    assert_eq!(bench.rows(), [json!({"kafka": kafka, "value": "v"}), tombstone]);
+    assert_eq!((bench.columns().as_str(), bench.table.schemas.len()), ("value binary", 1));
+}
+
+#[test]
+fn types_of_avro_become_columns() {
+    let mut bench = bench();
+    let logical = |kind: &str, name: &str| json!({"type": kind, "logicalType": name});
+    let prefix = bench.avro(&[
+        ("flag", json!("boolean")),
+        ("note", json!(["null", "string"])),
+        ("either", json!(["null", "int", record("Point", &[("x", json!("long"))])])),
+        ("state", json!({"type": "enum", "name": "State", "symbols": ["ON", "OFF"]})),
+        ("price", json!({"type": "bytes", "logicalType": "decimal", "precision": 5, "scale": 2})),
+        ("day", logical("int", "date")),
+        ("time", logical("int", "time-millis")),
+        ("at", logical("long", "timestamp-millis")),
+        ("local", json!({"type": "long", "connect.name": "io.debezium.time.MicroTimestamp"})),
+        ("tags", json!({"type": "map", "values": {"type": "array", "items": "int"}})),
+        ("nothing", record("Nothing", &[])),
+        (
+            "next",
+            json!([
+                "null",
+                record("Link", &[("n", json!("int")), ("next", json!(["null", "Link"]))])
+            ]),
+        ),
+    ]);
+    let twice = [longs(&[2]), text("a"), longs(&[0]), text("a"), longs(&[1, 4, 0, 0])].concat();
+    let (price, links) = ([4, 0xff, 0x38], longs(&[1, 1, 1, 2, 0]));
+    let moments = longs(&[3, 4, 5, 6]);
+    bench.send_parts(&[&prefix, &[1], &longs(&[0, 2, 9, 1]), &price, &moments, &twice, &links]);
+    bench.commit();
+    assert_eq!(
+        bench.columns(),
+        "flag boolean, note string, either {int int, Point {x long}}, state string, price decimal(5, 2), day date, \
+         time time, at timestamptz, local timestamp, tags <string: [int]>, nothing string, next {n int, next string}"
+    );
+    let row = json!({
+        "flag": true, "either": {"Point": {"x": 9}}, "state": "OFF", "price": "-200", "day": 3, "time": 4000, "at": 5000,
+        "local": 6, "tags": [["a", [4]]], "nothing": "{}", "next": {"n": 1, "next": r#"{"n":2,"next":null}"#},
+    });
+    assert_eq!(bench.values(), json!([row]));
+}
+
+#[test]
+fn types_of_protobuf_become_columns() {
+    let text = r#"syntax = "proto3";
+        import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto"; import "google/protobuf/struct.proto";
+        message Other { bool flag = 1; }
+        message Row {
+            uint32 small = 1; uint64 large = 2; optional string note = 3; int32 zero = 4; State state = 5;
+            google.protobuf.Timestamp at = 6; google.protobuf.Int32Value maybe = 7; google.protobuf.Struct any = 8;
+            map<int32, Other> others = 9; repeated Row children = 10; oneof pick { bytes left = 11; float right = 12; }
+            enum State { ON = 0; OFF = 1; }
+        }"#;
+    let mut bench = bench();
+    let prefix = bench.register(SchemaType::Protobuf, text);
+    let Ok(ParsedSchema::Protobuf(schema)) =
+        ParsedSchema::parse(SchemaType::Protobuf, text, &[], false)
+    else {
+        panic!("a schema of Protobuf");
+    };
+    let row = json!({
+        "small": u32::MAX, "large": u64::MAX, "state": "OFF", "at": "1970-01-01T00:00:01.000002003Z", "maybe": 0,
+        "any": {"a": true}, "others": {"5": {"flag": true}}, "children": [{"zero": 1}], "right": 0.5,
+    });
+    let row = DynamicMessage::deserialize(schema.message_at(&[1]).unwrap(), row).unwrap();
+    bench.send_parts(&[&prefix, &longs(&[1, 1]), &row.encode_to_vec()]);
+    bench.send_parts(&[&prefix, &[0]]);
+    bench.commit();
+    assert_eq!(
+        bench.columns(),
+        "small long, large decimal(20, 0), note string, zero int, state string, at timestamptz, maybe int, any string, \
+         others <int: {flag boolean}>, children [string], left binary, right float, flag boolean"
+    );
+    let row = json!({
+        "small": u32::MAX, "large": u64::MAX.to_string(), "zero": 0, "state": "OFF", "at": 1_000_002, "maybe": 0,
+        "any": r#"{"a":true}"#, "others": [[5, {"flag": true}]], "children": [r#"{"zero":1}"#], "right": 0.5,
+    });
+    assert_eq!(bench.values(), json!([row, {"flag": false}]));
+}
+
+#[test]
+fn types_of_json_schema_become_columns() {
+    let mut bench = bench();
+    let schema = r##"{"type": "object", "allOf": [{"properties": {"more": {"type": "boolean"}}}], "properties": {
+        "id": {"type": "integer"}, "rate": {"type": ["null", "number"]}, "state": {"enum": ["on", "off"]},
+        "either": {"type": ["string", "integer"]}, "child": {"$ref": "#"},
+        "place": {"oneOf": [{"type": "null"}, {"$ref": "#/definitions/place"}]},
+        "counts": {"type": "object", "additionalProperties": {"type": "array", "items": {"type": "integer"}}}},
+        "definitions": {"place": {"properties": {"zip.code": {"type": "string"}}}}}"##;
+    let prefix = bench.register(SchemaType::Json, schema);
+    let row = br#"{"id": 1.0, "rate": 2, "state": "on", "either": "x", "child": {"id": 2}, "place": {"zip.code": "z"},
+        "counts": {"a": [1, null]}, "more": true}"#;
+    bench.send_parts(&[&prefix, row]);
+    bench.commit();
+    assert_eq!(
+        bench.columns(),
+        "id long, rate double, state string, either string, child string, place {zip_code string}, \
+         counts <string: [long]>, more boolean"
+    );
+    let row = json!({
+        "id": 1, "rate": 2.0, "state": "on", "either": "\"x\"", "child": r#"{"id":2}"#, "place": {"zip_code": "z"},
+        "counts": [["a", [1, null]]], "more": true,
+    });
+    assert_eq!(bench.values(), json!([row]));
+}
+
+#[test]
+fn fields_find_their_columns_through_changes_and_restarts() {
+    let mut bench = bench();
+    let items = |fields: &[_]| json!({"type": "array", "items": record("Item", fields)});
+    let first = bench.avro(&[("n", json!("int")), ("items", items(&[("a", json!("int"))]))]);
+    let wider = items(&[("b", json!("int")), ("a", json!("long"))]);
+    let second = bench.avro(&[("items", wider), ("n", json!("long"))]);
+    let third = bench.avro(&[("n", json!("string")), ("N", json!("int"))]);
+    for _ in 0..2 {
+        bench.send_parts(&[&first, &longs(&[1, 1, 2, 0])]);
+        bench.send_parts(&[&second, &longs(&[1, 3, 1 << 40, 0, 1 << 41])]);
+        bench.send_parts(&[&third, &text("x"), &longs(&[4])]);
+        bench.commit();
+        bench.restart();
+    }
+    assert_eq!(bench.columns(), "n long, items [{a long, b int}], n__2 string, N__3 int");
+    let rows = [
+        json!({"n": 1, "items": [{"a": 2}]}),
+        json!({"n": 1_i64 << 41, "items": [{"a": 1_i64 << 40, "b": 3}]}),
+        json!({"n__2": "x", "N__3": 4}),
+    ];
+    assert_eq!(bench.values(), json!([rows.clone(), rows].concat()));
+    assert_eq!(bench.table.schemas.len(), 2);
+}
+
+#[test]
+fn floats_and_decimals_are_widened_also_in_merged_files() {
+    let mut bench = bench();
+    let decimal = |precision: u8, scale: u8| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
+    let narrow = bench.avro(&[("rate", json!("float")), ("price", decimal(4, 2))]);
+    let wide = bench.avro(&[("rate", json!("double")), ("price", decimal(30, 2))]);
+    let finer = bench.avro(&[("price", decimal(4, 3))]);
+    bench.send_parts(&[&narrow, &0.5_f32.to_le_bytes(), &[2, 0xff]]);
+    bench.send_parts(&[&wide, &0.1_f64.to_le_bytes(), &[32], &(1_i128 << 80).to_be_bytes()]);
+    bench.send_parts(&[&narrow, &1.5_f32.to_le_bytes(), &[2, 3]]);
+    bench.send_parts(&[&finer, &[2, 4]]);
+    bench.commit();
+    assert_eq!(bench.columns(), "rate double, price decimal(30, 2), price__2 decimal(4, 3)");
+    let rows = json!([
+        {"rate": 0.5, "price": "-1"}, {"rate": 0.1, "price": (1_i128 << 80).to_string()},
+        {"rate": 1.5, "price": "3"}, {"price__2": "4"},
+    ]);
+    assert_eq!((bench.values(), bench.live().len()), (rows.clone(), 3));
+    bench.merge(&Limits { file_bytes: 3 << 12, files_per_merge: 3, ..Limits::default() });
+    assert_eq!((bench.values(), bench.live().len()), (rows, 1));
+}
+
+#[test]
+fn table_with_too_many_fields_keeps_records_of_further_schemas_as_bad() {
+    let mut bench = bench();
+    let lists = (0..15).fold(json!("int"), |inner, _| json!({"type": "array", "items": inner}));
+    let names: Vec<_> = (0..300).map(|number| format!("f{number}")).collect();
+    let fields: Vec<_> = names.iter().map(|name| (name.as_str(), lists.clone())).collect();
+    let prefix = bench.avro(&fields);
+    bench.send_parts(&[&prefix, &[0; 300]]);
+    assert_eq!(bench.writer.bad_records(), (1, Some("the table would have more than 4000 fields")));
+}
+
+#[test]
+fn names_of_our_own_columns_and_changes_of_mode_leave_all_values_apart() {
+    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
+    bench.send_parts(&[b"raw"]);
+    bench.commit();
+    bench.source.mode = Mode::Schema;
+    bench.restart();
+    let named = bench.avro(&[("kafka", json!("int")), ("kafka_error", json!("int"))]);
+    let plain = bench.register(SchemaType::Avro, "\"string\"");
+    bench.send_parts(&[&named, &longs(&[1, 2])]);
+    bench.send_parts(&[&plain, &text("text")]);
+    bench.send(Some("gone"), None);
+    bench.commit();
+    let rows =
+        json!([{"value": "raw"}, {"kafka__2": 1, "kafka_error__2": 2}, {"value__2": "text"}, {}]);
+    assert_eq!(bench.values(), rows);
+}
+
+#[test]
+fn id_in_a_header_names_the_schema() {
+    let mut bench = bench();
+    let id = bench.avro(&[("n", json!("int"))]);
+    let headers = vec![(&b"__value_schema_id"[..], Some(&id[..]))];
+    bench.append(&Record { value: Some(&longs(&[8])), headers, ..Record::default() }).unwrap();
+    bench.commit();
+    assert_eq!(bench.values(), json!([{"n": 8}]));
+}
+
+#[test]
+fn bad_records_are_kept_with_their_reasons_and_add_no_other_column() {
+    let mut bench = bench();
+    let avro = bench.avro(&[("n", json!("int"))]);
+    let price = json!({"type": "bytes", "logicalType": "decimal", "precision": 2});
+    let decimal = bench.avro(&[("price", price)]);
+    let nulls = bench.register(SchemaType::Avro, r#"{"type": "array", "items": "null"}"#);
+    let json = bench.register(SchemaType::Json, r#"{"properties": {"n": {"type": "integer"}}}"#);
+    let doubled = (0..20).fold(record("R0", &[("n", json!("int"))]), |inner, level| {
+        record(&format!("R{}", level + 1), &[("a", inner), ("b", json!(format!("R{level}")))])
+    });
+    let huge = bench.register(SchemaType::Avro, &doubled.to_string());
+    let cases: [(&[u8], &[u8], &str); 8] = [
+        (b"", b"plain", "the value does not begin with the id of a schema"),
+        (&[0, 0, 0, 0, 99], b"", "schema 99: not found"),
+        (&avro, b"", "schema 1: the Avro data has an invalid number"),
+        (&avro, b"\x02xy", "schema 1: 2 bytes follow the Avro data"),
+        (&decimal, &[2, 100], "schema 2: a decimal has more than 2 digits"),
+        (&nulls, &longs(&[1 << 40, 0]), "schema 3: the row has more than 2000000 values"),
+        (&json, br#"{"n": "1"}"#, "schema 4: n: the value is not of its schema's type"),
+        (&huge, b"", "schema 5: the schema has more than 4000 fields"),
+    ];
+    let mut rows = Vec::new();
+    for (prefix, data, reason) in cases {
+        bench.send_parts(&[prefix, data]);
+        let value = String::from_utf8_lossy(&[prefix, data].concat()).into_owned();
+        rows.push(json!({"kafka_error": {"reason": reason, "value": value}}));
+    }
+    bench.commit();
+    assert_eq!(bench.values(), json!(rows));
+    assert_eq!(bench.columns(), "kafka_error {reason string, value binary}");
+    assert_eq!(bench.writer.bad_records(), (8, Some(cases[7].2)));
+}
+
+#[test]
+fn deepest_columns_leave_the_metadata_readable() {
+    let mut bench = bench();
+    let deep =
+        (0..30).fold(json!("int"), |inner, level| record(&format!("R{level}"), &[("a", inner)]));
+    let prefix = bench.register(SchemaType::Avro, &deep.to_string());
+    bench.send_parts(&[&prefix, &longs(&[1])]);
+    bench.commit();
+    let rest = format!("{}1{}", r#"{"a":"#.repeat(14), "}".repeat(14));
+    assert_eq!(bench.values()[0].pointer(&"/a".repeat(16)), Some(&json!(rest)));
+}

@@ -1,0 +1,201 @@
+//! A topic with changing schemas and bad records, written through crashes, lost and late commits and upkeep.
+
+use ottla_registry::schema::SchemaType;
+use ottla_sim::{Dice, Seed, seeds};
+use serde_json::{Value as Json, json};
+
+use super::bench::{self, Bench, longs, text};
+use crate::upkeep::Limits;
+use crate::{Commit, Error, Mode, Progress, Record, WriteMode};
+
+const PARTITIONS: usize = 3;
+
+const LIMITS: Limits = Limits {
+    file_bytes: 12_000,
+    files_per_merge: 3,
+    manifests_max: 3,
+    snapshot_age_ms: 4000,
+    snapshots_max: 6,
+};
+
+struct Sent {
+    key: Option<String>,
+    value: Option<Vec<u8>>,
+    /// Its columns beside `kafka`.
+    row: Json,
+}
+
+struct Trial {
+    dice: Dice,
+    bench: Bench,
+    prefixes: [Vec<u8>; 4],
+    topic: [Vec<Sent>; PARTITIONS],
+    /// Commits that had no answer, and may yet arrive.
+    late: Vec<Commit>,
+}
+
+#[test]
+fn table_equals_its_topic_whatever_happens() {
+    for seed in seeds(6) {
+        let _seed = Seed(seed);
+        let mut trial = Trial::run(seed);
+        // With the orphans gone, only what the last snapshot needs is left, and nothing of that is missing.
+        trial.bench.now_ms += 1_000_000;
+        trial.bench.expire(&LIMITS);
+        trial.bench.delete(&trial.bench.orphans(0));
+        let files = trial
+            .bench
+            .store
+            .files
+            .lock()
+            .unwrap()
+            .keys()
+            .filter(|key| key.contains("/data/"))
+            .count();
+        assert_eq!((trial.bench.table.snapshots.len(), files), (1, trial.bench.live().len()));
+        trial.check();
+    }
+}
+
+impl Trial {
+    fn run(seed: u64) -> Self {
+        let write_mode = if seed.is_multiple_of(2) { WriteMode::Append } else { WriteMode::Upsert };
+        let mut bench = Bench::new(Mode::Schema, write_mode);
+        let prefixes = [
+            bench.avro(&[("n", json!("int"))]),
+            bench.avro(&[("note", json!("string")), ("n", json!("long"))]),
+            bench.avro(&[("list", json!({"type": "array", "items": "long"}))]),
+            bench.register(SchemaType::Json, r#"{"properties": {"note": {"type": "string"}}}"#),
+        ];
+        let (dice, topic, late) = (Dice::new(seed), Default::default(), Vec::new());
+        let mut trial = Self { dice, bench, prefixes, topic, late };
+        for step in 0..25 {
+            (0..trial.dice.below(12)).for_each(|_| trial.produce(step));
+            trial.step();
+            trial.check();
+        }
+        trial.late.clear();
+        while trial.write().is_err() {
+            trial.bench.restart();
+        }
+        let progress = Progress::of(&trial.bench.table).unwrap();
+        let written: i64 = progress.next_offsets.values().sum();
+        assert_eq!(written as usize, trial.topic.iter().map(Vec::len).sum::<usize>());
+        trial
+    }
+
+    /// Later steps have more kinds of records.
+    fn produce(&mut self, step: u64) {
+        let (number, key) = (self.dice.between(-1000, 1000), self.dice.below(45) as usize);
+        let framed = |schema: usize, parts: &[&[u8]]| {
+            Some([&self.prefixes[schema][..], &parts.concat()].concat())
+        };
+        let note = format!("note {number}");
+        let (value, row) = match self.dice.below((2 + step / 3).min(6)) {
+            0 => (framed(0, &[&longs(&[number])]), json!({"n": number})),
+            1 => (None, json!({})),
+            2 => (
+                framed(1, &[&text(&note), &longs(&[number << 40])]),
+                json!({"n": number << 40, "note": note}),
+            ),
+            3 => (framed(2, &[&longs(&[2, number, 7, 0])]), json!({"list": [number, 7]})),
+            4 => {
+                (framed(3, &[json!({"note": note}).to_string().as_bytes()]), json!({"note": note}))
+            }
+            _ => {
+                let reason = "the value does not begin with the id of a schema";
+                (
+                    Some(note.clone().into_bytes()),
+                    json!({"kafka_error": {"reason": reason, "value": note}}),
+                )
+            }
+        };
+        let sent = Sent { key: (key < 42).then(|| key.to_string()), value, row };
+        self.topic[key % PARTITIONS].push(sent);
+    }
+
+    fn step(&mut self) {
+        *self.bench.store.writes_left.lock().unwrap() =
+            self.dice.one_in(5).then(|| self.dice.below(4));
+        if self.write().is_err() {
+            self.bench.restart();
+        }
+        *self.bench.store.writes_left.lock().unwrap() = None;
+        self.interfere();
+    }
+
+    fn write(&mut self) -> Result<(), Error> {
+        for (partition, records) in (0..).zip(&self.topic) {
+            let next = self.bench.writer.next_offset(partition).unwrap_or_default();
+            // A consumer may give a record twice.
+            for (offset, sent) in (0..).zip(records).skip((next as usize).saturating_sub(1)) {
+                let (key, value) = (sent.key.as_deref().map(str::as_bytes), sent.value.as_deref());
+                self.bench.append(&Record {
+                    partition,
+                    offset,
+                    key,
+                    value,
+                    ..Record::default()
+                })?;
+            }
+        }
+        while let Some(commit) = self.bench.plan()? {
+            if self.dice.one_in(4) {
+                self.late.push(commit);
+                self.interfere();
+            } else {
+                self.bench.apply(&commit).unwrap();
+            }
+            if self.dice.one_in(8) {
+                return Err(Error::Store("the node is killed".to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    fn interfere(&mut self) {
+        if self.dice.one_in(2) && !self.late.is_empty() {
+            let commit = self.late.swap_remove(self.dice.below(self.late.len() as u64) as usize);
+            // Most are refused.
+            self.bench.apply(&commit).ok();
+        }
+        if self.dice.one_in(3) {
+            let writes_left = self.bench.store.writes_left.lock().unwrap().take();
+            self.bench.merge(&LIMITS);
+            self.bench.expire(&LIMITS);
+            *self.bench.store.writes_left.lock().unwrap() = writes_left;
+        }
+    }
+
+    /// The current snapshot and the oldest have just the records before their offsets.
+    fn check(&self) {
+        let mut table = self.bench.table.clone();
+        for snapshot in
+            [table.current_snapshot_id, table.snapshots.first().map(|oldest| oldest.snapshot_id)]
+        {
+            table.current_snapshot_id = snapshot;
+            let progress = Progress::of(&table).unwrap_or_default();
+            assert_eq!(bench::rows(&self.bench.store, &table), self.expected(&progress));
+        }
+    }
+
+    fn expected(&self, progress: &Progress) -> Vec<Json> {
+        let mut rows = Vec::new();
+        for (partition, next) in &progress.next_offsets {
+            let records = &self.topic[*partition as usize][..*next as usize];
+            for (offset, sent) in records.iter().enumerate() {
+                let is_replaced = records[offset + 1..].iter().any(|later| later.key == sent.key);
+                let has_upserts =
+                    self.bench.source.write_mode == WriteMode::Upsert && sent.key.is_some();
+                if has_upserts && (is_replaced || sent.value.is_none()) {
+                    continue;
+                }
+                let mut row = sent.row.clone();
+                row["kafka"] = json!({"partition": partition, "offset": offset, "timestamp": 0, "headers": []});
+                sent.key.iter().for_each(|key| row["kafka"]["key"] = json!(key));
+                rows.push(row);
+            }
+        }
+        rows
+    }
+}

@@ -1,0 +1,68 @@
+//! Rows that are replaced and deleted by their keys.
+
+use serde_json::json;
+
+use super::bench::{Bench, longs, record, text};
+use crate::upkeep::Limits;
+use crate::{Error, Mode, WriteMode, Writer};
+
+#[test]
+fn last_record_of_a_key_is_its_row_within_and_across_commits() {
+    let mut bench = Bench::new(Mode::Raw, WriteMode::Upsert);
+    let send = |bench: &mut Bench, changes: &[(Option<&str>, Option<&str>)]| {
+        changes.iter().for_each(|(key, value)| bench.send(*key, value.map(str::as_bytes)));
+        bench.commit();
+        bench.rows().iter().map(|row| row["value"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+    };
+    let (a, b, c) = (Some("a"), Some("b"), Some("c"));
+    assert_eq!(send(&mut bench, &[(a, None)]), "");
+    let changes = [
+        (a, Some("a1")),
+        (b, Some("b1")),
+        (a, Some("a2")),
+        (c, Some("c1")),
+        (c, None),
+        (None, Some("x")),
+    ];
+    assert_eq!(send(&mut bench, &changes), "b1 a2 x");
+    assert_eq!(send(&mut bench, &[(b, None), (b, Some("b2")), (None, Some("y"))]), "a2 x b2 y");
+    bench.restart();
+    assert_eq!(send(&mut bench, &[(a, None)]), "x b2 y");
+    bench.merge(&Limits::default());
+    assert_eq!(bench.live().iter().map(|live| live.file.rows).sum::<i64>(), 3);
+    assert_eq!(send(&mut bench, &[(b, Some("b3"))]), "x y b3");
+}
+
+#[test]
+fn changes_of_debezium_are_applied_and_others_are_kept_as_bad() {
+    let mut bench = Bench::new(Mode::Schema, WriteMode::Debezium);
+    let row = json!(["null", record("Value", &[("n", json!("int"))])]);
+    let prefix = bench.avro(&[
+        ("before", row),
+        ("after", json!(["null", "Value"])),
+        ("op", json!("string")),
+    ]);
+    let changes = [
+        (Some("1"), &[0, 1, 10][..], "r"),
+        (Some("2"), &[0, 1, 20], "c"),
+        (Some("1"), &[1, 10, 1, 11], "u"),
+        (Some("2"), &[1, 20, 0], "d"),
+        (None, &[1, 30, 0], "d"),
+        (None, &[0, 0], "t"),
+    ];
+    for (key, rows, operation) in changes {
+        bench.send(key, Some(&[&prefix[..], &longs(rows), &text(operation)].concat()));
+        bench.commit();
+    }
+    let rows = bench.values();
+    assert_eq!((&rows[0], rows.as_array().unwrap().len()), (&json!({"n": 11}), 3));
+    assert_eq!(rows[1]["kafka_error"]["reason"], "a deletion without a key names no row");
+    assert_eq!(
+        rows[2]["kafka_error"]["reason"],
+        "schema 1: operation t has no row, and is not applied"
+    );
+
+    bench.source.mode = Mode::Raw;
+    let raw = Writer::open(bench.store.clone(), &bench.table, bench.source.clone(), 99);
+    assert!(matches!(raw, Err(Error::Unsupported(_))));
+}

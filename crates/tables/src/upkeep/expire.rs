@@ -1,0 +1,99 @@
+//! Old snapshots, and the files that only they name.
+
+use std::collections::HashSet;
+
+use super::{Limits, Unused, manifests_of, may_delete};
+use crate::error::Error;
+use crate::files::Files;
+use crate::manifest;
+use crate::metadata::{Commit, MAIN, Requirement, Snapshot, TableMetadata, Update};
+
+/// Snapshots that stay for each that goes. Until so many are due none goes, as the files of all are read each time.
+const KEPT_PER_EXPIRED_MAX: usize = 4;
+
+/// Snapshots to remove.
+#[derive(Clone, Debug)]
+pub struct Expiry {
+    pub commit: Commit,
+    /// Locations to delete, only after the catalog has said that it took the commit. Else they are left to
+    /// [`orphans`](super::orphans).
+    pub unused: Vec<String>,
+}
+
+/// Removes old snapshots. Tagged ones stay, and all of other branches.
+///
+/// # Errors
+/// A manifest cannot be read.
+pub async fn expire(
+    files: &dyn Files,
+    table: &TableMetadata,
+    limits: &Limits,
+    now_ms: i64,
+) -> Result<Option<Expiry>, Error> {
+    let kept_ids = kept(table, limits, now_ms);
+    let (kept, expired): (Vec<&Snapshot>, Vec<_>) =
+        table.snapshots.iter().partition(|snapshot| kept_ids.contains(&snapshot.snapshot_id));
+    if expired.is_empty() || expired.len() * KEPT_PER_EXPIRED_MAX < kept.len() || !may_delete(table)
+    {
+        return Ok(None);
+    }
+    let (kept_manifests, mut unused) = (manifests_of(files, &kept).await?, Unused::default());
+    expired.iter().for_each(|snapshot| unused.add(snapshot.manifest_list.clone()));
+    for (location, manifest) in manifests_of(files, &expired).await? {
+        if !kept_manifests.contains_key(&location) {
+            let entries = manifest::read_entries(files, &manifest).await?;
+            entries.into_iter().for_each(|entry| unused.add(entry.file.location));
+            unused.add(location);
+        }
+    }
+    kept.iter().for_each(|snapshot| unused.keep(&snapshot.manifest_list));
+    unused.keep_named(files, &kept_manifests).await?;
+
+    let unmoved = table.refs.iter().map(|(name, reference)| Requirement::Reference {
+        name: name.clone(),
+        snapshot_id: Some(reference.snapshot_id),
+    });
+    let same_table = Requirement::TableUuid { uuid: table.table_uuid.clone() };
+    // Some catalogs take one snapshot in each update.
+    let remove =
+        |snapshot: &&Snapshot| Update::RemoveSnapshots { snapshot_ids: vec![snapshot.snapshot_id] };
+    let commit = Commit {
+        requirements: unmoved.chain([same_table]).collect(),
+        updates: expired.iter().map(remove).collect(),
+    };
+    Ok(Some(Expiry { commit, unused: unused.within(table) }))
+}
+
+/// Ids of the snapshots that stay.
+fn kept(table: &TableMetadata, limits: &Limits, now_ms: i64) -> HashSet<i64> {
+    let rule = |of_branch: &str| {
+        let own = table.refs.get(MAIN).and_then(|main| main.other.get(of_branch)?.as_i64());
+        own.or_else(|| table.property(&format!("history.expire.{of_branch}")))
+    };
+    let (age_ms, count_max) = match rule("max-snapshot-age-ms") {
+        Some(age_ms) => (age_ms, i64::MAX),
+        None => (limits.snapshot_age_ms, limits.snapshots_max as i64),
+    };
+    let (since_ms, count_min) = (now_ms.saturating_sub(age_ms), rule("min-snapshots-to-keep"));
+
+    // Snapshots outside the current one's line are staged or rolled back, and have only their age.
+    let young = table.snapshots.iter().filter(|snapshot| snapshot.timestamp_ms >= since_ms);
+    let mut kept: HashSet<_> = young.map(|snapshot| snapshot.snapshot_id).collect();
+    // A query may have begun on a snapshot until the next one came, however old it was by then.
+    let mut replaced_ms = i64::MAX;
+    for (newer, snapshot) in (0..).zip(table.ancestors()) {
+        let is_needed = newer < count_min.unwrap_or_default().max(1);
+        if is_needed || (newer < count_max && replaced_ms >= since_ms) {
+            kept.insert(snapshot.snapshot_id);
+        } else {
+            kept.remove(&snapshot.snapshot_id);
+        }
+        replaced_ms = snapshot.timestamp_ms;
+    }
+    for (_, reference) in table.refs.iter().filter(|(name, _)| *name != MAIN) {
+        let count = if reference.kind == "branch" { usize::MAX } else { 1 };
+        let own = table.ancestors_of(Some(reference.snapshot_id)).take(count);
+        kept.extend(own.map(|snapshot| snapshot.snapshot_id));
+    }
+    kept
+}

@@ -1,0 +1,48 @@
+//! Fewer manifests: each commit adds one, and a query opens them all.
+
+use super::Limits;
+use crate::error::Error;
+use crate::files::{Files, Names};
+use crate::manifest::{DATA, Manifest, POSITION_DELETES};
+use crate::metadata::{Commit, TableMetadata};
+use crate::progress::Progress;
+use crate::snapshot::Draft;
+
+/// Size from which a manifest is left alone. A merged one has up to twice as much.
+const MANIFEST_BYTES: i64 = 1 << 20;
+
+/// Merges small manifests when there are too many.
+///
+/// # Errors
+/// A file cannot be read or written.
+pub async fn merge_manifests(
+    files: &dyn Files,
+    table: &TableMetadata,
+    limits: &Limits,
+    seed: u128,
+    now_ms: i64,
+) -> Result<Option<Commit>, Error> {
+    let mut names = Names::new(&table.location, seed);
+    let mut draft = Draft::begin(files, table, table.writable()?.0, &mut names).await?;
+    let is_small =
+        |manifest: &&Manifest| manifest.spec_id == draft.spec_id && manifest.bytes < MANIFEST_BYTES;
+    let small: Vec<_> = draft.manifests.iter().filter(is_small).cloned().collect();
+    if small.len() <= limits.manifests_max {
+        return Ok(None);
+    }
+    for content in [DATA, POSITION_DELETES] {
+        let (mut group, mut bytes) = (Vec::new(), 0);
+        for manifest in small.iter().filter(|manifest| manifest.content == content) {
+            group.push(manifest.location.clone());
+            bytes += manifest.bytes;
+            if bytes >= MANIFEST_BYTES {
+                draft.rewrite(&group, &[]).await?;
+                (group, bytes) = (Vec::new(), 0);
+            }
+        }
+        if group.len() > 1 {
+            draft.rewrite(&group, &[]).await?;
+        }
+    }
+    draft.finish("replace", Progress::of(table).as_ref(), now_ms).await.map(Some)
+}

@@ -1,0 +1,49 @@
+//! Files that a crash or a refused commit has left.
+
+use ottla_java::calendar::DAY_MS;
+
+use super::{Unused, is_within, manifests_of, may_delete};
+use crate::error::Error;
+use crate::files::Files;
+use crate::metadata::TableMetadata;
+
+/// Time for which a file may wait for the commit that names it.
+const AGE_MIN_MS: i64 = 3 * DAY_MS;
+
+/// The file by which readers without a catalog find the current version.
+const VERSION_HINT: &str = "version-hint.text";
+
+/// Locations to delete: the files in the table's folders `data` and `metadata` that are older than three days, and that the table
+/// does not name. `metadata_location` is its own file; `listing` has locations with the times of their writing.
+///
+/// # Errors
+/// A manifest cannot be read.
+pub async fn orphans(
+    files: &dyn Files,
+    table: &TableMetadata,
+    metadata_location: &str,
+    listing: Vec<(String, i64)>,
+    now_ms: i64,
+) -> Result<Vec<String>, Error> {
+    let mut unused = Unused::default();
+    for (location, written_ms) in listing {
+        if written_ms < now_ms.saturating_sub(AGE_MIN_MS) && is_within(table, &location) {
+            unused.add(location);
+        }
+    }
+    let statistics = ["statistics", "partition-statistics"]
+        .iter()
+        .filter_map(|name| table.other.get(*name)?.as_array())
+        .flatten()
+        .filter_map(|file| file.get("statistics-path")?.as_str());
+    let earlier = table.metadata_log.iter().map(|entry| entry.metadata_file.as_str());
+    let lists = table.snapshots.iter().map(|snapshot| snapshot.manifest_list.as_str());
+    let named = [metadata_location, VERSION_HINT].into_iter().chain(statistics).chain(earlier);
+    named.chain(lists).for_each(|location| unused.keep(location));
+    if unused.0.is_empty() || !may_delete(table) {
+        return Ok(Vec::new());
+    }
+    let snapshots: Vec<_> = table.snapshots.iter().collect();
+    unused.keep_named(files, &manifests_of(files, &snapshots).await?).await?;
+    Ok(unused.within(table))
+}

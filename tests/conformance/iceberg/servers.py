@@ -1,0 +1,175 @@
+"""The processes of a test, each on free ports of the loopback: MinIO, nodes, and a catalog of others."""
+
+import io
+import json
+import os
+import shutil
+import socket
+import struct
+import subprocess
+import time
+from pathlib import Path
+
+import fastavro
+import requests
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+HERE = Path(__file__).resolve().parent
+BINARY = os.environ.get("OTTLA_BINARY", str(HERE.parents[2] / "target/debug/ottla"))
+MINIO = shutil.which("minio", path=os.pathsep.join([os.environ.get("OTTLA_TEST_SERVERS", ""), os.environ["PATH"]]))
+KEY_ID, SECRET = "test", "test-secret"
+PATIENCE = 120
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [one.getsockname()[1] for one in sockets]
+    for one in sockets:
+        one.close()
+    return ports
+
+
+def until(check):
+    """Repeats a check until it neither raises nor returns False, and returns its result."""
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        try:
+            result = check()
+            assert result is not False
+            return result
+        except Exception:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.1)
+
+
+class Process:
+    """A server that keeps its port and its files when it is killed and started again."""
+
+    def __init__(self, folder, port, command, environment=()):
+        self.folder, self.port, self.command = folder, port, command
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(folder), **dict(environment)}
+        self.process = None
+
+    def launch(self):
+        with open(self.folder / "log", "ab") as log:
+            self.process = subprocess.Popen(self.command, cwd=self.folder, env=self.environment, stdout=log, stderr=log)
+
+    def wait(self):
+        def listens():
+            if self.process.poll() is None:
+                socket.create_connection(("127.0.0.1", self.port)).close()
+
+        until(listens)
+        assert self.process.poll() is None, self.log()
+
+    def start(self):
+        self.launch()
+        self.wait()
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def log(self):
+        return (self.folder / "log").read_text(errors="replace")
+
+
+class Store(Process):
+    def __init__(self, folder):
+        (port,) = free_ports(1)
+        # A directory that is there before the first start becomes a bucket.
+        (folder / "data/bucket").mkdir(parents=True)
+        login = {"MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET}
+        quiet = {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CI_CD": "on"}
+        super().__init__(folder, port, [MINIO, "server", "data", "--quiet", "--address", f"127.0.0.1:{port}"], login | quiet)
+        self.endpoint = f"http://127.0.0.1:{port}"
+
+    def wait(self):
+        super().wait()
+        until(lambda: requests.get(f"{self.endpoint}/minio/health/cluster", timeout=10).ok)
+
+
+class Catalog(Process):
+    def __init__(self, folder, classpath):
+        (port,) = free_ports(1)
+        java = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classpath]
+        super().__init__(folder, port, [*java, str(HERE / "Catalog.java"), str(port)])
+        self.uri = f"http://127.0.0.1:{port}"
+
+
+class Node(Process):
+    """A node with a store, a catalog and a registry, and the ways of a client to it."""
+
+    def __init__(self, folder, store, prefix, settings):
+        port, catalog, registry = free_ports(3)
+        self.bootstrap, self.url = f"127.0.0.1:{port}", f"s3://bucket/{prefix}"
+        self.catalog, self.registry = f"http://127.0.0.1:{catalog}", f"http://127.0.0.1:{registry}"
+        own = {
+            "listeners": f"PLAINTEXT://{self.bootstrap}",
+            "log.dirs": "data",
+            "offsets.topic.num.partitions": 1,
+            "transaction.state.log.num.partitions": 1,
+            "group.initial.rebalance.delay.ms": 0,
+            "ottla.remote.storage.url": self.url,
+            "ottla.remote.storage.endpoint": store.endpoint,
+            "ottla.iceberg.listener": f"127.0.0.1:{catalog}",
+            "ottla.registry.listener": f"127.0.0.1:{registry}",
+        }
+        lines = "".join(f"{key}={value}\n" for key, value in (own | settings).items())
+        (folder / "server.properties").write_text(lines.replace("{own}", self.bootstrap))
+        login = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}
+        super().__init__(folder, port, [BINARY, "start", "server.properties"], login)
+        self.client = {"bootstrap.servers": self.bootstrap, "log_level": 0}
+        self.starts, self.schemas = 0, {}
+
+    def wait(self):
+        self.starts += 1
+        until(lambda: self.process.poll() is not None or self.log().count("stop with") == self.starts)
+        assert self.process.poll() is None, self.log()
+
+    def create(self, topic, mode, partitions=3, replicas=1, **more):
+        config = {"ottla.iceberg.mode": mode, "ottla.iceberg.commit.interval.ms": "200"}
+        config |= {f"ottla.iceberg.{key.replace('_', '.')}": value for key, value in more.items()}
+        admin = AdminClient(self.client)
+        admin.create_topics([NewTopic(topic, partitions, replicas, config=config)])[topic].result(PATIENCE)
+
+    def producer(self, **more):
+        return Producer(self.client | {"enable.idempotence": True} | {key.replace("_", "."): more[key] for key in more})
+
+    def register(self, topic, schema):
+        """Registers a schema in Avro, and returns the function that writes its values."""
+        url = f"{self.registry}/subjects/{topic}-value/versions"
+        body = {"schema": json.dumps(schema)}
+        number = until(lambda: requests.post(url, json=body, timeout=30).json()["id"])
+        parsed = self.schemas[number] = fastavro.parse_schema(schema)
+
+        def write(value):
+            out = io.BytesIO()
+            out.write(struct.pack(">bi", 0, number))
+            fastavro.schemaless_writer(out, parsed, value)
+            return out.getvalue()
+
+        return write
+
+    def decode(self, value):
+        """The fields of a value; None if it names no registered schema."""
+        schema = self.schemas.get(int.from_bytes(value[1:5], "big")) if value[:1] == b"\0" else None
+        return schema and fastavro.schemaless_reader(io.BytesIO(value[5:]), schema)
+
+    def records(self, topic):
+        """All committed records of a topic."""
+        consumer = Consumer(self.client | {"group.id": "none", "enable.partition.eof": True, "enable.auto.commit": False})
+        left = set(consumer.list_topics(topic, PATIENCE).topics[topic].partitions)
+        consumer.assign([TopicPartition(topic, partition, 0) for partition in left])
+        records = []
+        while left:
+            record = consumer.poll(PATIENCE)
+            if record.error() is None:
+                records.append(record)
+            elif record.error().name() == "_PARTITION_EOF":
+                left.discard(record.partition())
+        consumer.close()
+        return records
