@@ -42,6 +42,8 @@ impl ConnectorPlugin {
 #[derive(Clone, Default)]
 pub struct Plugins {
     connectors: Vec<ConnectorPlugin>,
+    /// Connectors for names that none of `connectors` has.
+    fallbacks: Vec<ConnectorPlugin>,
     converters: Vec<&'static ConverterPlugin>,
     /// True if clients that connectors make may read every login that their configurations name.
     pub(crate) has_trusted_logins: bool,
@@ -57,6 +59,13 @@ impl Plugins {
     /// Adds a sink.
     pub fn with_sink(mut self, sink: impl SinkConnector + 'static) -> Self {
         self.connectors.push(ConnectorPlugin::Sink(Arc::new(sink)));
+        self
+    }
+
+    /// Adds the connectors of `others` for names that no other connector has, even one that is added later. So they change
+    /// the meaning of no name. A short name that several of them have is refused, as in Kafka.
+    pub fn with_fallbacks(mut self, others: Plugins) -> Self {
+        self.fallbacks.extend(others.connectors.into_iter().chain(others.fallbacks));
         self
     }
 
@@ -80,7 +89,15 @@ impl Plugins {
 
     /// The connector with this class or the short form of its name.
     pub fn find(&self, name: &str) -> Option<&ConnectorPlugin> {
-        self.connectors.iter().find(|plugin| names::matches(plugin.connector().class(), name))
+        self.find_without_fallbacks(name).or_else(|| {
+            let mut found = named(&self.fallbacks, name);
+            found.next().filter(|_| found.next().is_none())
+        })
+    }
+
+    /// The first connector with this name that is no fallback.
+    pub(crate) fn find_without_fallbacks(&self, name: &str) -> Option<&ConnectorPlugin> {
+        named(&self.connectors, name).next()
     }
 
     /// Keys of connectors for the manual: those of all, of sources, of sinks, and of each class.
@@ -89,18 +106,24 @@ impl Plugins {
         let plugins = self.sorted().into_iter().map(ConnectorPlugin::connector);
         sections.extend(plugins.map(|connector| {
             let class = connector.class();
-            (class.rsplit('.').next().unwrap_or(class), connector.config().keys)
+            let simple = class.rsplit('.').next().unwrap_or(class);
+            let is_own = self.find(simple).is_some_and(|found| found.connector().class() == class);
+            (if is_own { simple } else { class }, connector.config().keys)
         }));
         sections
     }
 
     fn sorted(&self) -> Vec<&ConnectorPlugin> {
         let mut sorted: Vec<&ConnectorPlugin> = self.connectors.iter().collect();
+        let is_found = |plugin: &&ConnectorPlugin| {
+            self.find_without_fallbacks(plugin.connector().class()).is_none()
+        };
+        sorted.extend(self.fallbacks.iter().filter(is_found));
         sorted.sort_by_key(|plugin| plugin.connector().class());
         sorted
     }
 
-    /// Kafka's sentence about a class that is no connector.
+    /// Kafka's sentence about a name that is that of no connector, or of several.
     pub fn unknown(&self, name: &str) -> String {
         let describe = |plugin: &&ConnectorPlugin| {
             let (class, version, kind) =
@@ -110,6 +133,15 @@ impl Plugins {
                  type={kind}, typeName='{kind}', location='classpath'}}"
             )
         };
+        let found: Vec<String> =
+            named(&self.fallbacks, name.trim()).map(|plugin| describe(&plugin)).collect();
+        if found.len() > 1 {
+            return format!(
+                "More than one connector matches alias {name}. Please use full package and class name instead. Classes \
+                 found: {}",
+                found.join(", ")
+            );
+        }
         let available: Vec<String> = self.sorted().iter().map(describe).collect();
         format!(
             "Failed to find any class that implements Connector and which name matches {name}, available connectors \
@@ -148,4 +180,12 @@ impl Plugins {
         }
         Json::Array(all)
     }
+}
+
+/// The connectors with this class or the short form of its name.
+fn named<'a>(
+    connectors: &'a [ConnectorPlugin],
+    name: &str,
+) -> impl Iterator<Item = &'a ConnectorPlugin> {
+    connectors.iter().filter(move |plugin| names::matches(plugin.connector().class(), name))
 }

@@ -391,7 +391,10 @@ mod tests {
                     false if asked.contains("/associations/") => (associations, ""),
                     false => (200, r#"{"version":3,"id":1,"schema":"\"string\""}"#),
                 };
-                let head = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n", body.len());
+                let head = format!(
+                    "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+                    body.len()
+                );
                 stream.write_all((head + body).as_bytes()).expect("read by the client");
             }
         });

@@ -4,10 +4,12 @@
 //! # Layout
 //! - `converter`: what the three have in common: the registry, the framing, remembered schemas
 //! - `avro`, `json_schema`, `protobuf`: the mapping of one format each
+//! - `avro_encoder`: that of Avro without a registry, for files
 //! - `known`: types that come again in a schema
 //! - `options`: settings that choose between mappings
 
 mod avro;
+mod avro_encoder;
 #[cfg(test)]
 mod cases;
 mod converter;
@@ -18,6 +20,7 @@ mod protobuf;
 
 use ottla_connect_api::convert::ConverterPlugin;
 
+pub use avro_encoder::AvroEncoder;
 use converter::RegistryConverter;
 
 /// The converters, sorted by class.

@@ -43,10 +43,27 @@ pub fn encode<'de, D: Deserializer<'de, Error = serde_json::Error>>(
 /// # Errors
 /// When the bytes are not such a message.
 pub fn decode(message: MessageDescriptor, bytes: &[u8]) -> Result<String, Error> {
+    decode_with(message, bytes, SerializeOptions::new())
+}
+
+/// As [`decode`], but fields have the names of the schema, and numbers of 64 bits are no texts.
+///
+/// # Errors
+/// When the bytes are not such a message.
+pub fn decode_as_declared(message: MessageDescriptor, bytes: &[u8]) -> Result<String, Error> {
+    let options = SerializeOptions::new().use_proto_field_name(true);
+    decode_with(message, bytes, options.stringify_64_bit_integers(false))
+}
+
+fn decode_with(
+    message: MessageDescriptor,
+    bytes: &[u8],
+    options: SerializeOptions,
+) -> Result<String, Error> {
     let message = DynamicMessage::decode(message, bytes)
         .map_err(|error| Error::data(format!("invalid Protobuf data: {error}")))?;
     let mut text = Vec::new();
-    let options = SerializeOptions::new().skip_default_fields(false);
+    let options = options.skip_default_fields(false);
     message.serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options)?;
     String::from_utf8(text).map_err(|error| Error::data(error.to_string()))
 }

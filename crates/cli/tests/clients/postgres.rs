@@ -4,6 +4,8 @@ mod copies;
 mod documented;
 mod life;
 mod once;
+mod signals;
+mod to_mysql;
 
 use std::fs::Permissions;
 use std::net::TcpListener;

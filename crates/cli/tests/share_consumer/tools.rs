@@ -10,7 +10,7 @@ use crate::queue::{GROUP, TOPIC, await_lag, start_node, start_with_records};
 /// Standard output and standard error of a tool that succeeds, with `TIME` for what the clock decides.
 fn run(node: &Node, line: &str) -> (String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
-    command.args(line.split_whitespace()).env_remove("OTTLA_LOG");
+    command.args(line.split_whitespace()).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");
     command.args(["--bootstrap-server", &node.address, "--topic", TOPIC]);
     let done = command.output().expect("the binary starts");
     assert!(done.status.success(), "{line}: {done:?}");

@@ -1,6 +1,7 @@
 //! JSON, with the schema beside each value or without.
 
-use std::fmt::Write as _;
+mod text;
+
 use std::sync::{Arc, Mutex, PoisonError};
 
 use base64::Engine as _;
@@ -17,6 +18,9 @@ use crate::data::{
 };
 use crate::error::ConnectError;
 use crate::json::Json;
+
+/// Room that a value begins with.
+const USUAL_BYTES: usize = 512;
 
 const NO_ENVELOPE: &str = "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may not \
      contain additional fields. If you are trying to deserialize plain JSON data, set schemas.enable=false in your \
@@ -335,18 +339,16 @@ impl Converter for JsonConverter {
         if value.schema.is_none() && value.value.is_null() {
             return Ok(None);
         }
-        let payload = self.to_json(value.schema.as_deref(), &value.value)?;
+        let mut payload = String::with_capacity(USUAL_BYTES);
+        self.write(&mut payload, value.schema.as_deref(), &value.value)?;
         if !self.with_schemas {
-            return Ok(Some(payload.to_string().into()));
+            return Ok(Some(payload.into()));
         }
         let schema = match &value.schema {
             Some(schema) => self.schema_text(schema)?,
             None => "null".to_owned(),
         };
-        let mut text = format!("{{\"schema\":{schema},\"payload\":");
-        // Writing to a string never fails.
-        let _ = write!(text, "{payload}}}");
-        Ok(Some(text.into()))
+        Ok(Some(["{\"schema\":", &schema, ",\"payload\":", &payload, "}"].concat().into()))
     }
 
     fn to_value(

@@ -32,7 +32,7 @@ impl Schema {
     /// True if values here can be structs with this schema: an equal one, or one that is stood for.
     pub fn takes(&self, of_value: &Schema) -> bool {
         let is_same = |id| of_value.struct_id() == Some(id);
-        self == of_value || self.struct_id().is_some_and(is_same)
+        std::ptr::eq(self, of_value) || self == of_value || self.struct_id().is_some_and(is_same)
     }
 }
 

@@ -36,7 +36,9 @@ pub async fn add(mut plugins: Plugins, plugin_path: &str) -> Plugins {
             let asked = tokio::task::spawn_blocking(move || describe(&program)).await;
             let described = asked.map_err(|error| ConnectError::connect(error.to_string()));
             match described.and_then(|described| described) {
-                Ok((description, ..)) if plugins.find(&description.class).is_some() => {
+                Ok((description, ..))
+                    if plugins.find_without_fallbacks(&description.class).is_some() =>
+                {
                     tracing::warn!(
                         program = shown,
                         class = description.class,

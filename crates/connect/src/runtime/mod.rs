@@ -4,13 +4,14 @@
 //! - `source`, `sink`: the loops of the two kinds of task
 //! - `acknowledged`, `transactions`: how a source's offsets are committed
 //! - `stages`: transforms and converters between connector and topic
-//! - `errors`, `dead_letters`: what follows when a record fails
+//! - `errors`, `dead_letters`, `places`: what follows when a record fails
 //! - `topics`: topics that the worker creates for a source
 //! - `plan`: which tasks to stop, start and pause
 
 mod acknowledged;
 mod dead_letters;
 mod errors;
+mod places;
 mod plan;
 mod sink;
 mod source;
@@ -217,7 +218,8 @@ impl Tasks {
                 Err(_) => (State::Unassigned, None),
             };
             if let Some(trace) = &trace {
-                tracing::error!(task = %of_task, "task failed and will not be restarted automatically:\n{trace}");
+                let reason = trace.lines().map(str::trim).collect::<Vec<_>>().join("; ");
+                tracing::error!(task = %of_task, "task failed and will not be restarted automatically: {reason}");
             }
             context.statuses.end_task(&of_task, context.status(&class, state, trace));
         });

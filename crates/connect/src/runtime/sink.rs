@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::dead_letters::DeadLetters;
 use super::errors::{ErrorPolicy, FailedRecord, Failure, Stage};
+use super::places::{at_records, in_stage};
 use super::stages::Stages;
 use super::{Context, Goal, TaskSpec};
 use crate::client_settings;
@@ -168,6 +169,10 @@ pub async fn run(
 
 fn is_of(record: &ConsumerRecord, key: &TopicPartition) -> bool {
     record.partition == key.partition && record.topic == key.topic
+}
+
+fn place_of(record: &ConsumerRecord) -> (&str, i32, i64) {
+    (&record.topic, record.partition, record.offset)
 }
 
 fn known_to_sink(key: &TopicPartition) -> SinkPartition {
@@ -332,17 +337,27 @@ impl SinkRun {
         let mut last: Option<(TopicPartition, i64)> = None;
         for record in polled {
             let (task, policy, dead_letters) = (&self.id, &self.policy, &self.dead_letters);
+            let mut failed = None;
             let mut report = |failure: Failure<'_>| {
                 policy.log(task, &failure, FailedRecord::Consumed(&record));
                 if policy.tolerates_all {
                     letters.extend(dead_letters.as_ref().map(|to| to.letter(&record, &failure)));
+                } else {
+                    failed = Some((failure.stage, failure.class.to_owned()));
                 }
             };
-            let converted = self.stages.to_record(policy, &record, &mut report).await?;
-            let transformed = match converted {
-                Some(converted) => self.stages.transform(policy, converted, &mut report).await?,
-                None => None,
+            let transformed = match self.stages.to_record(policy, &record, &mut report).await {
+                Ok(Some(converted)) => self.stages.transform(policy, converted, &mut report).await,
+                Ok(None) => Ok(None),
+                Err(error) => Err(error),
             };
+            let transformed = transformed.map_err(|error| {
+                let error = match failed {
+                    Some((stage, class)) => in_stage(error, stage.name(), &class),
+                    None => error,
+                };
+                at_records(error, [place_of(&record)])
+            })?;
             match &mut last {
                 Some((key, next)) if is_of(&record, key) => *next = record.offset + 1,
                 _ => {
@@ -376,7 +391,10 @@ impl SinkRun {
                     tracing::warn!(task = %self.id, %error, "sink cannot accept records now, will retry");
                     return Ok(());
                 }
-                Err(error) => return Err(unrecoverable(error)),
+                Err(error) => {
+                    let batch = self.origins.iter().map(place_of);
+                    return Err(unrecoverable(at_records(error, batch)));
+                }
             }
             self.bury(task.refused_records()).await?;
             self.batch.clear();
@@ -401,7 +419,7 @@ impl SinkRun {
             let failure = Failure { stage: Stage::TaskPut, class: CLASS, error: &error };
             self.policy.log(&self.id, &failure, FailedRecord::Consumed(record));
             letters.extend(self.dead_letters.as_ref().map(|to| to.letter(record, &failure)));
-            self.policy.tolerate(error)?;
+            self.policy.tolerate(error).map_err(|error| at_records(error, [place_of(record)]))?;
         }
         match &self.dead_letters {
             Some(dead_letters) if !letters.is_empty() => dead_letters.write(letters).await,

@@ -12,7 +12,7 @@ mod checkpoint;
 pub mod flows;
 mod formats;
 mod heartbeat;
-mod internal_topics;
+pub(crate) mod internal_topics;
 mod offset_syncs;
 mod offsets;
 mod policy;

@@ -2,17 +2,14 @@
 //!
 //! # Layout
 //! - `source`: tables and their changes, as Debezium's connector writes them
-//! - `sink`: rows, as Confluent's JDBC connector writes them
-//! - `marks`: large values that the server did not send, between the two
+//! - `dialect`: types, statements and catalogue for the JDBC connectors
 //! - `connection`, `encryption`, `error`, `settings`: the way to a database
 
 mod connection;
+pub mod dialect;
 mod encryption;
 mod error;
-mod marks;
-mod settings;
-mod sink;
-mod source;
+pub mod settings;
+pub mod source;
 
-pub use sink::PostgresSink;
-pub use source::{JdbcSource, PostgresSource};
+pub use source::PostgresSource;

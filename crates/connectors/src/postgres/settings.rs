@@ -1,20 +1,12 @@
 //! Place of a database, from settings of their own or from a JDBC URL. Pure.
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::config::{ConfigValue, Properties, Secret, Settings, invalid};
+use ottla_connect_api::config::{Properties, Secret, Settings};
 
 use super::encryption::Encryption;
 
 /// Port of PostgreSQL.
 pub const PORT: u16 = 5432;
-
-/// Refuses the names of Java classes.
-pub fn no_classes(name: &str, value: &ConfigValue) -> Result<(), String> {
-    match value.to_property().filter(|classes| !classes.is_empty()) {
-        Some(classes) => Err(invalid(name, &classes, "Java classes do not run here")),
-        None => Ok(()),
-    }
-}
 
 /// A database with its user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +35,16 @@ pub fn is_driver_key(key: &str) -> bool {
         name.starts_with("ssl") || SESSION.iter().any(|(property, _)| *property == name)
     };
     key.strip_prefix("connection.").is_some_and(is_known)
+}
+
+/// True for a URL that names PostgreSQL.
+pub fn is_url(url: &str) -> bool {
+    behind_scheme(url).is_some()
+}
+
+fn behind_scheme(url: &str) -> Option<&str> {
+    let rest = url.trim().strip_prefix("jdbc:").unwrap_or(url.trim());
+    rest.strip_prefix("postgresql:").or_else(|| rest.strip_prefix("postgres:"))
 }
 
 impl Server {
@@ -90,11 +92,8 @@ impl Server {
                 "Invalid value for configuration connection.url: {reason}"
             ))
         };
-        let rest = url.trim().strip_prefix("jdbc:").unwrap_or(url.trim());
-        let rest = rest.strip_prefix("postgresql:").or_else(|| rest.strip_prefix("postgres:"));
-        let rest = rest.ok_or_else(|| {
-            refused("only PostgreSQL is served: jdbc:postgresql://HOST:PORT/DATABASE")
-        })?;
+        let rest = behind_scheme(url)
+            .ok_or_else(|| refused("it is not jdbc:postgresql://HOST:PORT/DATABASE"))?;
         let (place, options) = rest.split_once('?').unwrap_or((rest, ""));
         let (address, database) = match place.strip_prefix("//") {
             Some(place) => place.split_once('/').unwrap_or((place, "")),

@@ -45,7 +45,7 @@ fn comparable(name: &str, json: Json) -> Json {
         }
         Json::Array(items) => {
             // Kafka has no such connector.
-            let others = ["io.confluent.", "io.debezium.", "org.apache.kafka.connect.mirror."];
+            let others = ["com.", "io.", "org.apache.kafka.connect.mirror."];
             let is_known = |item: &Json| {
                 let class = item.get("class").and_then(Json::as_str).unwrap_or_default();
                 !others.iter().any(|package| class.starts_with(package))

@@ -166,6 +166,8 @@ fn failed_records_become_dead_letters_and_leave_other_tasks_alone() {
     );
     let status = worker.wait_for_states("strict", "RUNNING,FAILED");
     assert!(status.contains("Tolerance exceeded in error handler"), "{status}");
+    let stage = r"at stage VALUE_CONVERTER, class org.apache.kafka.connect.json.JsonConverter\n\tat topic t,";
+    assert!(status.contains(stage), "{status}");
     let read = |name: &str| std::fs::read_to_string(out(name)).unwrap_or_default();
     wait(|| (read("tolerant.txt") == "{a=1}\n{a=2}\n").then_some(()));
     wait(|| (read("dead.txt") == "Struct{letter=no json}\n").then_some(()));

@@ -1,17 +1,21 @@
 //! The stream of changes, and the events that they become.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 
 use futures_util::FutureExt as _;
 use ottla_connect_api::ConnectError;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::catalog::{self, identifier, literal};
 use super::definition;
-use super::events::{self, Operation, Source, Table, key_header};
+use super::events::{Source, Table};
 use super::pgoutput::{self, Cell, Lsn, Message, Piece, Relation, Tuple};
 use super::position::{Position, Repetition};
-use super::reader::{Batch, Reader, now_ns};
+use super::reader::{Batch, Reader};
+use crate::cdc::attempts::now_ns;
+use crate::cdc::envelope::{Operation, heartbeat};
+use crate::cdc::incremental;
 use crate::postgres::connection::{Connection, Purpose};
 use crate::postgres::error::{PgError, failed};
 
@@ -78,10 +82,17 @@ impl Reader {
         );
         let action = format!("cannot read from replication slot {}", self.config.slot);
         stream.connection.stream(&command).await.map_err(failed(&action))?;
-        tracing::info!(connector = self.config.name, from = %position.start(), "reading changes");
+        tracing::info!(connector = self.config.cdc.name, from = %position.start(), "reading changes");
+        self.signals.interrupt();
         let interval = self.config.status_interval;
-        let mut next_beat = self.config.heartbeat_interval.map(|time| Instant::now() + time);
+        let mut next_beat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
         loop {
+            if stream.transaction.is_none() {
+                self.signals.reach(stream.received.0);
+                if self.signals.is_due() {
+                    self.serve_signals(&mut stream, queries).await?;
+                }
+            }
             if self.is_full() {
                 self.hand_over_from(&mut stream).await.map_err(lost())?;
             }
@@ -91,7 +102,7 @@ impl Reader {
             }
             if next_beat.is_some_and(|time| time <= Instant::now()) {
                 self.beat(queries).await;
-                next_beat = self.config.heartbeat_interval.map(|time| Instant::now() + time);
+                next_beat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
             }
             let at_once = stream.connection.next().now_or_never();
             let piece = match at_once {
@@ -103,6 +114,7 @@ impl Reader {
                     tokio::select! {
                         piece = stream.connection.next() => piece,
                         () = sleep_until(wake) => continue,
+                        () = self.signals.due(), if stream.transaction.is_none() => continue,
                         Ok(()) = self.committed.changed() => {
                             stream.report(self.confirmed(), false).await.map_err(lost())?;
                             continue;
@@ -132,6 +144,30 @@ impl Reader {
         }
     }
 
+    /// Carries out a signal or reads a chunk, and adds the rows that are ready. Meanwhile the server hears from this side.
+    async fn serve_signals(
+        &mut self,
+        stream: &mut Stream,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
+        let (confirmed, interval) = (self.confirmed(), self.config.status_interval);
+        {
+            let (signals, mut database) = self.signals_with(queries);
+            let mut work = pin!(signals.work(&mut database));
+            loop {
+                if let Ok(outcome) = timeout_at(stream.reported + interval, &mut work).await {
+                    break outcome?;
+                }
+                let reported = stream.report(confirmed, false).await;
+                reported.map_err(failed("the stream of changes was interrupted"))?;
+                stream.silent_reports = 0;
+            }
+        }
+        self.signals.reach(stream.received.0);
+        self.add_chunk(stream.received);
+        Ok(())
+    }
+
     /// Place up to which the server may forget its log: never behind the offset, so that a slot which begins behind it
     /// tells of a gap.
     fn confirmed(&self) -> Lsn {
@@ -153,11 +189,9 @@ impl Reader {
         let slot = Some(self.config.slot.clone());
         let passed = Position { slot, ..position.committed(stream.received) };
         // A worker that is busy has records, which bring their own offsets.
-        if self
-            .out
-            .try_send(Ok(Batch { records: Vec::new(), passed: Some(passed.clone()) }))
-            .is_ok()
-        {
+        if let Ok(permit) = self.out.try_reserve() {
+            let offset = self.signals.stamp(passed.to_json());
+            permit.send(Ok(Batch { records: Vec::new(), passed: Some(offset) }));
             self.recorded = Some(passed.clone());
             self.position = Some(passed);
         }
@@ -166,13 +200,18 @@ impl Reader {
     /// Hands the batch over. While the worker is busy, the server still hears from this side.
     async fn hand_over_from(&mut self, stream: &mut Stream) -> Result<(), PgError> {
         let interval = self.config.status_interval;
-        while !self.batch.is_empty() {
+        while !self.batch.is_empty() || (self.signals.is_unsaved() && self.position.is_some()) {
             let confirmed = self.confirmed();
             let out = self.out.clone();
             tokio::select! {
                 permit = out.reserve() => match permit {
                     Ok(permit) => {
-                        permit.send(Ok(Batch { records: std::mem::take(&mut self.batch), passed: None }));
+                        let unsaved = self.position.as_ref().filter(|_| self.signals.is_unsaved());
+                        let passed = unsaved.map(|position| self.signals.stamp(position.to_json()));
+                        if passed.is_some() {
+                            self.recorded.clone_from(&self.position);
+                        }
+                        permit.send(Ok(Batch { records: std::mem::take(&mut self.batch), passed }));
                     }
                     Err(_) => std::future::pending().await,
                 },
@@ -187,10 +226,10 @@ impl Reader {
 
     /// Adds a heartbeat, and runs the statement that belongs to it.
     async fn beat(&mut self, queries: &mut Connection) {
-        if let Some(sql) = self.config.heartbeat_query.clone()
+        if let Some(sql) = self.config.cdc.heartbeat_query.clone()
             && let Err(error) = queries.query(&sql).await
         {
-            tracing::warn!(connector = self.config.name, %error, "heartbeat.action.query failed");
+            tracing::warn!(connector = self.config.cdc.name, %error, "heartbeat.action.query failed");
             // A connection that is gone would fail for ever.
             if matches!(error, PgError::Io(_))
                 && let Ok(again) = self.connect().await
@@ -199,8 +238,8 @@ impl Reader {
             }
         }
         let Some(position) = self.position.clone() else { return };
-        let (topic, name) = (&self.config.heartbeat_topic, &self.config.name);
-        let beat = events::heartbeat(topic, name, now_ns() / 1_000_000);
+        let (topic, name) = (&self.config.cdc.heartbeat_topic, &self.config.cdc.name);
+        let beat = heartbeat(topic, name, now_ns() / 1_000_000);
         self.add(vec![beat], position);
     }
 
@@ -222,6 +261,7 @@ impl Reader {
             Message::Begin { commit, commit_us, transaction } => {
                 let copied = self.position.as_ref().and_then(|position| position.copied);
                 let is_copied = copied.is_some_and(|place| commit < place);
+                self.chunks.streamed(transaction);
                 let id = i64::from(transaction);
                 stream.transaction = Some(Transaction { id, commit_us, is_copied });
                 return Ok(());
@@ -250,7 +290,8 @@ impl Reader {
                 for relation in relations {
                     let is_copied = is_copied && self.is_in_copy(stream.tables.get(&relation));
                     let (operation, old, new) = (Operation::Truncate, None, None);
-                    self.change(stream, lsn, Change { operation, relation, old, new, is_copied })?;
+                    let change = Change { operation, relation, old, new, is_copied };
+                    self.change(stream, queries, lsn, change).await?;
                 }
                 return Ok(());
             }
@@ -280,12 +321,12 @@ impl Reader {
                 Change { operation, relation, old, new, is_copied }
             }
         };
-        self.change(stream, lsn, change)
+        self.change(stream, queries, lsn, change).await
     }
 
     /// False for tables that `snapshot.include.collection.list` leaves out: a copy has none of their rows.
     fn is_in_copy(&self, table: Option<&Streamed>) -> bool {
-        let only = &self.config.first_copy;
+        let only = &self.config.cdc.first_copy;
         only.is_empty()
             || table.is_none_or(|table| {
                 let (schema, name) = &table.full_name;
@@ -307,13 +348,13 @@ impl Reader {
                 position.within(transaction.id, transaction.commit_us, lsn, Operation::Message)
             }
         };
-        if !self.config.filter.has_message(prefix) {
+        if !self.config.messages.has(prefix) {
             self.position = Some(position);
             return;
         }
         let now_ns = now_ns();
         let source = Source {
-            server: self.config.name.clone(),
+            server: self.config.cdc.name.clone(),
             database: self.config.server.database.clone(),
             commit_us: stream.transaction.map_or(now_ns / 1000, |known| known.commit_us),
             transaction: stream.transaction.map_or(0, |known| known.id),
@@ -338,7 +379,7 @@ impl Reader {
             names: relation.columns.iter().map(|column| column.name.clone()).collect(),
             identity: relation.columns.iter().map(|column| column.is_key).collect(),
         };
-        if !self.config.filter.has_table(&relation.schema, &relation.name) {
+        if !self.config.cdc.filter.has_table(&relation.schema, &relation.name) {
             return Ok((relation.id, streamed));
         }
         let unread = || failed("cannot read a table's definition");
@@ -348,33 +389,50 @@ impl Reader {
         let now = catalog::table(queries, &relation.schema, &relation.name).await;
         let id = relation.id;
         let definition = definition::then(relation, &now.map_err(unread())?);
-        streamed.table = Some(self.events_of(definition)?);
+        streamed.table = Some(self.events_of(&definition)?);
         Ok((id, streamed))
     }
 
-    fn change(
+    async fn change(
         &mut self,
         stream: &mut Stream,
+        queries: &mut Connection,
         lsn: Lsn,
         change: Change,
     ) -> Result<(), ConnectError> {
         let Change { operation, relation, old, new, is_copied } = change;
         let unknown = || ConnectError::connect(format!("the change at {lsn} is out of order"));
         let transaction = stream.transaction.ok_or_else(unknown)?;
-        let Streamed { table, names, .. } = stream.tables.get(&relation).ok_or_else(unknown)?;
+        let Streamed { table, names, full_name: (schema, name), .. } =
+            stream.tables.get(&relation).ok_or_else(unknown)?;
         if stream.repetition.as_mut().is_some_and(|known| known.is_known(transaction.id, lsn)) {
             return Ok(());
         }
+        if self.config.cdc.signals.is_table(schema, name) {
+            let (signals, mut database) = self.signals_with(queries);
+            match (operation, &old, &new) {
+                (Operation::Create, _, Some(row)) => signals.inserted(&mut database, row).await?,
+                (Operation::Delete, Some(row), _) => signals.deleted(row),
+                _ => {}
+            }
+        }
+        let seen = |has_event| {
+            let (old, new) = (old.as_deref(), new.as_deref());
+            incremental::Change { schema, table: name, names, old, new, has_event }
+        };
         let position = self.position.clone().unwrap_or_default();
         let position = position.within(transaction.id, transaction.commit_us, lsn, operation);
-        let is_skipped =
-            is_copied || self.config.skipped.iter().any(|letter| letter == operation.letter());
+        let is_skipped = is_copied || self.config.cdc.skips(operation);
         let Some(table) = table.as_ref().filter(|_| !is_skipped) else {
+            // A chunk is read after the copy, and has what that has.
+            if !is_copied {
+                self.signals.follow(&seen(false));
+            }
             self.position = Some(position);
             return Ok(());
         };
         let source = Source {
-            server: self.config.name.clone(),
+            server: self.config.cdc.name.clone(),
             database: self.config.server.database.clone(),
             commit_us: transaction.commit_us,
             transaction: transaction.id,
@@ -384,38 +442,9 @@ impl Reader {
         };
         let before = old.as_ref().map(|old| table.row(names, old, None)).transpose()?;
         let after = new.as_ref().map(|new| table.row(names, new, old.as_deref())).transpose()?;
-        if self.config.skips_unchanged && operation == Operation::Update && before == after {
-            self.position = Some(position);
-            return Ok(());
-        }
-        let now = now_ns();
-        let event = |operation, before, after| table.event(operation, before, after, &source, now);
-        let mut records = Vec::new();
-        match (before, after) {
-            (Some(before), Some(after)) if table.key(&before) != table.key(&after) => {
-                // A row with another key is another row.
-                let (old_key, new_key) = (table.key(&before), table.key(&after));
-                let mut deletion = event(Operation::Delete, Some(before), None);
-                deletion.headers.push(key_header("newkey", new_key.clone()));
-                records.push(deletion);
-                if self.config.has_tombstones {
-                    let mut tombstone = table.tombstone(old_key.clone());
-                    tombstone.headers.push(key_header("newkey", new_key));
-                    records.push(tombstone);
-                }
-                let mut creation = event(Operation::Create, None, Some(after));
-                creation.headers.push(key_header("oldkey", old_key));
-                records.push(creation);
-            }
-            (Some(before), None) => {
-                let key = table.key(&before);
-                records.push(event(operation, Some(before), None));
-                if self.config.has_tombstones {
-                    records.push(table.tombstone(key));
-                }
-            }
-            (before, after) => records.push(event(operation, before, after)),
-        }
+        let records =
+            table.events.records(operation, before, after, table.source(&source), now_ns());
+        self.signals.follow(&seen(!records.is_empty()));
         self.add(records, position);
         Ok(())
     }
@@ -430,7 +459,7 @@ fn key_cells<'a>(table: &'a Streamed, cells: &'a [Cell]) -> Option<Vec<(&'a str,
             _ => None,
         }
     };
-    let columns = table.table.as_ref()?.key_columns();
+    let columns = table.table.as_ref()?.events.key_columns();
     columns.into_iter().map(cell).collect::<Option<Vec<_>>>().filter(|cells| !cells.is_empty())
 }
 

@@ -1,21 +1,18 @@
 //! Settings of the source, with Debezium's names and defaults. Pure.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings, invalid};
 
 use super::catalog::identifier;
-use super::events::{Column, TableDefinition};
-use super::keys::{self, BY_ROOT, KEY_COLUMNS, SELECTS};
-use super::masks::Masks;
-use super::naming::{Adjustment, Naming, topic_name};
-use super::publication::Listed;
-use super::types::{BinaryMode, DecimalMode, Modes, TimeMode};
+use super::keys::{self, BY_ROOT};
+use super::types::Modes;
+use crate::cdc::config::CdcConfig;
+use crate::cdc::filters::{Lists, Names};
+use crate::cdc::forms::{BinaryMode, DecimalMode, TimeMode};
+use crate::cdc::marks;
 use crate::postgres::encryption::Encryption;
-use crate::postgres::marks;
 use crate::postgres::settings::Server;
 
 /// When tables are read as a whole.
@@ -43,128 +40,19 @@ pub enum PublicationMode {
     Disabled,
 }
 
-/// Regular expressions for whole names, in any case.
-pub struct Names {
-    items: Vec<String>,
-    regexes: Vec<Regex>,
-}
-
-impl Names {
-    /// Reads the value of a key.
-    ///
-    /// # Errors
-    /// An expression is invalid.
-    pub fn new(key: &str, list: &str) -> Result<Names, ConnectError> {
-        let regex = |item: &str| {
-            Regex::new(&format!("(?i)\\A(?:{item})\\z"))
-                .map_err(|error| ConnectError::config(invalid(key, item, &error.to_string())))
-        };
-        let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
-        let items: Vec<String> = items.map(str::to_owned).collect();
-        let regexes = items.iter().map(|item| regex(item)).collect::<Result<_, _>>()?;
-        Ok(Names { items, regexes })
-    }
-
-    /// True without any expression.
-    pub fn is_empty(&self) -> bool {
-        self.items.is_empty()
-    }
-
-    /// True if one of them matches.
-    pub fn has(&self, name: &str) -> bool {
-        self.regexes.iter().any(|regex| regex.is_match(name).unwrap_or(false))
-    }
-
-    /// Expressions that match none of these names.
-    pub fn idle(&self, names: &[String]) -> Vec<&str> {
-        let is_idle =
-            |regex: &Regex| !names.iter().any(|name| regex.is_match(name).unwrap_or(false));
-        let idle = self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_idle(regex));
-        idle.map(|(item, _)| item.as_str()).collect()
-    }
-}
-
-/// Tables and columns to read.
-pub struct Filter {
-    schemas: (Names, Names),
-    tables: (Names, Names),
-    columns: (Names, Names),
-    messages: (Names, Names),
-}
-
-impl Filter {
-    fn new(settings: &Settings) -> Result<Filter, ConnectError> {
-        let pair = |part: &str| -> Result<(Names, Names), ConnectError> {
-            let names = |side: &str| {
-                let key = format!("{part}.{side}.list");
-                Names::new(&key, &settings.list(&key).join(","))
-            };
-            Ok((names("include")?, names("exclude")?))
-        };
-        Ok(Filter {
-            schemas: pair("schema")?,
-            tables: pair("table")?,
-            columns: pair("column")?,
-            messages: pair("message.prefix")?,
-        })
-    }
-
-    fn passes((include, exclude): &(Names, Names), name: &str) -> bool {
-        (include.is_empty() || include.has(name)) && !exclude.has(name)
-    }
-
-    /// True for a table that is read.
-    pub fn has_table(&self, schema: &str, table: &str) -> bool {
-        Self::passes(&self.schemas, schema)
-            && Self::passes(&self.tables, &format!("{schema}.{table}"))
-    }
-
-    /// Settings that name tables or schemas to read, of which the database has none.
-    pub fn idle(&self, all: &[Listed]) -> Vec<String> {
-        let schemas: Vec<String> = all.iter().map(|table| table.schema.clone()).collect();
-        let tables: Vec<String> = all.iter().map(Listed::full_name).collect();
-        let setting = |name: &str, items: Vec<&str>| {
-            items.into_iter().map(|item| format!("{name}.include.list={item}")).collect::<Vec<_>>()
-        };
-        let mut idle = setting("schema", self.schemas.0.idle(&schemas));
-        idle.extend(setting("table", self.tables.0.idle(&tables)));
-        idle
-    }
-
-    /// True for messages that are read.
-    pub fn has_message(&self, prefix: &str) -> bool {
-        Self::passes(&self.messages, prefix)
-    }
-
-    /// True for a column that is read.
-    pub fn has_column(&self, schema: &str, table: &str, column: &str) -> bool {
-        Self::passes(&self.columns, &format!("{schema}.{table}.{column}"))
-    }
-}
-
 /// Settings of a task.
 pub struct SourceConfig {
     pub server: Server,
-    /// `topic.prefix`.
-    pub name: String,
-    pub naming: Naming,
-    /// `database.initial.statements`
-    pub first_statements: String,
+    pub cdc: CdcConfig,
     pub slot: String,
     pub publication: String,
     pub publication_mode: PublicationMode,
     pub snapshot_mode: SnapshotMode,
     pub fetch_rows: i64,
-    pub filter: Filter,
+    /// Prefixes of the messages that are read.
+    pub messages: Lists,
     pub modes: Modes,
-    pub has_tombstones: bool,
-    /// Letters of operations without events.
-    pub skipped: Vec<String>,
     pub placeholder: String,
-    pub masks: Masks,
-    pub keys: KeyColumns,
-    /// `SELECT` in place of a table's own in the first copy, by schema and name.
-    pub selects: BTreeMap<String, String>,
     /// `publish.via.partition.root`; `None` where the filters decide.
     pub is_by_root: Option<bool>,
     pub checks_place: bool,
@@ -173,24 +61,11 @@ pub struct SourceConfig {
     pub slot_fails_over: bool,
     /// Options of the plugin.
     pub stream_options: Vec<(String, String)>,
-    /// Tables of the first copy; none for all.
-    pub first_copy: Names,
-    pub lock_patience: Duration,
-    pub skips_unchanged: bool,
     /// Replica identities in SQL, by names of tables.
     pub identities: Vec<(Names, String)>,
-    pub tables_max: Option<usize>,
-    /// More tables end the task.
-    pub limits_tables: bool,
-    pub retries_max: Option<u64>,
     /// Time after which another reader of the slot is no leftover of a lost connection.
     pub slot_patience: Duration,
-    pub heartbeat_interval: Option<Duration>,
-    pub heartbeat_query: Option<String>,
-    pub heartbeat_topic: String,
     pub status_interval: Duration,
-    pub batch_max: usize,
-    pub retry_pause: Duration,
 }
 
 impl SourceConfig {
@@ -218,14 +93,7 @@ impl SourceConfig {
         };
         Ok(SourceConfig {
             server,
-            name: settings.string("topic.prefix"),
-            naming: Naming {
-                server: settings.string("topic.prefix"),
-                delimiter: settings.string("topic.delimiter"),
-                schemas: Adjustment::named(&settings.string("schema.name.adjustment.mode")),
-                fields: Adjustment::named(&settings.string("field.name.adjustment.mode")),
-            },
-            first_statements: settings.string("database.initial.statements").replace(";;", ";"),
+            cdc: CdcConfig::new(&settings, properties, "schema")?,
             slot: settings.string("slot.name"),
             publication: settings.string("publication.name"),
             publication_mode: match settings.string("publication.autocreate.mode").as_str() {
@@ -242,14 +110,9 @@ impl SourceConfig {
                 _ => SnapshotMode::Initial,
             },
             fetch_rows: settings.number("snapshot.fetch.size").unwrap_or(1),
-            filter: Filter::new(&settings)?,
+            messages: Lists::new(&settings, "message.prefix")?,
             modes: modes(&settings),
-            has_tombstones: settings.flag("tombstones.on.delete"),
-            skipped: settings.list("skipped.operations").to_vec(),
             placeholder: marks::placeholder(&settings.string("unavailable.value.placeholder"))?,
-            masks: Masks::new(properties)?,
-            keys: KeyColumns::new(&settings.string(KEY_COLUMNS))?,
-            selects: selects(&settings, properties)?,
             is_by_root: properties.contains_key(BY_ROOT).then(|| settings.flag(BY_ROOT)),
             checks_place: settings.flag("log.position.check.enable")
                 && !["trust_slot", "trust_greater_lsn"]
@@ -258,73 +121,12 @@ impl SourceConfig {
                 && settings.text("lsn.flush.mode") != Some("manual"),
             slot_fails_over: settings.flag("slot.failover"),
             stream_options: pairs(&settings, "slot.stream.params", ';', '=')?,
-            first_copy: Names::new(
-                "snapshot.include.collection.list",
-                &settings.list("snapshot.include.collection.list").join(","),
-            )?,
-            lock_patience: millis("snapshot.lock.timeout.ms"),
-            skips_unchanged: settings.flag("skip.messages.without.change"),
             identities: identities(&settings)?,
-            tables_max: Some(number("guardrail.collections.max") as usize).filter(|max| *max > 0),
-            limits_tables: settings.text("guardrail.collections.limit.action") == Some("fail"),
-            retries_max: settings
-                .number("errors.max.retries")
-                .and_then(|retries| u64::try_from(retries).ok()),
             slot_patience: Duration::from_millis(
                 number("slot.max.retries").saturating_mul(number("slot.retry.delay.ms")),
             ),
-            heartbeat_interval: Some(millis("heartbeat.interval.ms"))
-                .filter(|interval| !interval.is_zero()),
-            heartbeat_query: settings.text("heartbeat.action.query").map(str::to_owned),
-            heartbeat_topic: match settings.string("topic.heartbeat.name") {
-                name if name.is_empty() => {
-                    let prefix = settings.string("topic.heartbeat.prefix");
-                    topic_name(&[&prefix, &settings.string("topic.prefix")], ".")
-                }
-                name => name,
-            },
             status_interval: millis("status.update.interval.ms"),
-            batch_max: number("max.batch.size") as usize,
-            retry_pause: millis("retriable.restart.connector.wait.ms"),
         })
-    }
-}
-
-/// Columns that are the keys of tables in place of their own: `message.key.columns`.
-#[derive(Default)]
-pub struct KeyColumns(Vec<Names>);
-
-impl KeyColumns {
-    /// Reads `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where tables are regular expressions.
-    fn new(text: &str) -> Result<KeyColumns, ConnectError> {
-        let refused = || {
-            let reason = "it has the form SCHEMA.TABLE:COLUMN,COLUMN;SCHEMA.TABLE:COLUMN";
-            ConnectError::config(invalid(KEY_COLUMNS, text, reason))
-        };
-        let mut names = Vec::new();
-        for part in text.split(';').map(str::trim).filter(|part| !part.is_empty()) {
-            let (tables, columns) = part.rsplit_once(':').ok_or_else(refused)?;
-            for column in columns.split(',').map(str::trim) {
-                if tables.trim().is_empty() || column.is_empty() {
-                    return Err(refused());
-                }
-                names.push(Names::new(KEY_COLUMNS, &format!("(?:{})\\.{column}", tables.trim()))?);
-            }
-        }
-        Ok(KeyColumns(names))
-    }
-
-    /// Sets the key of a table that has one of these.
-    pub fn apply(&self, table: &mut TableDefinition) {
-        let is_key = |column: &&Column| {
-            let full = format!("{}.{}.{}", table.schema, table.name, column.name);
-            self.0.iter().any(|names| names.has(&full))
-        };
-        let key: Vec<String> =
-            table.columns.iter().filter(is_key).map(|column| column.name.clone()).collect();
-        if !key.is_empty() {
-            table.key = key;
-        }
     }
 }
 
@@ -367,42 +169,11 @@ fn identities(settings: &Settings) -> Result<Vec<(Names, String)>, ConnectError>
     pairs(settings, KEY, ',', ':')?.into_iter().map(identity).collect()
 }
 
-/// Statements of `snapshot.select.statement.overrides`.
-fn selects(
-    settings: &Settings,
-    properties: &Properties,
-) -> Result<BTreeMap<String, String>, ConnectError> {
-    let tables = settings.list(SELECTS).iter().filter(|table| !table.is_empty());
-    let select = |table: &String| {
-        let key = format!("{SELECTS}.{table}");
-        let select = properties.get(&key).map(|text| text.trim().trim_end_matches(';').to_owned());
-        let select = select.filter(|text| !text.is_empty());
-        let missing =
-            || ConnectError::config(format!("{SELECTS} names {table}, and {key} is missing"));
-        Ok((table.clone(), select.ok_or_else(missing)?))
-    };
-    tables.map(select).collect()
-}
-
 fn modes(settings: &Settings) -> Modes {
     Modes {
-        decimal: match settings.string("decimal.handling.mode").as_str() {
-            "double" => DecimalMode::Double,
-            "string" => DecimalMode::String,
-            _ => DecimalMode::Precise,
-        },
-        time: match settings.string("time.precision.mode").as_str() {
-            "adaptive_time_microseconds" => TimeMode::AdaptiveTimeMicroseconds,
-            "microseconds" => TimeMode::Microseconds,
-            "connect" => TimeMode::Connect,
-            _ => TimeMode::Adaptive,
-        },
-        binary: match settings.string("binary.handling.mode").as_str() {
-            "base64" => BinaryMode::Base64,
-            "base64-url-safe" => BinaryMode::Base64UrlSafe,
-            "hex" => BinaryMode::Hex,
-            _ => BinaryMode::Bytes,
-        },
+        decimal: DecimalMode::of(settings),
+        time: TimeMode::of(settings),
+        binary: BinaryMode::of(settings),
         text_intervals: settings.text("interval.handling.mode") == Some("string"),
         maps_hstore: settings.text("hstore.handling.mode") == Some("map"),
         money_digits: settings.number("money.fraction.digits").unwrap_or(2) as i32,
@@ -433,37 +204,24 @@ mod tests {
             ("table.exclude.list", "shop.secret"),
             ("column.exclude.list", "public.orders.card"),
         ]);
-        let filter = config.expect("valid").filter;
+        let filter = config.expect("valid").cdc.filter;
         assert!(filter.has_table("public", "orders") && filter.has_table("shop", "items"));
         assert!(!filter.has_table("public", "orders2") && !filter.has_table("shop", "secret"));
         assert!(!filter.has_column("public", "orders", "card"));
         assert!(filter.has_column("public", "orders", "id"));
-        let table = Listed {
-            schema: "public".to_owned(),
-            name: "orders".to_owned(),
-            is_partitioned: false,
-            root: None,
-        };
-        assert_eq!(filter.idle(&[table]), ["table.include.list=Shop\\..*"]);
+        assert_eq!(
+            filter.idle([("public", "orders")].into_iter()),
+            ["table.include.list=Shop\\..*"]
+        );
     }
 
     #[test]
     fn keys_are_those_of_the_settings() {
         let config = config(&[("message.key.columns", "public.o.*:note,id;shop.items:sku")]);
-        let keys = config.expect("valid").keys;
+        let keys = config.expect("valid").cdc.keys;
         let key = |schema: &str, name: &str| {
-            let column = |name: &str| Column {
-                name: name.to_owned(),
-                type_id: 25,
-                modifier: -1,
-                is_required: true,
-                default: None,
-            };
-            let columns = ["id", "note", "sku"].map(column).into();
-            let (schema, name, key) = (schema.to_owned(), name.to_owned(), vec!["id".to_owned()]);
-            let mut table = TableDefinition { schema, name, columns, key };
-            keys.apply(&mut table);
-            table.key.join(",")
+            let key = keys.of(schema, name, ["id", "note", "sku"].into_iter());
+            key.map_or("id".to_owned(), |key| key.join(","))
         };
         assert_eq!(key("public", "orders"), "id,note");
         assert_eq!(key("shop", "items"), "sku");
@@ -492,9 +250,9 @@ mod tests {
         let options: Vec<_> =
             options.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         assert_eq!(config.stream_options, options);
-        assert_eq!(config.first_statements, "SET a = 'x;y'; SET b = 1");
+        assert_eq!(config.cdc.first_statements, "SET a = 'x;y'; SET b = 1");
         assert_eq!(
-            (config.heartbeat_topic.as_str(), config.placeholder.as_str()),
+            (config.cdc.heartbeat_topic.as_str(), config.placeholder.as_str()),
             ("beats", "abc")
         );
         assert!(!config.confirms);

@@ -1,18 +1,12 @@
 //! Keys of the source with Debezium's names and defaults, and their checks. Pure.
 
-use fancy_regex::Regex;
-use ottla_connect_api::config::{
-    ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, checks, invalid,
-};
+use ottla_connect_api::config::{ConfigDef, ConfigType, ConfigValue, Importance, checks, invalid};
 
-use super::masks;
+use crate::cdc::keys::{common, key, list, low, no_classes, text};
+use crate::cdc::marks::PLACEHOLDER;
 use crate::postgres::encryption::SslMode;
-use crate::postgres::marks::PLACEHOLDER;
-use crate::postgres::settings::no_classes;
 
-pub const KEY_COLUMNS: &str = "message.key.columns";
 pub const BY_ROOT: &str = "publish.via.partition.root";
-pub const SELECTS: &str = "snapshot.select.statement.overrides";
 
 const SNAPSHOT_MODES: [&str; 6] =
     ["initial", "initial_only", "always", "no_data", "never", "when_needed"];
@@ -30,25 +24,9 @@ fn slot_name(name: &str, value: &ConfigValue) -> Result<(), String> {
     ))
 }
 
-fn adjustments(name: &str, value: &ConfigValue) -> Result<(), String> {
-    checks::one_of(name, value, &["none", "avro", "avro_unicode"])
-}
-
-fn patterns(name: &str, value: &ConfigValue) -> Result<(), String> {
-    let ConfigValue::List(items) = value else { return Ok(()) };
-    items.iter().try_for_each(|item| match Regex::new(item) {
-        Ok(_) => Ok(()),
-        Err(error) => Err(invalid(name, item, &format!("Invalid regex: {error}"))),
-    })
-}
-
 /// All keys.
 pub fn definition() -> ConfigDef {
-    let key = |name, kind, text| ConfigKey::new(name, kind, text);
-    let text = |name, text| key(name, ConfigType::String, text);
-    let low = |name, kind, text| key(name, kind, text).importance(Importance::Low);
-    let list = |name, text| key(name, ConfigType::List, text).or("").check(patterns);
-    ConfigDef::new([
+    let own = [
         text(
             "database.hostname",
             "Name or address of the database server, or directory of its unix socket.",
@@ -90,9 +68,6 @@ pub fn definition() -> ConfigDef {
             "Java class; only the driver's own are served.",
         )
         .or_null(),
-        text("topic.prefix", "First part of the topics' names: PREFIX.SCHEMA.TABLE.")
-            .importance(Importance::High)
-            .check(checks::non_empty),
         text("plugin.name", "Plugin of logical decoding.")
             .or("pgoutput")
             .check(|name, value| checks::one_of(name, value, &["pgoutput"])),
@@ -129,53 +104,20 @@ pub fn definition() -> ConfigDef {
             .check(checks::at_least_one),
         list("schema.include.list", "Schemas to read: regular expressions."),
         list("schema.exclude.list", "Schemas to leave out: regular expressions."),
-        list("table.include.list", "Tables to read, as SCHEMA.TABLE: regular expressions."),
-        list("table.exclude.list", "Tables to leave out, as SCHEMA.TABLE: regular expressions."),
-        list(
-            "column.include.list",
-            "Columns to read, as SCHEMA.TABLE.COLUMN: regular expressions.",
-        ),
-        list(
-            "column.exclude.list",
-            "Columns to leave out, as SCHEMA.TABLE.COLUMN: regular expressions.",
-        ),
         list("message.prefix.include.list", "Prefixes of messages to read: regular expressions."),
         list(
             "message.prefix.exclude.list",
             "Prefixes of messages to leave out: regular expressions.",
         ),
-        key(
-            "tombstones.on.delete",
-            ConfigType::Boolean,
-            "Write a record without value after a deletion.",
-        )
-        .or("true"),
-        low("skipped.operations", ConfigType::List, "Changes without events: c, u, d, t; or none.")
-            .or("t"),
-        text("decimal.handling.mode", "Form of numeric and money.")
-            .or("precise")
-            .check(|name, value| checks::one_of(name, value, &["precise", "double", "string"])),
         text("time.precision.mode", "Form of dates and times.").or("adaptive").check(
             |name, value| {
                 let modes = ["adaptive", "adaptive_time_microseconds", "microseconds", "connect"];
                 checks::one_of(name, value, &modes)
             },
         ),
-        low("binary.handling.mode", ConfigType::String, "Form of bytea.").or("bytes").check(
-            |name, value| {
-                checks::one_of(name, value, &["bytes", "base64", "base64-url-safe", "hex"])
-            },
-        ),
         low("interval.handling.mode", ConfigType::String, "Form of intervals.")
             .or("numeric")
             .check(|name, value| checks::one_of(name, value, &["numeric", "string"])),
-        text(KEY_COLUMNS, "Columns that are keys: SCHEMA.TABLE:COLUMN,COLUMN;...").or(""),
-        low(
-            SELECTS,
-            ConfigType::List,
-            "Tables whose rows the first copy reads by a SELECT of its own, which the key with .SCHEMA.TABLE behind it has.",
-        )
-        .or(""),
         low(
             BY_ROOT,
             ConfigType::Boolean,
@@ -217,39 +159,13 @@ pub fn definition() -> ConfigDef {
             "Options of the plugin: NAME=VALUE;NAME=VALUE, such as origin=none.",
         )
         .or(""),
-        list(
-            "snapshot.include.collection.list",
-            "Tables of the first copy, as SCHEMA.TABLE: regular expressions; empty for all that are read.",
-        ),
-        low(
-            "snapshot.lock.timeout.ms",
-            ConfigType::Long,
-            "Longest wait for tables whose definition is being changed.",
-        )
-        .or("10000")
-        .check(checks::at_least_zero),
         low("snapshot.locking.mode", ConfigType::String, "Tables are always locked as with shared.")
             .or("none")
             .check(|name, value| checks::one_of(name, value, &["none", "shared"])),
-        low("snapshot.query.mode", ConfigType::String, "Rows of the first copy.")
-            .or("select_all")
-            .check(|name, value| checks::one_of(name, value, &["select_all"])),
-        low(
-            "skip.messages.without.change",
-            ConfigType::Boolean,
-            "Leave out updates that change no column that is read, where the replica identity is FULL.",
-        )
-        .or("false"),
         low(
             "replica.identity.autoset.values",
             ConfigType::String,
             "Replica identities that tables get: SCHEMA.TABLE:FULL,SCHEMA.TABLE:INDEX name.",
-        )
-        .or(""),
-        low(
-            "database.initial.statements",
-            ConfigType::String,
-            "Statements for each connection but that of the changes; a semicolon within one is doubled.",
         )
         .or(""),
         low("hstore.handling.mode", ConfigType::String, "Form of hstore.")
@@ -263,36 +179,21 @@ pub fn definition() -> ConfigDef {
                 }
                 _ => Ok(()),
             }),
-        low("schema.name.adjustment.mode", ConfigType::String, "Names of schemas, as Avro has them.")
-            .or("none")
-            .check(adjustments),
-        low("field.name.adjustment.mode", ConfigType::String, "Names of fields, as Avro has them.")
-            .or("none")
-            .check(adjustments),
-        low("topic.delimiter", ConfigType::String, "Text between the parts of a topic's name.")
-            .or("."),
         low("topic.naming.strategy", ConfigType::String, "Names of topics: PREFIX.SCHEMA.TABLE.")
             .or("io.debezium.schema.SchemaTopicNamingStrategy")
             .check(|name, value| {
                 let known = "io.debezium.schema.SchemaTopicNamingStrategy";
                 checks::one_of(name, value, &[known])
             }),
-        low("topic.heartbeat.name", ConfigType::String, "Topic of the heartbeats, as a whole.")
-            .or(""),
-        low("guardrail.collections.max", ConfigType::Int, "Most tables to read; 0 for any number.")
-            .or("0")
-            .check(checks::at_least_zero),
-        low("guardrail.collections.limit.action", ConfigType::String, "What more tables cause.")
-            .or("warn")
-            .check(|name, value| checks::one_of(name, value, &["warn", "fail"])),
-        low("errors.max.retries", ConfigType::Int, "Attempts after a failure that may pass; -1 for any number.")
-            .or("-1"),
-        low("converters", ConfigType::String, "Java classes that convert columns.")
-            .or("")
-            .check(no_classes),
         low("database.connection.factory.class", ConfigType::String, "Java class that connects.")
             .or("")
             .check(no_classes),
+        low(
+            "read.only",
+            ConfigType::Boolean,
+            "Incremental snapshots write nothing to the signalling table, and go by places in the log.",
+        )
+        .or("false"),
         low("include.unknown.datatypes", ConfigType::Boolean, "Columns of other types as bytes.")
             .or("false"),
         low(
@@ -301,17 +202,6 @@ pub fn definition() -> ConfigDef {
             "Stands for a large value that an update left as it was.",
         )
         .or(PLACEHOLDER),
-        key("heartbeat.interval.ms", ConfigType::Int, "Time between two heartbeats; 0 for none.")
-            .or("0")
-            .check(checks::at_least_zero),
-        low(
-            "heartbeat.action.query",
-            ConfigType::String,
-            "Statement that runs with each heartbeat.",
-        )
-        .or_null(),
-        low("topic.heartbeat.prefix", ConfigType::String, "First part of the heartbeats' topic.")
-            .or("__debezium-heartbeat"),
         low(
             "status.update.interval.ms",
             ConfigType::Int,
@@ -319,20 +209,6 @@ pub fn definition() -> ConfigDef {
         )
         .or("10000")
         .check(checks::at_least_one),
-        low("max.batch.size", ConfigType::Int, "Events that are handed over at once.")
-            .or("2048")
-            .check(checks::at_least_one),
-        low(
-            "retriable.restart.connector.wait.ms",
-            ConfigType::Long,
-            "Pause before another attempt.",
-        )
-        .or("10000")
-        .check(checks::at_least_zero),
-    ])
-}
-
-/// True for a key whose name has a part that is the user's.
-pub fn is_open_key(name: &str) -> bool {
-    masks::is_key(name) || name.strip_prefix(SELECTS).is_some_and(|rest| rest.starts_with('.'))
+    ];
+    ConfigDef::new(own.into_iter().chain(common()))
 }

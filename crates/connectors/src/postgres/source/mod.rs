@@ -1,52 +1,48 @@
 //! `PostgresSource`: tables and their changes by logical decoding, as Debezium's events.
 //!
 //! # Layout
-//! - `config`: settings, `keys` with Debezium's names, `naming` of topics and schemas
+//! - `config`: settings, `keys` with Debezium's names; the rest is in `cdc`
 //! - `reader`: connections, batches, what is done when the database is away
 //! - `preparation`: publication and slot; `changes`: the stream of changes
-//! - `snapshot`: first copy of all tables
-//! - `query`: rows by repeated queries, without changes
+//! - `snapshot`: first copy of all tables; `chunks`: signals, and tables that they have read again
 //! - `catalog`: types, tables and slots of the database
 //! - `publication`: pure: tables that are read, and under which names their changes come
 //! - `definition`: pure: tables as they were when their changes were written
-//! - `pgoutput`, `position`, `events`, `masks`, `types`, `time`, `arrays`, `shapes`, `vectors`: pure: messages of the stream,
+//! - `pgoutput`, `position`, `events`, `types`, `arrays`, `shapes`, `vectors`: pure: messages of the stream,
 //!   places in it, events and their values
 
 mod arrays;
-mod catalog;
+pub(super) mod catalog;
 mod changes;
+mod chunks;
 mod config;
 mod definition;
 mod events;
 mod keys;
-mod masks;
-mod naming;
 mod pgoutput;
 mod position;
 mod preparation;
 mod publication;
-mod query;
 mod reader;
 pub(super) mod shapes;
 mod snapshot;
-pub(super) mod time;
-mod types;
+pub(super) mod types;
 pub(super) mod vectors;
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
+    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    SourceTask,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-pub use self::query::JdbcSource;
-pub(super) use self::types::from_hex;
-
+use self::chunks::Signals;
 use self::config::SourceConfig;
 use self::position::Position;
 use self::reader::{Batch, Reader};
+use crate::cdc::signals::Lists;
 
 /// Batches that wait for the worker.
 const BATCHES_MAX: usize = 2;
@@ -72,7 +68,11 @@ impl Connector for PostgresSource {
     }
 
     fn has_key(&self, name: &str) -> bool {
-        keys::is_open_key(name)
+        crate::cdc::keys::is_open_key(name)
+    }
+
+    fn makes_clients(&self) -> bool {
+        true
     }
 
     fn task_configs(
@@ -93,18 +93,21 @@ impl SourceConnector for PostgresSource {
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move {
             let config = SourceConfig::new(config)?;
-            let partition = Json::object([("server", config.name.as_str().into())]);
-            let position =
-                offsets.offset(&partition).and_then(|offset| Position::from_json(&offset));
+            let partition = config.cdc.partition();
+            let offset = offsets.offset(&partition);
+            let position = offset.as_ref().and_then(Position::from_json);
+            let signals = Signals::start(&config.cdc, offset.as_ref())?;
+            let lists = signals.lists();
             let (committed, commits) = watch::channel(position.clone());
             let (sender, batches) = mpsc::channel(BATCHES_MAX);
             let mut background = JoinSet::new();
-            background.spawn(Reader::new(config, position, commits, sender).run());
+            background.spawn(Reader::new(config, position, signals, commits, sender).run());
             let passed = None;
             Ok(Box::new(PostgresTask {
                 partition,
                 batches,
                 passed,
+                lists,
                 committed,
                 _background: background,
             }) as Box<dyn SourceTask>)
@@ -127,8 +130,9 @@ impl SourceConnector for PostgresSource {
 struct PostgresTask {
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
-    /// Position after the records that were handed over last.
-    passed: Option<Position>,
+    /// Offset after the records that were handed over last.
+    passed: Option<Json>,
+    lists: Lists,
     committed: watch::Sender<Option<Position>>,
     /// Ends with the task.
     _background: JoinSet<()>,
@@ -150,7 +154,15 @@ impl SourceTask for PostgresTask {
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
         let passed = self.passed.take();
-        passed.map(|position| (self.partition.clone(), position.to_json())).into_iter().collect()
+        passed.map(|offset| (self.partition.clone(), offset)).into_iter().collect()
+    }
+
+    fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {
+        (partition, self.lists.written_out(offset))
+    }
+
+    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _place: Option<&RecordPlace>) {
+        self.lists.acknowledged(offset);
     }
 
     fn committed<'a>(&'a mut self, offsets: &'a [(Json, Json)]) -> BoxFuture<'a, ()> {

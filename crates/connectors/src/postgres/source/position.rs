@@ -2,8 +2,8 @@
 
 use ottla_connect_api::json::Json;
 
-use super::events::Operation;
 use super::pgoutput::Lsn;
+use crate::cdc::envelope::Operation;
 
 /// State of the first copy of all tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use crate::postgres::connection::Connection;
 use crate::postgres::error::failed;
 
 /// Kinds of relations whose changes are published.
-const TABLES: [char; 2] = ['r', 'p'];
+pub(super) const TABLES: [char; 2] = ['r', 'p'];
 /// Tables that a warning names.
 const SHOWN_MAX: usize = 10;
 
@@ -45,11 +45,12 @@ impl Reader {
         }
         let name = self.config.publication.clone();
         let all = catalog::relations(queries, &TABLES).await.map_err(unread())?;
-        let idle = self.config.filter.idle(&all);
+        let idle =
+            self.config.cdc.filter.idle(all.iter().map(|table| (&*table.schema, &*table.name)));
         if !idle.is_empty() {
             let known: Vec<String> = all.iter().take(SHOWN_MAX).map(Listed::full_name).collect();
             tracing::warn!(
-                connector = self.config.name,
+                connector = self.config.cdc.name,
                 tables = known.join(", "),
                 "the database has no table for {}: nothing is copied by it, unless one is created",
                 idle.join(" and ")
@@ -101,16 +102,7 @@ impl Reader {
 
     /// Gives tables the replica identities that the settings name, and fails where there are more of them than these allow.
     pub(super) async fn adapt(&self, queries: &mut Connection) -> Result<(), ConnectError> {
-        if let Some(max) = self.config.tables_max.filter(|max| self.tables.len() > *max) {
-            let count = self.tables.len();
-            let message = format!(
-                "the filters let {count} tables through, and guardrail.collections.max is {max}"
-            );
-            if self.config.limits_tables {
-                return Err(ConnectError::connect(message));
-            }
-            tracing::warn!(connector = self.config.name, "{message}");
-        }
+        self.config.cdc.check_count(self.tables.len())?;
         for table in &self.tables {
             let full = table.full_name();
             let wanted = self.config.identities.iter().find(|(names, _)| names.has(&full));
@@ -137,7 +129,7 @@ impl Reader {
     }
 
     fn is_wanted(&self) -> impl Fn(&Listed) -> bool {
-        |table| self.config.filter.has_table(&table.schema, &table.name)
+        |table| self.config.cdc.filter.has_table(&table.schema, &table.name)
     }
 
     /// Tables that pass the filters, under the names of their changes.
@@ -200,8 +192,8 @@ impl Reader {
             tracing::warn!(
                 publication = name,
                 tables,
-                "changes of these tables come from now on; rows that they have already do not, unless snapshot.mode=always \
-                 reads all tables again"
+                "changes of these tables come from now on; rows that they have already do not, unless a signal \
+                 execute-snapshot asks for them (signal.data.collection)"
             );
         }
         Ok(())

@@ -33,7 +33,7 @@ impl Listed {
     }
 
     /// True if changes come under the name of this table.
-    fn is_sent(&self, is_by_root: bool) -> bool {
+    pub fn is_sent(&self, is_by_root: bool) -> bool {
         match &self.root {
             Some(root) if is_by_root => self.is(root),
             _ => !self.is_partitioned,

@@ -2,33 +2,29 @@
 //!
 //! Connections come and go; what was read stays known, so that a new one continues where the last one ended.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
 
 use super::catalog;
+use super::chunks::{Chunks, Signals};
 use super::config::{SnapshotMode, SourceConfig};
 use super::events::{MessageEvents, Table, TableDefinition};
 use super::position::Position;
 use super::preparation::Busy;
 use super::publication::Listed;
 use super::types::PgTypes;
+use crate::cdc::attempts::Attempts;
 use crate::postgres::connection::{Connection, Purpose};
 use crate::postgres::error::failed;
-
-/// First pause before another attempt; it doubles.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
 
 /// Records for the worker.
 #[derive(Default)]
 pub struct Batch {
     pub records: Vec<SourceRecord>,
-    /// Place in a log that has held nothing for this connector since its last record.
-    pub passed: Option<Position>,
+    /// Offset that no record has: a place in a log that has held nothing for this connector, or progress by signals.
+    pub passed: Option<Json>,
 }
 
 /// Batches, or the failure that ends the task.
@@ -54,12 +50,8 @@ pub struct Reader {
     pub(super) tables: Vec<Listed>,
     /// The slot is in use since then.
     pub(super) busy: Option<Busy>,
-}
-
-/// Time of now in nanoseconds since 1970.
-pub fn now_ns() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
+    pub(super) signals: Signals,
+    pub(super) chunks: Chunks,
 }
 
 impl Reader {
@@ -67,11 +59,12 @@ impl Reader {
     pub fn new(
         config: SourceConfig,
         position: Option<Position>,
+        signals: Signals,
         committed: watch::Receiver<Option<Position>>,
         out: Batches,
     ) -> Reader {
         Reader {
-            messages: MessageEvents::new(&config.naming),
+            messages: MessageEvents::new(&config.cdc.naming),
             config,
             out,
             committed,
@@ -83,32 +76,20 @@ impl Reader {
             is_by_root: false,
             tables: Vec::new(),
             busy: None,
+            signals,
+            chunks: Chunks::default(),
         }
     }
 
     /// Reads until the task ends or fails for good.
     pub async fn run(mut self) {
-        let (mut pause, mut failures) = (RETRY_PAUSE_MIN, 0);
-        loop {
-            let begun = Instant::now();
-            let Err(error) = self.read().await else { return };
-            if begun.elapsed() > self.config.retry_pause {
-                (pause, failures) = (RETRY_PAUSE_MIN, 0);
-            }
-            failures += 1;
-            if !error.is_retriable() || self.config.retries_max.is_some_and(|max| failures > max) {
-                // The worker would retry a retriable error without end.
-                let error = match error.is_retriable() {
-                    true => ConnectError::connect(error.message.clone()).caused_by(error),
-                    false => error,
-                };
+        let mut attempts = Attempts::begin();
+        while let Err(error) = self.read().await {
+            if let Err(error) = attempts.pause(&self.config.cdc, error).await {
                 // The task may have ended at the same time.
                 let _ = self.out.send(Err(error)).await;
                 return;
             }
-            tracing::warn!(connector = self.config.name, "{error}, will retry");
-            sleep(pause).await;
-            pause = (pause * 2).min(self.config.retry_pause.max(RETRY_PAUSE_MIN));
         }
     }
 
@@ -118,9 +99,9 @@ impl Reader {
         let place = format!("cannot connect to database {} on {}", server.database, server.host);
         let mut queries =
             Connection::open(server, Purpose::Queries).await.map_err(failed(&place))?;
-        if !self.config.first_statements.is_empty() {
+        if !self.config.cdc.first_statements.is_empty() {
             let action = "cannot run database.initial.statements";
-            queries.query(&self.config.first_statements).await.map_err(failed(action))?;
+            queries.query(&self.config.cdc.first_statements).await.map_err(failed(action))?;
         }
         Ok(queries)
     }
@@ -129,6 +110,7 @@ impl Reader {
         let mut queries = self.connect().await?;
         self.types = catalog::types(&mut queries).await.map_err(failed("cannot read types"))?;
         self.prepare(&mut queries).await?;
+        self.publish_signals(&mut queries).await?;
         self.adapt(&mut queries).await?;
         if self.config.snapshot_mode != SnapshotMode::InitialOnly {
             self.check_free(&mut queries).await?;
@@ -139,7 +121,7 @@ impl Reader {
         }
         if self.config.snapshot_mode == SnapshotMode::InitialOnly {
             tracing::info!(
-                connector = self.config.name,
+                connector = self.config.cdc.name,
                 "all tables are copied, and snapshot.mode asks for no changes"
             );
             return std::future::pending().await;
@@ -149,11 +131,12 @@ impl Reader {
 
     /// Adds the records of one event. Only the last one counts as its end: a crash between them repeats them all.
     pub(super) fn add(&mut self, records: Vec<ConnectRecord>, after: Position) {
-        let partition = Json::object([("server", self.config.name.as_str().into())]);
+        let partition = self.config.cdc.partition();
         let before = self.position.as_ref().map_or_else(|| after.to_json(), Position::to_json);
         let last = records.len().saturating_sub(1);
         for (index, record) in records.into_iter().enumerate() {
             let offset = if index == last { after.to_json() } else { before.clone() };
+            let offset = self.signals.stamp(offset);
             self.batch.push(SourceRecord { record, partition: partition.clone(), offset });
             self.recorded = Some(after.clone());
         }
@@ -162,7 +145,7 @@ impl Reader {
 
     /// True when the batch has its full size.
     pub(super) fn is_full(&self) -> bool {
-        self.batch.len() >= self.config.batch_max
+        self.batch.len() >= self.config.cdc.batch_max
     }
 
     /// Hands the batch over, and waits while the worker is busy.
@@ -177,17 +160,7 @@ impl Reader {
     }
 
     /// Events of a table, as its definition is now.
-    pub(super) fn events_of(&self, mut definition: TableDefinition) -> Result<Table, ConnectError> {
-        self.config.keys.apply(&mut definition);
-        let (schema, name) = (&definition.schema, &definition.name);
-        let filter = &self.config.filter;
-        Table::new(
-            &definition,
-            &self.types,
-            self.config.modes,
-            &self.config.naming,
-            (&self.config.placeholder, &self.config.masks),
-            |column| filter.has_column(schema, name, column),
-        )
+    pub(super) fn events_of(&self, definition: &TableDefinition) -> Result<Table, ConnectError> {
+        Table::new(definition, &self.types, &self.config)
     }
 }

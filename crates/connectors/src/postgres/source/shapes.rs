@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use ottla_connect_api::data::{Field, Schema, SchemaType, Struct, Value};
 
-use super::types::from_hex;
+use crate::cdc::forms::{
+    from_hex, geometry_schema, optional, point_schema, required, shape_schema,
+};
 
 /// Types of PostGIS.
 const POSTGIS: [&str; 2] = ["geometry", "geography"];
@@ -20,59 +22,25 @@ const POINT: u32 = 1;
 const LINE_STRING: u32 = 2;
 const POLYGON: u32 = 3;
 
-fn field(name: &str, kind: SchemaType) -> Field {
-    Field::new(name, Schema::new(kind))
-}
-
-fn optional(name: &str, kind: SchemaType) -> Field {
-    Field::new(name, Schema::optional(kind))
-}
-
-fn described(fields: Vec<Field>, name: &str, version: i32, doc: &str) -> Schema {
-    Schema {
-        version: Some(version),
-        doc: Some(doc.to_owned()),
-        ..Schema::structure(fields).named(&format!("io.debezium.data.geometry.{name}"))
-    }
-}
-
-fn point_schema() -> Schema {
-    let fields = vec![
-        field("x", SchemaType::Float64),
-        field("y", SchemaType::Float64),
-        optional("wkb", SchemaType::Bytes),
-        optional("srid", SchemaType::Int32),
-    ];
-    described(fields, "Point", 1, "Geometry (POINT)")
-}
-
 /// Schema of a geometric type.
 pub fn schema(name: &str) -> Option<Schema> {
     Some(match name {
         "point" => point_schema(),
         "circle" => {
             let fields =
-                vec![Field::new("center", point_schema()), field("radius", SchemaType::Float64)];
-            described(fields, "Circle", 1, "Geometry (CIRCLE)")
+                vec![Field::new("center", point_schema()), required("radius", SchemaType::Float64)];
+            shape_schema(fields, "Circle", 1, "Geometry (CIRCLE)")
         }
         "line" => {
-            let fields = ["a", "b", "c"].map(|name| field(name, SchemaType::Float64)).into();
-            described(fields, "Line", 1, "Geometry (LINE)")
+            let fields = ["a", "b", "c"].map(|name| required(name, SchemaType::Float64)).into();
+            shape_schema(fields, "Line", 1, "Geometry (LINE)")
         }
         "geography" => {
-            let fields = vec![field("wkb", SchemaType::Bytes), optional("srid", SchemaType::Int32)];
-            described(fields, "Geography", 1, "Geography")
+            let fields =
+                vec![required("wkb", SchemaType::Bytes), optional("srid", SchemaType::Int32)];
+            shape_schema(fields, "Geography", 1, "Geography")
         }
-        "geometry" | "box" | "lseg" | "path" | "polygon" => {
-            let text = || Arc::new(Schema::new(SchemaType::String));
-            let extensions = Schema { optional: true, ..Schema::map(text(), text()) };
-            let fields = vec![
-                field("wkb", SchemaType::Bytes),
-                optional("srid", SchemaType::Int32),
-                Field::new("extensions", extensions),
-            ];
-            described(fields, "Geometry", 2, "Geometry")
-        }
+        "geometry" | "box" | "lseg" | "path" | "polygon" => geometry_schema(),
         _ => return None,
     })
 }

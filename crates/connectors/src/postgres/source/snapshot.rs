@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::record::ConnectRecord;
 use tokio::time::{Instant, sleep};
 
 use super::catalog::{self, Slot, identifier, literal};
 use super::config::SnapshotMode;
-use super::events::{Operation, Source, Table};
+use super::events::{Source, Table};
 use super::pgoutput::{Cell, Lsn};
 use super::position::{Position, Snapshot};
 use super::preparation::in_sql;
-use super::reader::{Reader, now_ns};
+use super::reader::Reader;
+use crate::cdc::attempts::now_ns;
+use crate::cdc::envelope::{Operation, copy_marker};
 use crate::postgres::connection::{Connection, Purpose, Row};
 use crate::postgres::error::{PgError, failed};
 
@@ -101,14 +102,14 @@ impl Reader {
             self.list_tables(queries).await?;
             self.lock(queries).await?;
             let at = position.copied.unwrap_or(position.lsn);
-            tracing::info!(connector = self.config.name, %at, "copy of all tables begins");
+            tracing::info!(connector = self.config.cdc.name, %at, "copy of all tables begins");
             self.position = Some(position.clone());
             self.copy(queries, &position).await?;
         }
         queries.query("COMMIT").await.map_err(failed(action))?;
         self.position = Some(Position { snapshot: Some(Snapshot::Done), ..position });
         self.hand_over().await;
-        tracing::info!(connector = self.config.name, "copy of all tables is complete");
+        tracing::info!(connector = self.config.cdc.name, "copy of all tables is complete");
         Ok(())
     }
 
@@ -126,7 +127,7 @@ impl Reader {
         );
         let begun = Instant::now();
         while let Err(error) = queries.query(&sql).await {
-            if error.code() != LOCKED || begun.elapsed() > self.config.lock_patience {
+            if error.code() != LOCKED || begun.elapsed() > self.config.cdc.lock_patience {
                 return Err(failed(action)(error));
             }
             queries.query("ROLLBACK TO locks").await.map_err(failed(action))?;
@@ -172,7 +173,7 @@ impl Reader {
         let mut waiting: Option<Waiting> = None;
         for listed in std::mem::take(&mut self.tables) {
             let full = listed.full_name();
-            if !self.config.first_copy.is_empty() && !self.config.first_copy.has(&full) {
+            if !self.config.cdc.first_copy.is_empty() && !self.config.cdc.first_copy.has(&full) {
                 continue;
             }
             let action = format!("cannot read table {full}");
@@ -186,7 +187,7 @@ impl Reader {
             }
             let columns: Vec<String> = names.iter().map(|name| identifier(name)).collect();
             let table = format!("{}.{}", identifier(&listed.schema), identifier(&listed.name));
-            let rows = match self.config.selects.get(&full) {
+            let rows = match self.config.cdc.selects.get(&full) {
                 Some(select) => format!("({select}) AS rows"),
                 // Rows of a partitioned table lie in its partitions.
                 None if listed.is_partitioned => table,
@@ -197,7 +198,7 @@ impl Reader {
                 columns.join(", ")
             );
             queries.query(&declare).await.map_err(unread())?;
-            tables.push((self.events_of(definition)?, names));
+            tables.push((self.events_of(&definition)?, names));
             let table = tables.len() - 1;
             let fetch = format!("FETCH {} FROM ottla_copy", self.config.fetch_rows);
             let mut is_first = true;
@@ -234,19 +235,14 @@ impl Reader {
         is_last: bool,
         position: &Position,
     ) -> Result<(), ConnectError> {
-        let marker = match waiting {
-            _ if is_last => "last",
-            Waiting { is_first: true, table: 0, .. } => "first",
-            _ if is_last_of_table => "last_in_data_collection",
-            Waiting { is_first: true, .. } => "first_in_data_collection",
-            _ => "true",
-        };
+        let is_first = (waiting.is_first, waiting.is_first && waiting.table == 0);
+        let marker = copy_marker(is_first, (is_last_of_table, is_last));
         let (table, names) = &tables[waiting.table];
         let cells: Vec<Cell> =
             waiting.row.into_iter().map(|text| text.map_or(Cell::Null, Cell::Text)).collect();
         let row = table.row(names, &cells, None)?;
         let source = Source {
-            server: self.config.name.clone(),
+            server: self.config.cdc.name.clone(),
             database: self.config.server.database.clone(),
             commit_us: position.commit_us,
             transaction: position.transaction,
@@ -254,7 +250,8 @@ impl Reader {
             last_commit: None,
             snapshot: marker,
         };
-        let event: ConnectRecord = table.event(Operation::Read, None, Some(row), &source, now_ns());
+        let source = table.source(&source);
+        let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());
         let snapshot = if is_last { Snapshot::Done } else { Snapshot::Running };
         self.add(vec![event], Position { snapshot: Some(snapshot), ..position.clone() });
         Ok(())

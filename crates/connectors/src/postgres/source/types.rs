@@ -14,38 +14,12 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_connect_api::data::{Field, Schema, SchemaType, logical};
+use ottla_connect_api::data::{Field, Schema, SchemaType};
 
 use super::{shapes, vectors};
+use crate::cdc::forms::{self, Unit, decimal_schema, named};
 
-pub use self::read::from_hex;
-
-/// `decimal.handling.mode`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DecimalMode {
-    Precise,
-    Double,
-    String,
-}
-
-/// `time.precision.mode`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimeMode {
-    Adaptive,
-    AdaptiveTimeMicroseconds,
-    Microseconds,
-    /// Kafka Connect's own types.
-    Connect,
-}
-
-/// `binary.handling.mode`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BinaryMode {
-    Bytes,
-    Base64,
-    Base64UrlSafe,
-    Hex,
-}
+pub use crate::cdc::forms::{BinaryMode, DecimalMode, TimeMode, from_hex};
 
 /// Settings that choose between forms of a type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,13 +60,6 @@ pub struct Kind {
     form: Form,
     /// Name of the type, below domains.
     name: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Unit {
-    Millis,
-    Micros,
-    Connect,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -167,18 +134,6 @@ const IN_ARRAYS: [&str; 36] = [
     "geometry",
     "geography",
 ];
-
-fn named(kind: SchemaType, name: &str) -> Schema {
-    Schema { version: Some(1), ..Schema::new(kind).named(name) }
-}
-
-fn decimal_schema(scale: i32, precision: Option<i32>) -> Schema {
-    let mut schema = Schema::logical(logical::DECIMAL, scale);
-    if let Some(precision) = precision {
-        schema.parameters.push(("connect.decimal.precision".to_owned(), precision.to_string()));
-    }
-    schema
-}
 
 fn variable_decimal_schema() -> Schema {
     let fields = vec![
@@ -266,13 +221,7 @@ fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
             Some((texts, Form::HstoreMap))
         }
         "hstore" => Some((named(SchemaType::String, "io.debezium.data.Json"), Form::Hstore)),
-        "bytea" => {
-            let kind = match modes.binary {
-                BinaryMode::Bytes => SchemaType::Bytes,
-                _ => SchemaType::String,
-            };
-            plain(kind, Form::Binary(modes.binary))
-        }
+        "bytea" => plain(modes.binary.kind(), Form::Binary(modes.binary)),
         "numeric" => match modes.decimal {
             DecimalMode::Double => plain(SchemaType::Float64, Form::Float64),
             DecimalMode::String => plain(SchemaType::String, Form::Text),
@@ -291,32 +240,18 @@ fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
             };
             Some((schema, Form::Money(modes.decimal, modes.money_digits)))
         }
-        "date" if modes.time == TimeMode::Connect => {
-            Some((Schema::logical(logical::DATE, 0), Form::Date(Unit::Connect)))
-        }
         "date" => {
-            Some((named(SchemaType::Int32, "io.debezium.time.Date"), Form::Date(Unit::Millis)))
+            let (schema, unit) = modes.time.date();
+            Some((schema, Form::Date(unit)))
         }
-        "time" => Some(match modes.time {
-            TimeMode::Connect => (Schema::logical(logical::TIME, 0), Form::Time(Unit::Connect)),
-            TimeMode::Adaptive if precision <= 3 => {
-                (named(SchemaType::Int32, "io.debezium.time.Time"), Form::Time(Unit::Millis))
-            }
-            _ => (named(SchemaType::Int64, "io.debezium.time.MicroTime"), Form::Time(Unit::Micros)),
-        }),
-        "timestamp" => Some(match modes.time {
-            TimeMode::Connect => {
-                (Schema::logical(logical::TIMESTAMP, 0), Form::Timestamp(Unit::Connect))
-            }
-            TimeMode::Adaptive | TimeMode::AdaptiveTimeMicroseconds if precision <= 3 => (
-                named(SchemaType::Int64, "io.debezium.time.Timestamp"),
-                Form::Timestamp(Unit::Millis),
-            ),
-            _ => (
-                named(SchemaType::Int64, "io.debezium.time.MicroTimestamp"),
-                Form::Timestamp(Unit::Micros),
-            ),
-        }),
+        "time" => {
+            let (schema, unit) = modes.time.time(precision);
+            Some((schema, Form::Time(unit)))
+        }
+        "timestamp" => {
+            let (schema, unit) = modes.time.timestamp(precision);
+            Some((schema, Form::Timestamp(unit)))
+        }
         "timestamptz" => Some((
             named(SchemaType::String, "io.debezium.time.ZonedTimestamp"),
             Form::ZonedTimestamp(precision as usize),
@@ -333,9 +268,7 @@ fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
         "bit" | "varbit" if modifier == 1 => plain(SchemaType::Boolean, Form::Boolean),
         "bit" | "varbit" => {
             let len = if modifier < 0 { UNLIMITED } else { modifier };
-            let mut schema = named(SchemaType::Bytes, "io.debezium.data.Bits");
-            schema.parameters.push(("length".to_owned(), len.to_string()));
-            Some((schema, Form::Bits))
+            Some((forms::bits_schema(len), Form::Bits))
         }
         "vector" | "halfvec" | "sparsevec" => Some((vectors::schema(name)?, Form::Vector)),
         _ => Some((shapes::schema(name)?, Form::Shape)),

@@ -1,32 +1,6 @@
-//! Types of columns, with values that have been lost or changed on the way to other databases.
+//! PostgreSQL's types of columns.
 
-use ottla_sim::Dice;
-
-/// A type of columns. `{}` stands for a column in its texts of SQL, and `{n}` for a number that changes.
-pub struct Kind {
-    /// Beginning of the names of its columns.
-    pub name: &'static str,
-    /// Type, and what else belongs to the column.
-    pub definition: &'static str,
-    pub values: &'static [&'static str],
-    /// Text that a value has in both databases, whatever type the copy's column has.
-    pub text: &'static str,
-    /// Text of a value in events; none for those that are compared in the copy alone.
-    pub event: Option<&'static str>,
-}
-
-const fn kind(
-    name: &'static str,
-    definition: &'static str,
-    values: &'static [&'static str],
-    text: &'static str,
-    event: Option<&'static str>,
-) -> Kind {
-    Kind { name, definition, values, text, event }
-}
-
-/// Form of numbers whose events have bytes.
-pub const DECIMAL: &str = "{}::text";
+use crate::life::{Kind, kind};
 
 const SAME: Option<&str> = Some("{}::text");
 const LIST: Option<&str> = Some("to_json({})::text");
@@ -77,7 +51,7 @@ pub const KINDS: [Kind; 31] = [
         "numeric(65,30)",
         &["{n}", "170141184.5", "-1234567890123456789.000000000000000000000000000001", "NULL"],
         "{}::text",
-        Some(DECIMAL),
+        SAME,
     ),
     kind(
         "number",
@@ -209,31 +183,3 @@ pub const KINDS: [Kind; 31] = [
         None,
     ),
 ];
-
-impl Kind {
-    /// The kind of a column, by its name.
-    pub fn of(column: &str) -> Option<&'static Kind> {
-        let (name, _) = column.rsplit_once('_')?;
-        KINDS.iter().find(|kind| kind.name == name)
-    }
-
-    /// True if each row has to bring a value.
-    pub fn is_required(&self) -> bool {
-        self.definition.ends_with("NOT NULL")
-    }
-
-    /// Statement behind the definition of a column: large values lie beside their row as they are, and updates of others do
-    /// not send them.
-    pub fn storage(&self, table: &str, column: &str) -> Option<String> {
-        let is_large = self
-            .values
-            .iter()
-            .any(|value| ["repeat", "fill"].iter().any(|word| value.contains(word)));
-        is_large.then(|| format!("ALTER TABLE {table} ALTER {column} SET STORAGE EXTERNAL"))
-    }
-
-    /// One of the values, in SQL.
-    pub fn value(&self, dice: &Dice) -> String {
-        dice.pick(self.values).replace("{n}", &dice.below(200).to_string())
-    }
-}

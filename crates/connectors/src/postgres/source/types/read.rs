@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
 use bytes::Bytes;
 use ottla_connect_api::data::{SchemaType, Struct, Value, long_decimal};
 use ottla_connect_api::json::Json;
 
-use super::{BinaryMode, DecimalMode, Form, Kind, Unit};
-use crate::postgres::source::time::{self, Interval};
+use super::{DecimalMode, Form, Kind, from_hex};
+use crate::cdc::time::{self, Interval};
 use crate::postgres::source::{arrays, shapes, vectors};
 
 impl Kind {
@@ -39,7 +37,7 @@ impl Kind {
                 Value::Bytes(Bytes::copy_from_slice(text.as_bytes()))
             }
             Form::Text => Value::String(text.to_owned()),
-            Form::Binary(mode) => binary(*mode, &from_hex(text.strip_prefix("\\x")?)?),
+            Form::Binary(mode) => mode.value(&from_hex(text.strip_prefix("\\x")?)?),
             // Debezium has null for them, too.
             Form::Decimal(_) | Form::VariableDecimal if !has_digits(text) => Value::Null,
             Form::Decimal(scale) => long_decimal::value(text, *scale)?,
@@ -55,23 +53,9 @@ impl Kind {
                     DecimalMode::String => return string(number),
                 }
             }
-            Form::Date(unit) => {
-                let days = time::days(text)?;
-                match unit {
-                    Unit::Connect => Value::Date(days.checked_mul(86_400_000)?),
-                    _ => Value::Int32(i32::try_from(days).ok()?),
-                }
-            }
-            Form::Time(unit) => match (unit, time::time_us(text)?) {
-                (Unit::Millis, us) => Value::Int32(i32::try_from(us / 1000).ok()?),
-                (Unit::Micros, us) => Value::Int64(us),
-                (Unit::Connect, us) => Value::Date(us / 1000),
-            },
-            Form::Timestamp(unit) => match (unit, time::timestamp_us(text)?) {
-                (Unit::Millis, us) => Value::Int64(us.div_euclid(1000)),
-                (Unit::Micros, us) => Value::Int64(us),
-                (Unit::Connect, us) => Value::Date(us.div_euclid(1000)),
-            },
+            Form::Date(unit) => unit.date(time::days(text)?)?,
+            Form::Time(unit) => unit.time(time::time_us(text)?)?,
+            Form::Timestamp(unit) => unit.timestamp(time::timestamp_us(text)?),
             Form::ZonedTimestamp(digits) => return string(time::zoned_timestamp(text, *digits)?),
             Form::ZonedTime => return string(time::zoned_time(text)?),
             Form::Interval => Value::Int64(Interval::parse(text)?.to_us()?),
@@ -113,22 +97,6 @@ impl Kind {
 
 fn has_digits(text: &str) -> bool {
     text.contains(|c: char| c.is_ascii_digit())
-}
-
-/// Bytes of their hexadecimal digits.
-pub fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |digit: &u8| (*digit as char).to_digit(16);
-    let pair = |pair: &[u8]| Some((digit(pair.first()?)? << 4 | digit(pair.get(1)?)?) as u8);
-    text.as_bytes().chunks(2).map(pair).collect()
-}
-
-pub(super) fn binary(mode: BinaryMode, bytes: &[u8]) -> Value {
-    match mode {
-        BinaryMode::Bytes => Value::Bytes(Bytes::copy_from_slice(bytes)),
-        BinaryMode::Base64 => Value::String(BASE64_STANDARD.encode(bytes)),
-        BinaryMode::Base64UrlSafe => Value::String(BASE64_URL_SAFE.encode(bytes)),
-        BinaryMode::Hex => Value::String(bytes.iter().map(|byte| format!("{byte:02x}")).collect()),
-    }
 }
 
 /// Bits in little-endian bytes; the last character is the first bit.

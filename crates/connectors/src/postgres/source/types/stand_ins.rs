@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use ottla_connect_api::data::{SchemaType, Value};
 
-use super::read::binary;
 use super::{BinaryMode, Form, Kind};
-use crate::postgres::marks::Marks;
+use crate::cdc::marks::Marks;
 use crate::postgres::source::shapes;
 
 impl Kind {
@@ -42,7 +41,7 @@ impl Kind {
     /// Value that stands for a large one which an update left as it was, and which was not sent.
     pub fn unavailable(&self, placeholder: &str) -> Value {
         match &self.form {
-            Form::Binary(mode) => binary(*mode, placeholder.as_bytes()),
+            Form::Binary(mode) => mode.value(placeholder.as_bytes()),
             _ => Marks::new(placeholder).of(&self.schema).unwrap_or_else(|| self.filler()),
         }
     }

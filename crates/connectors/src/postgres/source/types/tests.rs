@@ -6,7 +6,7 @@ use ottla_connect_api::data::Value;
 
 use super::read::hstore;
 use super::*;
-use crate::postgres::source::time;
+use crate::cdc::time;
 
 const MODES: Modes = Modes {
     decimal: DecimalMode::Precise,

@@ -1,0 +1,174 @@
+//! The sink for ClickHouse against clickhouse-server. The statements are those that Debian's version 18 has.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
+use crate::server::{Server, program};
+use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, json, until};
+
+/// The basic configuration of the original's manual, but for its address and topic.
+const BASIC: &str = "connector.class=com.clickhouse.kafka.connect.ClickHouseSinkConnector
+    tasks.max=1
+    consumer.override.max.poll.records=5000
+    consumer.override.max.partition.fetch.bytes=5242880
+    database=default
+    errors.retry.timeout=60
+    exactlyOnce=false
+    hostname=127.0.0.1
+    ssl=true
+    username=default
+    password=xyzzy
+    value.converter=org.apache.kafka.connect.json.JsonConverter
+    value.converter.schemas.enable=false
+    key.converter=org.apache.kafka.connect.storage.StringConverter
+    clickhouseSettings=";
+
+struct ClickHouse {
+    server: Server,
+    /// Holds the port with TLS.
+    secure: Server,
+}
+
+impl ClickHouse {
+    /// Starts a server; `None` where ClickHouse is not installed.
+    fn start() -> Option<ClickHouse> {
+        let program = program("clickhouse-server", "apt-get install clickhouse-server")?;
+        let (mut server, secure) = (Server::prepare(), Server::prepare());
+        let (port, secure_port) = (server.port, secure.port);
+        let (chain, key) = (fixture("chain.pem"), fixture("key.pem"));
+        let config = format!(
+            "<yandex><logger><console>1</console><level>warning</level></logger><path>./</path>
+            <listen_host>127.0.0.1</listen_host><http_port>{port}</http_port><https_port>{secure_port}</https_port>
+            <openSSL><server><certificateFile>{chain}</certificateFile><privateKeyFile>{key}</privateKeyFile>
+            <verificationMode>none</verificationMode></server></openSSL>
+            <mark_cache_size>5368709120</mark_cache_size><timezone>Asia/Tokyo</timezone>
+            <users_config>config.xml</users_config><profiles><default/></profiles><quotas><default/></quotas>
+            <users><default><password>xyzzy</password><networks><ip>127.0.0.1</ip></networks>
+            <profile>default</profile><quota>default</quota></default></users></yandex>"
+        );
+        std::fs::write(server.folder().join("config.xml"), config).expect("written");
+        server.start(&program, &["--config-file=config.xml".to_owned()]);
+        Some(ClickHouse { server, secure })
+    }
+
+    /// Words of the answer to a statement.
+    fn ask(&self, statement: &str) -> String {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.server.port)).expect("it listens");
+        let head = format!("POST /?password=xyzzy HTTP/1.0\r\nContent-Length: {}", statement.len());
+        stream.write_all(format!("{head}\r\n\r\n{statement}").as_bytes()).expect("sent");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("answered");
+        let (_, body) = answer.split_once("\r\n\r\n").expect("HTTP");
+        body.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn create(&self, table: &str, columns: &str) {
+        let statement = format!("CREATE TABLE {table} ({columns}) ENGINE MergeTree ORDER BY id");
+        assert_eq!(self.ask(&statement), "");
+    }
+
+    fn expect(&self, query: &str, answer: &str) {
+        until(
+            || format!("{query}: {}", self.ask(query)),
+            |text| text == format!("{query}: {answer}"),
+        );
+    }
+
+    /// A sink of one topic, over TLS.
+    fn sink(&self, topic: &str) -> String {
+        let trust = format!(
+            "jdbcConnectionProperties=?ssl=true&sslmode=strict&sslrootcert={}",
+            fixture("root.pem")
+        );
+        format!("{BASIC}\nport={}\ntopics={topic}\n{trust}", self.secure.port)
+    }
+}
+
+#[test]
+fn basic_configuration_schemas_and_texts_work_as_pasted() {
+    let Some(house) = ClickHouse::start() else { return };
+    let platform = Platform::start(&["plain", "typed.rows", "lines"]);
+    house.create("plain", "id UInt32, name Nullable(String), tags Array(String)");
+    house.create("typed", "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String");
+    house.create("lines", "id UInt32, name String");
+    let rows =
+        [r#"{"id":1,"name":"ä😀","tags":["a"],"unknown":{"a":1}}"#, "", r#"{"id":2,"name":null}"#];
+    platform.write("plain", rows.map(|row| ("key", row)));
+    let logical = "org.apache.kafka.connect.data";
+    let typed = format!(
+        r#"{{"schema":{{"type":"struct","fields":[{{"field":"id","type":"int32"}},{{"field":"bytes","type":"bytes"}},
+        {{"field":"day","type":"int32","name":"{logical}.Date"}},{{"field":"at","type":"int64","name":"{logical}.Timestamp"}},
+        {{"field":"price","type":"bytes","name":"{logical}.Decimal","parameters":{{"scale":"2"}}}}]}},
+        "payload":{{"id":1,"bytes":"AP8i","day":18000,"at":1600000000999,"price":"/ww="}}}}"#
+    );
+    platform.write("typed.rows", [("key", typed.as_str())]);
+    platform.write("lines", [("key", "1,\"a,b\"\n"), ("key", "2,c")]);
+    let plain = house.sink("plain");
+    platform.configure("plain", &plain);
+    let with_schemas = "value.converter.schemas.enable=true\ntopic2TableMap=typed.rows=typed";
+    platform.configure("typed", &format!("{}\n{with_schemas}", house.sink("typed.rows")));
+    platform.configure(
+        "lines",
+        &format!("{}\n{TEXTS}\ncustomInsertFormat=true\ninsertFormat=CSV", house.sink("lines")),
+    );
+    platform.configure("wrong", &format!("{plain}\npassword=xyzzy2"));
+    let distrust = format!("jdbcConnectionProperties=?sslrootcert={}", fixture("names.pem"));
+    platform.configure("distrustful", &format!("{plain}\n{distrust}"));
+    house.expect("SELECT * FROM plain ORDER BY id", r"1 ä😀 ['a'] 2 \N []");
+    house.expect(
+        "SELECT id, day, at, price, hex(bytes) FROM typed",
+        "1 2019-04-14 2020-09-13 21:26:40 -2.44 00FF22",
+    );
+    house.expect("SELECT * FROM lines ORDER BY id", "1 a,b 2 c");
+    let worker = platform.worker();
+    for (name, reason) in [("wrong", "answered 40"), ("distrustful", "could not connect")] {
+        let status = worker.wait_for_states(name, "RUNNING,FAILED");
+        assert!(status.contains(reason) && !status.contains("xyzzy"), "{status}");
+    }
+    let exact = json("exact", &format!("{plain}\nexactlyOnce=true"));
+    let (status, answer) = worker.send("PUT", "/connectors/exact/config", Some(&exact));
+    assert!(status == 400 && answer.contains("KeeperMap"), "{answer}");
+}
+
+#[test]
+fn rows_arrive_over_crashes_bad_records_and_changed_tables() {
+    let Some(mut house) = ClickHouse::start() else { return };
+    let mut platform = Platform::start(&["rows", "dead"]);
+    let rows = |ids: std::ops::Range<u32>, more: &'static str| {
+        ids.map(move |id| (id.to_string(), format!(r#"{{"id":{id}{more}}}"#)))
+    };
+    house.create("rows", "id UInt16, kind Enum8('a' = 1)");
+    platform.write("rows", rows(0..100, ""));
+    let bad = [r#"{"id":"x"}"#, r#"{"id":70000}"#, r#"{"id":1,"kind":"b"}"#, "7"];
+    platform.write("rows", bad.map(|row| ("key", row)));
+    platform.write("rows", rows(100..200, ""));
+    let clear =
+        format!("{BASIC}\nssl=false\nport={}\ntopics=rows\n{DEAD_LETTERS}", house.server.port);
+    platform.configure("rows", &clear);
+    let dead = platform.read("dead", |records| records.len() >= bad.len());
+    let reasons = ["Cannot parse", "outside the range", "Unknown element", "no struct"];
+    for (letter, reason) in dead.iter().zip(reasons) {
+        assert!(headers(letter).contains(reason), "{reason}: {}", headers(letter));
+    }
+    house.expect("SELECT count(), uniqExact(id) FROM rows", "200 200");
+
+    // A table that is away for a while makes no dead letters.
+    assert_eq!(house.ask("RENAME TABLE rows TO changing"), "");
+    platform.write("rows", rows(200..300, r#","new":"x""#));
+    until(|| house.server.log(), |log| log.contains("Code: 60"));
+    assert_eq!(house.ask("ALTER TABLE changing ADD COLUMN new String"), "");
+    assert_eq!(house.ask("RENAME TABLE changing TO rows"), "");
+    house.expect("SELECT count() FROM rows WHERE new = 'x'", "100");
+
+    platform.write("rows", rows(300..400, ""));
+    house.server.kill();
+    platform.write("rows", rows(400..500, ""));
+    house.server.start_again();
+    house.expect("SELECT uniqExact(id) FROM rows", "500");
+    platform.write("rows", rows(500..600, ""));
+    platform.kill_worker();
+    platform.write("rows", rows(600..700, ""));
+    platform.start_worker();
+    house.expect("SELECT uniqExact(id) FROM rows", "700");
+    platform.worker().wait_for_states("rows", "RUNNING,RUNNING");
+}

@@ -1,0 +1,107 @@
+//! The HTTP connectors against a server that the tests run.
+//!
+//! # Layout
+//! - `server`: answers by a script, and remembers the requests
+//! - `sink`, `source`: quick starts of the originals, mistakes and crashes
+
+mod server;
+mod sink;
+mod source;
+
+use std::cell::RefCell;
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use crate::connect::{Worker, committed, wait};
+use crate::node::Node;
+
+/// A node and a standalone worker.
+struct Platform {
+    /// Dropping it is `kill -9`.
+    worker: RefCell<Option<Worker>>,
+    node: Node,
+    folder: TempDir,
+    runtime: Runtime,
+}
+
+impl Platform {
+    fn start(topics: &[&str]) -> Platform {
+        let platform = Platform {
+            worker: RefCell::new(None),
+            node: Node::start_with(&["group.min.session.timeout.ms=100"]),
+            folder: TempDir::new().expect("a temporary directory"),
+            runtime: Runtime::new().expect("a runtime"),
+        };
+        for topic in topics {
+            platform.runtime.block_on(platform.node.create(topic, 1));
+        }
+        platform.restart_worker();
+        platform
+    }
+
+    /// Kills the worker if there is one, and starts another with its offsets but without connectors.
+    fn restart_worker(&self) {
+        self.worker.replace(None);
+        let settings = ["consumer.session.timeout.ms=6000", "consumer.heartbeat.interval.ms=200"];
+        self.worker.replace(Some(Worker::start(&self.node, self.folder.path(), &settings, &[])));
+    }
+
+    fn ask(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
+        self.worker.borrow().as_ref().expect("running").send(method, path, body)
+    }
+
+    fn try_create(&self, name: &str, config: &Value) -> (u16, String) {
+        let body = json!({"name": name, "config": config}).to_string();
+        self.ask("POST", "/connectors", Some(&body))
+    }
+
+    fn create(&self, name: &str, config: &Value) {
+        let (status, answer) = self.try_create(name, config);
+        assert_eq!(status, 201, "{answer}");
+    }
+
+    /// Waits for the states of a connector and its task, and returns its status.
+    fn status(&self, name: &str, states: &str) -> String {
+        self.worker.borrow().as_ref().expect("running").wait_for_states(name, states)
+    }
+
+    /// Waits until the committed offsets of a connector have this text.
+    fn wait_for_offset(&self, name: &str, text: &str) {
+        let path = format!("/connectors/{name}/offsets");
+        wait(|| self.ask("GET", &path, None).1.contains(text).then_some(()));
+    }
+
+    /// Writes keys with their values. An empty text is null.
+    fn write(&self, topic: &str, records: &[(&str, &str)]) {
+        self.runtime.block_on(async {
+            let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+            for (key, value) in records {
+                let record = ProducerRecord {
+                    topic: topic.to_owned(),
+                    key: (!key.is_empty()).then(|| (*key).to_owned().into()),
+                    value: (!value.is_empty()).then(|| (*value).to_owned().into()),
+                    ..ProducerRecord::default()
+                };
+                drop(producer.send(record).await.expect("taken"));
+            }
+            producer.flush().await;
+        });
+    }
+
+    /// Waits for so many values in a topic, and returns all of them, sorted.
+    fn values(&self, topic: &str, count: usize) -> Vec<String> {
+        let read = || self.runtime.block_on(committed(&self.node, topic));
+        wait(|| Some(read()).filter(|values| values.len() >= count))
+    }
+}
+
+/// A configuration with more keys.
+fn with(config: &Value, more: Value) -> Value {
+    let mut config = config.clone();
+    let Value::Object(more) = more else { panic!("an object") };
+    config.as_object_mut().expect("an object").extend(more);
+    config
+}

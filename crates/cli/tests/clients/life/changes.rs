@@ -1,0 +1,166 @@
+//! Random changes of tables, as a script for the database's client.
+
+use std::fmt::Write as _;
+
+use ottla_sim::Dice;
+
+use super::Subject;
+use super::kinds::Kind;
+
+/// Rows that are changed again and again have ids below this; others get new ones.
+const IDS: u64 = 40;
+const REGIONS: u64 = 3;
+
+/// A table as it is now.
+#[derive(Clone, Debug)]
+pub struct Table {
+    pub name: &'static str,
+    /// Columns of the primary key: `id`, and for some `region`.
+    pub key: &'static [&'static str],
+    /// Names of the others, which begin with that of their kind.
+    pub columns: Vec<String>,
+    /// All kinds of its database.
+    pub known: &'static [Kind],
+}
+
+impl Table {
+    /// Other columns with their kinds.
+    pub fn kinds(&self) -> impl Iterator<Item = (&str, &'static Kind)> {
+        self.columns.iter().map(|name| (name.as_str(), Kind::of(self.known, name)))
+    }
+
+    /// Statement that creates the table.
+    pub fn create(&self) -> String {
+        let keys = self.key.iter().map(|key| format!("{key} int NOT NULL"));
+        let others = self.kinds().map(|(name, kind)| format!("{name} {}", kind.definition));
+        let (columns, key) =
+            (keys.chain(others).collect::<Vec<_>>().join(", "), self.key.join(", "));
+        format!("CREATE TABLE {} ({columns}, PRIMARY KEY ({key}))", self.name)
+    }
+
+    /// Statement that writes all columns of a row.
+    pub fn write<S: Subject>(&self, dice: &Dice, id: u64) -> String {
+        let region = dice.below(REGIONS).to_string();
+        let (mut names, mut values) = (self.key.join(", "), id.to_string());
+        if self.key.len() > 1 {
+            let _ = write!(values, ", {region}");
+        }
+        for (name, kind) in self.kinds() {
+            let _ = write!(names, ", {name}");
+            let _ = write!(values, ", {}", kind.value(dice));
+        }
+        format!("INSERT INTO {} ({names}) VALUES ({values}) {}", self.name, S::conflict(self))
+    }
+}
+
+/// Writer of scripts, with what it has used up.
+pub struct Writer {
+    pub dice: Dice,
+    next: u64,
+}
+
+impl Writer {
+    pub fn new(dice: Dice) -> Writer {
+        Writer { dice, next: 1000 }
+    }
+
+    /// Number that no row and no column has.
+    fn fresh(&mut self) -> u64 {
+        self.next += 1;
+        self.next
+    }
+
+    /// So many transactions; behind each stands a row in `progress`. Without `deletes`, rows keep their keys and stay.
+    pub fn script<S: Subject>(
+        &mut self,
+        tables: &mut [Table],
+        transactions: u64,
+        deletes: bool,
+    ) -> String {
+        let mut script = String::new();
+        for _ in 0..transactions {
+            let is_kept = !self.dice.one_in(8);
+            script.push_str("BEGIN;\n");
+            for _ in 0..=self.dice.below(12) {
+                let place = self.dice.below(tables.len() as u64) as usize;
+                let table = &mut tables[place];
+                if is_kept && self.dice.one_in(30) {
+                    let statement = self.alter::<S>(table);
+                    let _ = writeln!(script, "{statement};{}", S::AFTER_ALTER);
+                    continue;
+                }
+                let statement = self.statement::<S>(table, deletes);
+                let _ = match self.dice.below(10) {
+                    0 => writeln!(script, "SAVEPOINT s; {statement};\nROLLBACK TO s;"),
+                    1 => writeln!(script, "SAVEPOINT s; {statement};\nRELEASE SAVEPOINT s;"),
+                    _ => writeln!(script, "{statement};"),
+                };
+            }
+            script.push_str(if is_kept { "COMMIT;\n" } else { "ROLLBACK;\n" });
+            script.push_str("INSERT INTO progress VALUES (1);\n");
+        }
+        script
+    }
+
+    fn statement<S: Subject>(&mut self, table: &Table, deletes: bool) -> String {
+        let name = table.name;
+        let id = self.dice.below(IDS);
+        // One row, or several at once.
+        let rows = match self.dice.one_in(4) {
+            true => format!("id % 9 = {}", self.dice.below(9)),
+            false => format!("id = {id}"),
+        };
+        match self.dice.below(if deletes { 12 } else { 9 }) {
+            0..=2 => table.write::<S>(&self.dice, id),
+            3 => {
+                let first = self.next + 1;
+                self.next += 5;
+                let mut names = table.key.join(", ");
+                let mut values = if table.key.len() > 1 { ", 1" } else { "" }.to_owned();
+                for (column, kind) in table.kinds().filter(|(_, kind)| kind.is_required()) {
+                    let _ = write!(names, ", {column}");
+                    let _ = write!(values, ", {}", kind.value(&self.dice));
+                }
+                let rows: Vec<String> =
+                    (first..=self.next).map(|id| format!("({id}{values})")).collect();
+                format!("INSERT INTO {name} ({names}) VALUES {}", rows.join(", "))
+            }
+            4..=8 => {
+                let columns: Vec<_> = table.kinds().collect();
+                let set = |_| {
+                    let (column, kind) = columns[self.dice.below(columns.len() as u64) as usize];
+                    (column, kind.value(&self.dice))
+                };
+                let set: std::collections::BTreeMap<_, _> =
+                    (0..=self.dice.below(3)).map(set).collect();
+                let set: Vec<String> =
+                    set.into_iter().map(|(column, value)| format!("{column} = {value}")).collect();
+                format!("UPDATE {name} SET {} WHERE {rows}", set.join(", "))
+            }
+            9 => format!("DELETE FROM {name} WHERE {rows}"),
+            // Rows get other keys, and move between partitions.
+            10 if table.key.len() > 1 => format!(
+                "UPDATE {name} t SET region = (region + 1) % {REGIONS} WHERE id = {id} \
+                 AND (SELECT count(*) FROM {name} o WHERE o.id = t.id) = 1"
+            ),
+            _ => format!("UPDATE {name} SET id = {} WHERE id = {id}", self.fresh()),
+        }
+    }
+
+    /// Adds a column or removes one.
+    fn alter<S: Subject>(&mut self, table: &mut Table) -> String {
+        let name = table.name;
+        if table.columns.len() > 4 && self.dice.one_in(2) {
+            let place = self.dice.below(table.columns.len() as u64) as usize;
+            return format!("ALTER TABLE {name} DROP COLUMN {}", table.columns.remove(place));
+        }
+        // Rows that are there have no value for a required column.
+        let kinds: Vec<_> = S::KINDS.iter().filter(|kind| !kind.is_required()).collect();
+        let kind = self.dice.pick(&kinds);
+        let column = format!("{}_{}", kind.name, self.fresh());
+        let add = format!("ALTER TABLE {name} ADD COLUMN {column} {}", kind.definition);
+        let storage = S::storage(name, &column, kind);
+        table.columns.push(column);
+        [Some(add), storage].into_iter().flatten().collect::<Vec<_>>().join("; ")
+    }
+}

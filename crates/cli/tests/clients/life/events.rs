@@ -1,0 +1,227 @@
+//! Node, worker and database under changes, and the events that happen to them.
+
+use std::process::Child;
+use std::time::{Duration, Instant};
+
+use ottla_sim::{Dice, Seed, new_seeds, seeds};
+use tempfile::TempDir;
+
+use super::changes::{Table, Writer};
+use super::judge;
+use super::kinds::Kind;
+use super::subject::{Subject, sink};
+use crate::connect::{Worker, wait};
+use crate::node::Node;
+use crate::stores::json;
+
+/// Transactions while an event happens.
+const TRANSACTIONS: u64 = 60;
+/// Events of a run without a duration.
+const SHORT: usize = 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Event {
+    WorkerKilled,
+    WorkerRestarted,
+    NodeKilled,
+    DatabaseKilled,
+    AllKilled,
+    ChangesLost,
+}
+
+const EVENTS: [Event; 8] = [
+    Event::WorkerKilled,
+    Event::WorkerKilled,
+    Event::WorkerRestarted,
+    Event::NodeKilled,
+    Event::DatabaseKilled,
+    Event::DatabaseKilled,
+    Event::AllKilled,
+    Event::ChangesLost,
+];
+
+/// All events in an order that the seed decides.
+fn shuffled(dice: &Dice) -> Vec<Event> {
+    let mut events = EVENTS.to_vec();
+    for end in (1..events.len()).rev() {
+        events.swap(end, dice.below(end as u64 + 1) as usize);
+    }
+    events
+}
+
+/// Time of `OTTLA_TEST_MINUTES`.
+pub fn duration() -> Option<Duration> {
+    let minutes: f64 = std::env::var("OTTLA_TEST_MINUTES").ok()?.parse().ok()?;
+    Some(Duration::from_secs_f64(60.0 * minutes))
+}
+
+/// Lets all events happen again and again for the [`duration`], or a few of them without one.
+pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
+    let seed = seeds(0).next().or_else(|| new_seeds(Duration::MAX).next());
+    let seed = Seed(seed.expect("there is always one"));
+    println!("repeat with OTTLA_TEST_SEED={}", seed.0);
+    let dice = Dice::new(seed.0);
+    let begun = Instant::now();
+    let Some(database) = start(&dice) else { return };
+    let mut life = Life::begin(database, dice);
+    loop {
+        let events = shuffled(&life.changes.writer.dice);
+        for event in events.into_iter().take(duration().map_or(SHORT, |_| usize::MAX)) {
+            life.happen(event);
+            let worker = life.worker.as_ref().expect("it runs");
+            judge::copy(&life.database, &life.changes.tables, worker, &format!("{event:?}"));
+            println!("{:6.1} s: {event:?}, all rows are equal", begun.elapsed().as_secs_f64());
+        }
+        if duration().is_none_or(|duration| begun.elapsed() >= duration) {
+            break;
+        }
+    }
+    judge::topics(&life.database, &life.changes.tables, &life.node);
+    life.worker.take().expect("it runs").stop();
+}
+
+/// Everything that runs.
+struct Life<S> {
+    worker: Option<Worker>,
+    workers: usize,
+    node: Node,
+    database: S,
+    changes: Changes,
+}
+
+impl<S: Subject> Life<S> {
+    fn begin(database: S, dice: Dice) -> Life<S> {
+        let node = Node::start_with(&["group.min.session.timeout.ms=100", "num.partitions=3"]);
+        let folder = TempDir::new().expect("a temporary directory");
+        let some = |dice: &Dice| S::KINDS.iter().filter(|_| dice.one_in(3)).collect::<Vec<_>>();
+        let table = |name, key, kinds: Vec<&Kind>| Table {
+            name,
+            key,
+            columns: kinds.iter().map(|kind| format!("{}_0", kind.name)).collect(),
+            known: S::KINDS,
+        };
+        let tables = vec![
+            table("items", &["id"], S::KINDS.iter().collect()),
+            table("pairs", &["region", "id"], some(&dice)),
+            table("parted", &["id", "region"], some(&dice)),
+        ];
+        let created: String = tables.iter().map(S::create).collect();
+        database.rows(&format!("CREATE TABLE progress (n int); {created}"));
+        let topics: Vec<String> =
+            tables.iter().map(|table| format!("{}{}", S::TOPICS, table.name)).collect();
+        let source = database.source(&node)
+            + "snapshot.mode=when_needed\nsnapshot.fetch.size=50\nmax.batch.size=20\n";
+        let sink = sink(&database.connection(), &topics.join(","))
+            + "tasks.max=2\nconsumer.override.session.timeout.ms=3000\n\
+               consumer.override.heartbeat.interval.ms=300\nconsumer.override.metadata.max.age.ms=1000\n";
+        let changes = Changes { folder, writer: Writer::new(dice), tables };
+        let mut life = Life { worker: None, workers: 0, node, database, changes };
+        life.start_worker();
+        // Rows that are there before the first copy, and while it is made.
+        let client = life.changes.begin(&life.database, true);
+        for (name, config) in [("source", source), ("sink", sink)] {
+            let worker = life.worker.as_ref().expect("it runs");
+            let path = format!("/connectors/{name}/config");
+            let (status, answer) = worker.send("PUT", &path, Some(&json(name, &config)));
+            assert_eq!(status, 201, "{answer}");
+        }
+        life.changes.complete(&life.database, client, true);
+        // A source without an offset begins afresh, and knows nothing of the rows that it has written.
+        let worker = life.worker.as_ref().expect("it runs");
+        let offsets = || worker.send("GET", "/connectors/source/offsets", None).1;
+        wait(|| offsets().contains("\"server\"").then_some(()));
+        life
+    }
+
+    fn start_worker(&mut self) {
+        self.workers += 1;
+        let settings = [
+            "session.timeout.ms=3000",
+            "value.converter.replace.null.with.default=false",
+            "offset.flush.interval.ms=300",
+        ];
+        let name = format!("worker-{}", self.workers);
+        self.worker = Some(Worker::join(&self.node, self.changes.folder.path(), &name, &settings));
+    }
+
+    fn happen(&mut self, event: Event) {
+        if event == Event::ChangesLost {
+            return self.lose_changes();
+        }
+        let client = self.changes.begin(&self.database, true);
+        match event {
+            Event::WorkerKilled => self.worker = None,
+            Event::WorkerRestarted => self.worker.take().expect("it runs").stop(),
+            Event::NodeKilled => self.node.stop(),
+            Event::DatabaseKilled => self.database.kill(),
+            Event::AllKilled | Event::ChangesLost => {
+                self.worker = None;
+                self.database.kill();
+                self.node.stop();
+            }
+        }
+        if matches!(event, Event::DatabaseKilled | Event::AllKilled) {
+            self.database.start_again();
+        }
+        if matches!(event, Event::NodeKilled | Event::AllKilled) {
+            self.node.start_again();
+        }
+        if self.worker.is_none() {
+            self.start_worker();
+        }
+        let is_whole = !matches!(event, Event::DatabaseKilled | Event::AllKilled);
+        self.changes.complete(&self.database, client, is_whole);
+    }
+
+    /// Rows change while the source is away, and the server forgets that. Nobody can know of rows that were deleted in between.
+    fn lose_changes(&mut self) {
+        let worker = self.worker.as_ref().expect("it runs");
+        judge::copy(&self.database, &self.changes.tables, worker, "the changes that are kept");
+        self.worker.take().expect("it runs").stop();
+        let dice = Dice::new(self.changes.writer.dice.below(u64::MAX));
+        self.database.lose_changes(&dice, || {
+            let client = self.changes.begin(&self.database, false);
+            self.changes.complete(&self.database, client, true);
+        });
+        let client = self.changes.begin(&self.database, false);
+        self.start_worker();
+        self.changes.complete(&self.database, client, true);
+    }
+}
+
+/// The tables, and their writer.
+struct Changes {
+    folder: TempDir,
+    writer: Writer,
+    tables: Vec<Table>,
+}
+
+impl Changes {
+    /// Begins random changes, and waits until some of them are done.
+    fn begin<S: Subject>(&mut self, database: &S, deletes: bool) -> Child {
+        let script = self.writer.script::<S>(&mut self.tables, TRANSACTIONS, deletes);
+        let file = self.folder.path().join("changes.sql");
+        std::fs::write(&file, script).expect("written");
+        let count =
+            || database.rows("SELECT count(*) FROM progress").parse::<u64>().expect("a number");
+        let wanted = count() + self.writer.dice.below(TRANSACTIONS);
+        let mut client = database.script(&file);
+        wait(|| (count() >= wanted).then_some(()));
+        if let Ok(Some(status)) = client.try_wait() {
+            assert!(status.success(), "the client ended with {status}");
+        }
+        client
+    }
+
+    /// Waits for the end of changes. Those of a database that was killed are cut off.
+    fn complete<S: Subject>(&mut self, database: &S, mut client: Child, is_whole: bool) {
+        let status = client.wait().expect("the client ends");
+        assert!(status.success() || !is_whole, "the client ended with {status}");
+        for table in &mut self.tables {
+            table.columns =
+                database.rows(&S::columns(table.name)).lines().map(str::to_owned).collect();
+            // A copy hears of a new column by the next row alone.
+            database.rows(&table.write::<S>(&self.writer.dice, 0));
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Compares copies and topics with their tables, row by row.
+
+use std::time::{Duration, Instant};
+
+use ottla_connect::api::json::Json;
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use super::changes::Table;
+use super::kinds::Kind;
+use super::subject::{Side, Subject, sink};
+use super::topics;
+use crate::connect::Worker;
+use crate::node::Node;
+
+/// Time within which the copies have to be equal after an event.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Waits until the second database has the rows of the first.
+pub fn copy(database: &impl Subject, tables: &[Table], worker: &Worker, event: &str) {
+    for table in tables {
+        let key = table.key.join(", ");
+        let values = table
+            .kinds()
+            .map(|(name, kind)| format!(", '{name}', shown({})", kind.text.replace("{}", name)));
+        let sql = format!(
+            "SELECT {key}{} FROM {} ORDER BY {key}",
+            values.collect::<String>(),
+            table.name
+        );
+        equal(database, &sql, worker, "sink", &format!("after {event}, {}", table.name));
+    }
+}
+
+/// Compares the rows that the topics have with the tables.
+pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
+    let runtime = Runtime::new().expect("a runtime");
+    for table in tables {
+        let topic = format!("{}{}", S::TOPICS, table.name);
+        let rows = runtime.block_on(topics::rows(node, &topic));
+        let keys = table.key.iter().map(|key| format!("'{key}', {key}"));
+        let columns = table.kinds().filter_map(|(name, kind)| {
+            let text = kind.event?.replace("{}", name);
+            Some(format!("'{name}', coalesce({text}, '-')"))
+        });
+        let sql = format!(
+            "SELECT concat({object}({}), '|', {object}({})) FROM {}",
+            keys.collect::<Vec<_>>().join(", "),
+            columns.collect::<Vec<_>>().join(", "),
+            table.name,
+            object = S::OBJECT
+        );
+        let originals = database.rows(&sql);
+        assert_eq!(originals.lines().count(), rows.len(), "{topic}");
+        for original in originals.lines() {
+            let (key, original) = original.split_once('|').expect("two values");
+            let parse = |text: &str| Json::parse(text.as_bytes()).expect("JSON");
+            let key = parse(key).to_string();
+            let row = rows.get(&key).unwrap_or_else(|| panic!("{topic} lacks {key}"));
+            let Json::Object(columns) = parse(original) else { panic!("{original}") };
+            for (name, value) in columns {
+                // A column that is newer than the row's last event is not in it.
+                let Some(found) = row.get(&name) else { continue };
+                let found = topics::text(Kind::of(S::KINDS, &name), found);
+                assert_eq!(Some(&*found), value.as_str(), "{topic} {key}: {name}");
+            }
+        }
+    }
+}
+
+/// Copies each value of each kind, which has a table and a sink of its own.
+pub fn every_kind_is_copied<S: Subject>(database: &S) {
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
+    let nulls = "value.converter=JsonConverter\nvalue.converter.replace.null.with.default=false\n";
+    let (mut sql, mut connectors) = (String::new(), vec![database.source(&node) + nulls]);
+    for Kind { name, definition, values, .. } in S::KINDS {
+        sql += &format!("CREATE TABLE of_{name} (id int PRIMARY KEY, v {definition});");
+        for (id, value) in values.iter().enumerate() {
+            sql += &format!("INSERT INTO of_{name} VALUES ({id}, {});", value.replace("{n}", "7"));
+        }
+        let sink = sink(&database.connection(), &format!("{}of_{name}", S::TOPICS));
+        connectors.push(format!("name={name}\n{sink}{nulls}"));
+    }
+    database.rows(&sql);
+    let connectors: Vec<&str> = connectors.iter().map(String::as_str).collect();
+    let worker = Worker::start(&node, folder.path(), &[], &connectors);
+    for Kind { name, text, .. } in S::KINDS {
+        let sql =
+            format!("SELECT id, shown({}) FROM of_{name} ORDER BY id", text.replace("{}", "v"));
+        equal(database, &sql, &worker, name, name);
+    }
+    worker.stop();
+}
+
+/// Waits until both databases have the same answer to a query.
+fn equal(database: &impl Subject, sql: &str, worker: &Worker, sink: &str, title: &str) {
+    let (original, begun) = (database.rows(sql), Instant::now());
+    loop {
+        let copy = database.try_rows(Side::Copy, sql).unwrap_or_else(|refusal| refusal);
+        if copy == original {
+            return;
+        }
+        let state = |name| worker.send("GET", &format!("/connectors/{name}/status"), None).1;
+        let states = ["source", sink].map(state).join("\n");
+        assert!(
+            begun.elapsed() < PATIENCE && !states.contains("FAILED"),
+            "{title} differs:\n{}\n{states}",
+            differences(&original, &copy)
+        );
+        std::thread::park_timeout(Duration::from_millis(100));
+    }
+}
+
+/// Lines of two texts that are in one of them alone, the first few.
+fn differences(original: &str, copy: &str) -> String {
+    let only = |text: &str, other: &str, name: &str| {
+        let others: std::collections::BTreeSet<&str> = other.lines().collect();
+        let lines = text.lines().filter(|line| !others.contains(line)).take(3);
+        lines.map(|line| format!("{name}: {line}\n")).collect::<String>()
+    };
+    only(original, copy, "original") + &only(copy, original, "copy")
+}

@@ -1,0 +1,88 @@
+//! Rows as the events in a topic have them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use ottla_client::admin::IsolationLevel;
+use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
+use ottla_connect::api::data::long_decimal;
+use ottla_connect::api::json::Json;
+
+use super::kinds::Kind;
+use crate::node::Node;
+
+/// Stands for a large value that an update has left alone.
+const PLACEHOLDER: &str = "__debezium_unavailable_value";
+
+/// Columns of a row with their values.
+pub type Row = BTreeMap<String, Json>;
+
+/// Rows of a topic by their keys, from its first event to its last.
+pub async fn rows(node: &Node, topic: &str) -> BTreeMap<String, Row> {
+    let config = ConsumerConfig {
+        offset_reset: OffsetReset::Earliest,
+        isolation: IsolationLevel::ReadCommitted,
+        ..ConsumerConfig::new(&node.address, None)
+    };
+    let mut consumer = Consumer::new(config).expect("valid");
+    let partitions = consumer.partitions_of(topic).await.expect("answered");
+    consumer.assign(&partitions).await.expect("possible");
+    let mut rows = BTreeMap::new();
+    for (partition, end) in consumer.end_offsets(&partitions).await.expect("answered") {
+        while consumer.position(&partition).await.expect("known") < end {
+            for record in consumer.poll(Duration::from_millis(50)).await.expect("readable") {
+                let payload = |bytes: &[u8]| {
+                    Json::parse(bytes).expect("JSON").get("payload").cloned().expect("a payload")
+                };
+                let key = payload(record.key.as_ref().expect("a key")).to_string();
+                // A tombstone follows the deletion.
+                if let Some(value) = &record.value {
+                    apply(&mut rows, key, &payload(value));
+                }
+            }
+        }
+    }
+    rows
+}
+
+fn apply(rows: &mut BTreeMap<String, Row>, key: String, event: &Json) {
+    let Some(Json::Object(after)) = event.get("after") else {
+        rows.remove(&key);
+        return;
+    };
+    let known = rows.remove(&key).unwrap_or_default();
+    let value = |(column, value): &(String, Json)| {
+        let value = match known.get(column) {
+            Some(known) if is_left_alone(value) => known,
+            _ => value,
+        };
+        (column.clone(), value.clone())
+    };
+    rows.insert(key, after.iter().map(value).collect());
+}
+
+fn is_left_alone(value: &Json) -> bool {
+    match value {
+        Json::String(text) => *text == PLACEHOLDER || *text == BASE64_STANDARD.encode(PLACEHOLDER),
+        Json::Array(items) => {
+            let letters = PLACEHOLDER.bytes().map(|byte| Some(i64::from(byte)));
+            items.len() == PLACEHOLDER.len() && items.iter().map(Json::as_i64).eq(letters)
+        }
+        _ => false,
+    }
+}
+
+/// Text of a value, as [`Kind::event`] has it.
+pub fn text(kind: &Kind, value: &Json) -> String {
+    match value {
+        Json::Null => "-".to_owned(),
+        // Events have the bytes of its number.
+        Json::String(bytes) if kind.name == "amount" => {
+            long_decimal::text(&BASE64_STANDARD.decode(bytes).expect("bytes"), 30)
+        }
+        Json::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,131 @@
+//! Tables and their changes as events.
+//!
+//! # Layout
+//! - `alterations`: random changes of columns
+//! - `copies`: copies that are broken off
+//! - `golden`: events, offsets and history beside those that Debezium has written
+//! - `lasting`: Debezium's tutorial, over crashes
+//! - `troubles`: tables that are unknown, logs that are gone, and unusual tables
+
+mod alterations;
+mod copies;
+mod golden;
+mod lasting;
+mod troubles;
+
+use std::time::{Duration, Instant};
+
+use ottla_client::{Consumer, ConsumerConfig};
+use ottla_connect::api::json::Json;
+
+use super::Database;
+use crate::connect::Worker;
+use crate::node::Node;
+
+/// Longest wait for events.
+const PATIENCE: Duration = Duration::from_secs(40);
+
+/// Configuration of a connector whose name is the prefix of its topics.
+fn config(database: &Database, node: &Node, name: &str, more: &[(&str, &str)]) -> Json {
+    let class = if database.is_mariadb { "mariadb.MariaDb" } else { "mysql.MySql" };
+    let id = name.bytes().fold(1_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
+    let base = [
+        ("connector.class", format!("io.debezium.connector.{class}Connector")),
+        ("database.hostname", "127.0.0.1".to_owned()),
+        ("database.port", database.port().to_string()),
+        ("database.user", "debezium".to_owned()),
+        ("database.password", "dbz".to_owned()),
+        ("database.server.id", id.to_string()),
+        ("topic.prefix", name.to_owned()),
+        ("database.include.list", "inventory".to_owned()),
+        ("schema.history.internal.kafka.bootstrap.servers", node.address.clone()),
+        ("schema.history.internal.kafka.topic", format!("history-{name}")),
+    ];
+    let base = base.into_iter().filter(|(key, _)| more.iter().all(|(other, _)| other != key));
+    let base = base.map(|(key, value)| (key, Json::from(value)));
+    Json::object(base.chain(more.iter().map(|(key, value)| (*key, Json::from(*value)))))
+}
+
+/// Sends a request that has to succeed.
+fn request(worker: &Worker, method: &str, path: &str, body: Option<&Json>) {
+    let (status, answer) = worker.send(method, path, body.map(Json::to_string).as_deref());
+    assert!(status < 300, "{method} {path}: {answer}");
+}
+
+/// Creates a connector, or gives it another configuration.
+fn put(worker: &Worker, name: &str, config: &Json) {
+    request(worker, "PUT", &format!("/connectors/{name}/config"), Some(config));
+}
+
+fn parsed(bytes: Option<&[u8]>) -> Json {
+    bytes.map_or(Json::Null, |bytes| Json::parse(bytes).expect("JSON"))
+}
+
+/// Member at a path such as `value.payload.op`; null where there is none.
+fn at<'a>(json: &'a Json, path: &str) -> &'a Json {
+    static NULL: Json = Json::Null;
+    path.split('.').try_fold(json, |json, name| json.get(name)).unwrap_or(&NULL)
+}
+
+/// Records of the topics with one prefix, each with `topic`, `key` and `value`.
+struct Events {
+    consumer: Consumer,
+    all: Vec<Json>,
+}
+
+impl Events {
+    fn of(node: &Node, prefix: &str) -> Events {
+        let config = ConsumerConfig::from_pairs([
+            ("bootstrap.servers", node.address.as_str()),
+            ("group.id", prefix),
+            ("group.protocol", "classic"),
+            ("heartbeat.interval.ms", "100"),
+            ("auto.offset.reset", "earliest"),
+            ("metadata.max.age.ms", "200"),
+        ]);
+        let mut consumer = Consumer::new(config.expect("valid")).expect("an address");
+        let prefix = prefix.to_owned();
+        consumer
+            .subscribe_matching(move |topic: &str| topic.starts_with(&prefix))
+            .expect("subscribed");
+        Events { consumer, all: Vec::new() }
+    }
+
+    /// Reads until the condition holds.
+    async fn until(&mut self, worker: &Worker, condition: impl Fn(&Events) -> bool) {
+        let begun = Instant::now();
+        while !condition(self) {
+            if begun.elapsed() > PATIENCE {
+                let status = worker.send("GET", "/connectors?expand=status", None).1;
+                let last: Vec<String> = self.all.iter().rev().take(12).map(summary).collect();
+                panic!("{} events, the last first: {last:#?}\n{status}", self.all.len());
+            }
+            for record in self.consumer.poll(Duration::from_millis(100)).await.expect("polled") {
+                self.all.push(Json::object([
+                    ("topic", Json::from(&*record.topic)),
+                    ("key", parsed(record.key.as_deref())),
+                    ("value", parsed(record.value.as_deref())),
+                ]));
+            }
+        }
+    }
+
+    /// Reads until each of these is the [`summary`] of an event.
+    async fn expect(&mut self, worker: &Worker, summaries: &[&str]) {
+        let has_all = |events: &Events| {
+            let all: Vec<String> = events.all.iter().map(summary).collect();
+            summaries.iter().all(|wanted| all.iter().any(|summary| summary == wanted))
+        };
+        self.until(worker, has_all).await;
+    }
+}
+
+/// Table, operation and last row of an event: `t c {"id":1}`.
+fn summary(event: &Json) -> String {
+    let table = at(event, "topic").as_str().and_then(|topic| topic.rsplit('.').next());
+    let payload = at(event, "value.payload");
+    let row =
+        ["after", "before", "ddl"].iter().map(|part| at(payload, part)).find(|row| !row.is_null());
+    let operation = at(payload, "op").as_str().unwrap_or("-");
+    format!("{} {operation} {}", table.unwrap_or_default(), row.unwrap_or(&Json::Null))
+}

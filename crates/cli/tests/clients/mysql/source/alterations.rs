@@ -1,0 +1,106 @@
+//! Random changes of a table's columns and key, with the server as the judge of their outcome.
+
+use ottla_connect::api::json::Json;
+use tempfile::TempDir;
+
+use super::{Database, Events, at, config, put};
+use crate::connect::Worker;
+use crate::node::Node;
+
+/// Statements that the server is to accept.
+const COUNT: usize = 30;
+/// Always the same: MariaDB accepts a few statements that contradict themselves, after which a table is forgotten.
+const SEED: u64 = 1;
+
+/// Columns in their order, with `?` behind those that take null; then the primary key.
+const DEFINITION: &str = "SELECT CONCAT(
+    (SELECT GROUP_CONCAT(column_name, IF(is_nullable = 'YES', '?', '') ORDER BY ordinal_position)
+       FROM information_schema.columns WHERE table_schema = 'inventory' AND table_name = 't'), ' ',
+    (SELECT IFNULL(GROUP_CONCAT(column_name ORDER BY seq_in_index), '')
+       FROM information_schema.statistics WHERE table_schema = 'inventory' AND table_name = 't'))";
+
+/// The same of an event.
+fn definition(event: &Json) -> Option<String> {
+    let payload = at(event, "value.payload");
+    at(payload, "ddl").as_str().filter(|ddl| ddl.starts_with("ALTER"))?;
+    let table = at(payload, "tableChanges").elements().first();
+    let table = table.map_or(&Json::Null, |change| at(change, "table"));
+    let column = |column: &Json| {
+        let mark = if *at(column, "optional") == Json::Boolean(true) { "?" } else { "" };
+        format!("{}{mark}", at(column, "name").as_str().unwrap_or_default())
+    };
+    let columns: Vec<String> = at(table, "columns").elements().iter().map(column).collect();
+    let key = at(table, "primaryKeyColumnNames").elements().iter().filter_map(Json::as_str);
+    Some(format!("{} {}", columns.join(","), key.collect::<Vec<_>>().join(",")))
+}
+
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, end: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.0 >> 33) as usize % end
+    }
+
+    fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
+        choices[self.below(choices.len())]
+    }
+
+    /// A clause for a table with these columns.
+    fn clause(&mut self, columns: &[&str]) -> String {
+        let (old, other) = (self.pick(columns), self.pick(columns));
+        let new = self.pick(&["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"]);
+        let after = format!("AFTER {other}");
+        let rest = format!(
+            "{} {}",
+            self.pick(&["INT", "INT NOT NULL"]),
+            self.pick(&["", "FIRST", &after])
+        );
+        match self.below(9) {
+            0 | 1 => format!("ADD {new} {rest}"),
+            2 => format!("DROP {old}"),
+            3 => format!("MODIFY {old} {rest}"),
+            4 => format!("CHANGE {old} {new} {rest}"),
+            5 => format!("RENAME COLUMN {old} TO {new}"),
+            6 => format!("CHANGE {old} {other} {rest}, RENAME COLUMN {other} TO {old}"),
+            7 => format!("ADD PRIMARY KEY ({old}, {other})"),
+            _ => "DROP PRIMARY KEY".to_owned(),
+        }
+    }
+}
+
+async fn follow(database: Database) {
+    let mut random = Random(SEED);
+    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    // MyISAM alters a table without waiting for the disk.
+    database.sql("CREATE TABLE t (a INT, b INT, c INT, d INT, PRIMARY KEY (b, a)) ENGINE = MyISAM");
+    let mut history = vec![(String::new(), database.sql(DEFINITION))];
+    while let Some((_, last)) = history.last().filter(|_| history.len() <= COUNT) {
+        let columns = last.split(' ').next().unwrap_or_default().replace('?', "");
+        let columns: Vec<&str> = columns.split(',').collect();
+        let clauses: Vec<String> = (0..=random.below(3)).map(|_| random.clause(&columns)).collect();
+        let sql = format!("ALTER TABLE t {}", clauses.join(", "));
+        if let Ok(outcome) = database.try_sql(&format!("{sql}; {DEFINITION}")) {
+            history.push((sql, outcome));
+        }
+    }
+    put(&worker, "srv", &config(&database, &node, "srv", &[("snapshot.mode", "never")]));
+    let mut events = Events::of(&node, "srv");
+    events.until(&worker, |events| events.all.iter().filter_map(definition).count() >= COUNT).await;
+    for (ours, pair) in events.all.iter().filter_map(definition).zip(history.windows(2)) {
+        assert_eq!(ours, pair[1].1, "{} on {}", pair[1].0, pair[0].1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn altered_tables_are_those_of_mariadb() {
+    let Some(database) = Database::mariadb(&[]) else { return };
+    follow(database).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn altered_tables_are_those_of_mysql() {
+    let Some(database) = Database::mysql(&[]) else { return };
+    follow(database).await;
+}

@@ -1,0 +1,195 @@
+//! Events, offsets and history beside those that Debezium has written: see `tests/golden/connect/mysql/Capture.java`.
+
+use std::collections::BTreeMap;
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use ottla_connect::api::json::Json;
+use tempfile::TempDir;
+
+use super::{Database, Events, at, config, put, request, summary};
+use crate::connect::{Worker, wait};
+use crate::node::Node;
+
+/// Ends of paths whose values differ between two runs, or between versions of a server.
+const VOLATILE: [&str; 5] = ["ts_ms", "ts_us", "ts_ns", "source.pos", "source.thread"];
+
+/// Differences on purpose: the end of the path, and Debezium's value.
+const DIFFERENT: [(&str, &str); 15] = [
+    // The default of the field, which converters write in place of null.
+    ("source.snapshot", "null"),
+    // A copy has them as the log has them.
+    ("after.stamp3", r#""2024-02-29T10:34:56.1Z""#),
+    ("after.stamp3", r#""2024-01-01T00:00:00Z""#),
+    ("after.stamp6", r#""2024-02-29T10:34:56.00012Z""#),
+    ("after.document", r#""{\"a\": {\"é\": -70000}, \"b\": [1, 2.5, \"x\\n\", null, true]}""#),
+    // `REAL` has eight bytes.
+    ("fields.2.type", r#""float""#),
+    // A quote in a default is one.
+    ("default", r#""it''s""#),
+    ("defaultValueExpression", r#""it''s""#),
+    // Each event of a statement about several tables has its own one, and names it in full.
+    ("source.table", r#""pairs,former""#),
+    ("source.table", r#""loose,former""#),
+    ("source.table", r#""""#),
+    ("ddl", r#""RENAME TABLE pairs TO former""#),
+    ("ddl", r#""RENAME TABLE twin TO pairs""#),
+    // Comments are not kept.
+    ("comment", r#""primary key""#),
+    ("doc", r#""primary key""#),
+];
+
+fn file(name: &str) -> String {
+    std::fs::read_to_string(format!("../../tests/golden/connect/mysql/{name}"))
+        .expect("a golden file")
+}
+
+fn lines(name: &str) -> Vec<Json> {
+    file(name).lines().map(|line| Json::parse(line.as_bytes()).expect("JSON")).collect()
+}
+
+/// All plain values by their paths.
+fn flatten(path: &str, json: &Json, values: &mut BTreeMap<String, String>) {
+    match json {
+        Json::Object(members) if !members.is_empty() => {
+            members
+                .iter()
+                .for_each(|(name, value)| flatten(&format!("{path}.{name}"), value, values));
+        }
+        Json::Array(items) if !items.is_empty() => {
+            items
+                .iter()
+                .zip(0..)
+                .for_each(|(item, n)| flatten(&format!("{path}.{n}"), item, values));
+        }
+        Json::Double(number) => _ = values.insert(path.to_owned(), number.to_string()),
+        _ => _ = values.insert(path.to_owned(), json.to_string()),
+    }
+}
+
+fn differences(ours: &Json, theirs: &Json, is_mariadb: bool) -> Vec<String> {
+    let (mut own, mut other) = (BTreeMap::new(), BTreeMap::new());
+    for part in ["key", "value"] {
+        let has_schema = at(theirs, part).get("schema").is_some();
+        let part = if has_schema { part.to_owned() } else { format!("{part}.payload") };
+        flatten(&part, at(ours, &part), &mut own);
+        flatten(&part, at(theirs, &part), &mut other);
+    }
+    let paths = own.keys().chain(other.keys().filter(|path| !own.contains_key(*path)));
+    let difference = |path: &String| {
+        let (own, other) = (own.get(path), other.get(path));
+        let is_known = |(end, value): &(&str, &str)| {
+            path.ends_with(end) && other.is_some_and(|other| other == value)
+        };
+        // Each MySQL has a UUID of its own; its connector calls `ON UPDATE` an increment.
+        let is_of_mysql = ["source.gtid", "8.autoIncremented", "8.generated"]
+            .iter()
+            .any(|end| path.ends_with(end));
+        let is_same = own == other
+            || VOLATILE.iter().any(|end| path.ends_with(end))
+            || DIFFERENT.iter().any(is_known)
+            || (is_of_mysql && !is_mariadb);
+        (!is_same)
+            .then(|| format!("{:.60}: {path}: ours {own:?}, theirs {other:?}", summary(theirs)))
+    };
+    paths.filter_map(difference).collect()
+}
+
+/// Events by their topics, in order.
+fn by_topic(events: &[Json]) -> Vec<&Json> {
+    let mut events: Vec<&Json> = events.iter().collect();
+    events.sort_by_key(|event| at(event, "topic").as_str());
+    events
+}
+
+/// Runs the golden statements, and compares all events.
+async fn compare(database: &Database, node: &Node, worker: &Worker, golden: &[Json]) {
+    database.sql(&file("tables.sql"));
+    put(worker, "golden", &config(database, node, "golden", &[("skipped.operations", "none")]));
+    let mut events = Events::of(node, "golden");
+    events.expect(worker, &[r#"uniques r {"note":"a","code":1}"#]).await;
+    database.sql(&file("changes.sql"));
+    events.until(worker, |events| events.all.len() >= golden.len()).await;
+    let pairs = by_topic(&events.all).into_iter().zip(by_topic(golden));
+    let all: Vec<String> =
+        pairs.flat_map(|(ours, theirs)| differences(ours, theirs, database.is_mariadb)).collect();
+    assert!(all.is_empty(), "{}", all[..all.len().min(60)].join("\n"));
+    assert_eq!(events.all.len(), golden.len());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_of_mysql_are_those_of_debezium() {
+    let options = ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"];
+    let Some(database) = Database::mysql(&options) else { return };
+    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    compare(&database, &node, &worker, &lines("mysql.jsonl")).await;
+    // The next start asks for the log by its transactions.
+    let executed = Json::from(database.sql("SELECT @@gtid_executed")).to_string();
+    wait(|| {
+        worker.send("GET", "/connectors/golden/offsets", None).1.contains(&executed).then_some(())
+    });
+    request(&worker, "POST", "/connectors/golden/tasks/0/restart", None);
+    database.sql("FLUSH BINARY LOGS; INSERT INTO uniques VALUES ('more', 3)");
+    let mut events = Events::of(&node, "golden.inventory.uniques");
+    events.expect(&worker, &[r#"uniques c {"note":"more","code":3}"#]).await;
+    assert_eq!(events.all.len(), 4);
+
+    // A connector that begins behind purged transactions starts a second time. An index of expressions has a hidden column.
+    database.sql("FLUSH BINARY LOGS; PURGE BINARY LOGS TO 'mysql-bin.000002'");
+    put(&worker, "late", &config(&database, &node, "late", &[("snapshot.mode", "no_data")]));
+    let offsets = || worker.send("GET", "/connectors/late/offsets", None).1;
+    wait(|| Some(offsets()).filter(|text| text.contains("gtids") && !text.contains("snapshot")));
+    request(&worker, "POST", "/connectors/late/tasks/0/restart", None);
+    database.sql(
+        "ALTER TABLE uniques ADD INDEX ((code + 1)), ADD last INT; SET binlog_transaction_compression = ON;
+         INSERT INTO uniques VALUES ('late', 4, 5)",
+    );
+    let mut events = Events::of(&node, "late.");
+    events.expect(&worker, &[r#"uniques c {"note":"late","code":4,"last":5}"#]).await;
+    assert_eq!(events.all.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_taken_over() {
+    let Some(database) = Database::mariadb(&[]) else { return };
+    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let golden = lines("mariadb.jsonl");
+    compare(&database, &node, &worker, &golden).await;
+    let producer = ProducerConfig::from_pairs([("bootstrap.servers", node.address.as_str())]);
+    let producer = Producer::new(producer.expect("valid")).expect("an address");
+    // Debezium has stopped within the rows of a statement, or behind a change of columns.
+    for (name, last) in
+        [("within", r#"pairs c {"a":2,"#), ("behind", r#"golden - "ALTER TABLE pairs ADD"#)]
+    {
+        let topic = format!("history-{name}");
+        node.create(&topic, 1).await;
+        for line in file("mariadb-history.jsonl").lines() {
+            let line = line.replace(r#""server":"golden""#, &format!(r#""server":"{name}""#));
+            let delivery = producer.send(ProducerRecord::new(topic.as_str(), line)).await;
+            delivery.expect("sent").await.expect("written");
+        }
+        let last =
+            golden.iter().position(|event| summary(event).starts_with(last)).expect("an event");
+        let more = [("skipped.operations", "none"), ("include.schema.changes", "false")];
+        let config = config(&database, &node, name, &more);
+        let stopped =
+            [("name", name.into()), ("config", config), ("initial_state", "STOPPED".into())];
+        request(&worker, "POST", "/connectors", Some(&Json::object(stopped)));
+        let partition = Json::object([("server", name.into())]);
+        let offset = Json::object([
+            ("partition", partition),
+            ("offset", at(&golden[last], "offset").clone()),
+        ]);
+        let offsets = Json::object([("offsets", Json::Array(vec![offset]))]);
+        request(&worker, "PATCH", &format!("/connectors/{name}/offsets"), Some(&offsets));
+        request(&worker, "PUT", &format!("/connectors/{name}/resume"), None);
+        let is_row = |event: &&Json| at(event, "topic").as_str() != Some("golden");
+        let rest: Vec<Json> = golden[last + 1..].iter().filter(is_row).cloned().collect();
+        let mut events = Events::of(&node, name);
+        events.until(&worker, |events| events.all.len() >= rest.len()).await;
+        let summaries =
+            |events: &[Json]| by_topic(events).into_iter().map(summary).collect::<Vec<_>>();
+        assert_eq!(summaries(&events.all), summaries(&rest), "{name}");
+    }
+}

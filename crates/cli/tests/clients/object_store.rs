@@ -1,0 +1,64 @@
+//! The crate `object-store` against a real server.
+
+#[path = "../../../object-store/tests/stores/contract.rs"]
+mod contract;
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use ottla_object_store::{Credentials, Environment, Secret, StoreError, StoreSettings};
+
+use crate::bucket::{self, Bucket};
+
+/// Hands out the bucket's key as the metadata service of an instance does: a token, the role, its credentials.
+fn serve_role(listener: &TcpListener) {
+    let (key_id, secret) = (bucket::KEY_ID, bucket::SECRET);
+    let key = format!(
+        r#"{{"AccessKeyId":"{key_id}","SecretAccessKey":"{secret}","Token":"","Expiration":"2999-01-01T00:00:00Z"}}"#
+    );
+    for answer in ["token", "role", &key] {
+        let (mut stream, _) = listener.accept().expect("a request");
+        BufReader::new(&stream).lines().find(|line| line.as_ref().is_ok_and(String::is_empty));
+        let head = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length";
+        write!(stream, "{head}: {}\r\n\r\n{answer}", answer.len()).expect("a client");
+    }
+}
+
+#[tokio::test]
+async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
+    let Some(mut bucket) = Bucket::start() else { return };
+    let (store, begun) = (bucket.store("below/this"), Instant::now());
+    while let Err(error) = store.list("", None).await {
+        assert!(begun.elapsed() < Duration::from_secs(120), "{error}\n{}", bucket.server.log());
+    }
+    contract::check(store.clone(), 3).await;
+
+    let metadata = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let service = format!("http://{}", metadata.local_addr().expect("bound"));
+    std::thread::spawn(move || serve_role(&metadata));
+    let endpoint = bucket.endpoint();
+    let read = async |url: &str, secret: Option<&str>| {
+        let variables =
+            [("AWS_ENDPOINT_URL", &*endpoint), ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &*service)];
+        let mut settings = StoreSettings::new(url, Environment::new(variables));
+        settings.credentials = secret.map(|secret| Credentials {
+            key_id: bucket::KEY_ID.to_owned(),
+            secret: Secret(secret.to_owned()),
+            session_token: None,
+        });
+        settings.open().expect("valid").get("below/this/s").await
+    };
+    assert_eq!(read("s3://bucket", None).await, Ok("".into()));
+    for (url, secret, code) in
+        [("s3://absent", bucket::SECRET, "NoSuchBucket"), ("s3://bucket", "wrong", "Signature")]
+    {
+        let error = read(url, Some(secret)).await.expect_err("refused");
+        assert!(
+            matches!(&error, StoreError::Refused { detail, .. } if detail.starts_with(code)),
+            "{error}"
+        );
+    }
+    bucket.server.kill();
+    assert!(matches!(store.get("s").await, Err(StoreError::Failed { .. })));
+}

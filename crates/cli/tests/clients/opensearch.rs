@@ -1,0 +1,268 @@
+//! Records as documents of a real OpenSearch. It takes long to start, so one test goes through all stages.
+
+mod engine;
+
+use std::net::TcpStream;
+
+use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use serde_json::{Map, Value, json};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use self::engine::Engine;
+use crate::connect::{Worker, committed, wait};
+use crate::node::Node;
+
+const CONFLUENT: &str = "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector";
+const AIVEN: &str = "io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector";
+const OLDER_AIVEN: &str = "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector";
+
+const TOPICS: [&str; 7] =
+    ["test-elasticsearch-sink", "test-opensearch-sink", "Orders", "users", "hits", "dead", "late"];
+/// Keys of the records that are written around the crashes.
+const KEYS: usize = 20;
+
+/// Files of the connectors. The first two are the quick starts of the originals.
+fn connectors(address: &str) -> Vec<String> {
+    let quick_start = |name: &str, class: &str| {
+        format!(
+            "name={name}\nconnector.class={class}\ntasks.max=1\ntopics=test-{name}\nkey.ignore=true\n\
+             connection.url=http://{address}\ntype.name=kafka-connect\n"
+        )
+    };
+    let own = |name: &str, class: &str, more: &str| {
+        format!(
+            "name={name}\nconnector.class={class}\nconnection.url=http://{address}\n\
+             key.converter=org.apache.kafka.connect.storage.StringConverter\n{more}\n"
+        )
+    };
+    let letters = |topic: &str| {
+        format!(
+            "errors.tolerance=all\nerrors.deadletterqueue.topic.name={topic}\n\
+             errors.deadletterqueue.topic.replication.factor=1\n"
+        )
+    };
+    let plain = "value.converter=org.apache.kafka.connect.json.JsonConverter\n\
+                 value.converter.schemas.enable=false\nschema.ignore=true\n";
+    let orders = "topics=Orders\nbehavior.on.null.values=delete\nbatch.size=7\n";
+    let users =
+        "topics=users\nindex.write.method=upsert\nbehavior.on.null.values=delete\nbatch.size=7";
+    let hits = "topics=hits\nkey.ignore=true\ndata.stream.enabled=true\ndata.stream.prefix=web\n\
+                transforms=r\ntransforms.r.type=org.apache.kafka.connect.transforms.RegexRouter\n\
+                transforms.r.regex=hits\ntransforms.r.replacement=Visits";
+    let strict = "topics=Orders\nbehavior.on.version.conflict=report\nrouting.type=key\n\
+                  drop.invalid.message=true\nbehavior.on.malformed.documents=warn\n\
+                  behavior.on.null.values=delete\n\
+                  existing.resource.type=index_alias\ntopic.to.existing.resource.mapping=Orders:current\n";
+    vec![
+        quick_start("elasticsearch-sink", CONFLUENT),
+        quick_start("opensearch-sink", AIVEN),
+        own("orders", CONFLUENT, &format!("{orders}{}", letters("dead"))),
+        own("users", OLDER_AIVEN, &format!("{plain}{users}")),
+        own("hits", AIVEN, hits),
+        own("strict", AIVEN, &format!("{strict}{}", letters("late"))),
+    ]
+}
+
+/// A value of JsonConverter with its schema.
+fn typed(fields: &[Value], payload: Value) -> Option<Value> {
+    Some(json!({"schema": {"type": "struct", "fields": fields}, "payload": payload}))
+}
+
+fn order(count: usize) -> Option<Value> {
+    typed(&[json!({"field": "count", "type": "int32"})], json!({"count": count}))
+}
+
+struct Scene {
+    /// `None` while it is down.
+    worker: Option<Worker>,
+    engine: Engine,
+    node: Node,
+    runtime: Runtime,
+    folder: TempDir,
+}
+
+impl Scene {
+    /// Starts a worker that commits no offsets unless it is stopped: after a crash, all records come again.
+    fn start_worker(&mut self) {
+        let files = connectors(&self.engine.address());
+        let files: Vec<&str> = files.iter().map(String::as_str).collect();
+        let settings = [
+            "offset.flush.interval.ms=600000",
+            "consumer.session.timeout.ms=6000",
+            "consumer.heartbeat.interval.ms=500",
+        ];
+        self.worker = Some(Worker::start(&self.node, self.folder.path(), &settings, &files));
+    }
+
+    fn write(&self, topic: &str, records: Vec<(Option<&str>, Option<Value>)>) {
+        self.runtime.block_on(async {
+            let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+            for (key, value) in records {
+                let record = ProducerRecord {
+                    key: key.map(|key| key.to_owned().into()),
+                    value: value.map(|value| value.to_string().into()),
+                    timestamp: Some(1_700_000_000_000),
+                    ..ProducerRecord::new(topic, "")
+                };
+                drop(producer.send(record).await.expect("taken"));
+            }
+            producer.flush().await;
+        });
+    }
+
+    fn statuses(&self) -> String {
+        self.worker.as_ref().expect("running").send("GET", "/connectors?expand=status", None).1
+    }
+
+    fn expect(&self, index: &str, documents: &Value) {
+        self.engine.wait_for(index, documents, || self.statuses());
+    }
+
+    fn type_of(&self, index: &str, field: &str) -> Value {
+        let mapping =
+            self.engine.ask("GET", &format!("/{index}/_mapping"), None).expect("an answer");
+        let first = mapping.as_object().and_then(|indices| indices.values().next());
+        first.expect("an index")["mappings"]["properties"][field]["type"].clone()
+    }
+
+    fn letters(&self, topic: &str) -> Vec<String> {
+        self.runtime.block_on(committed(&self.node, topic))
+    }
+}
+
+#[test]
+fn documents_follow_their_topics_over_bad_records_new_schemas_and_crashes() {
+    let Some(engine) = Engine::start() else { return };
+    let node = Node::start();
+    let runtime = Runtime::new().expect("a runtime");
+    TOPICS.iter().for_each(|topic| runtime.block_on(node.create(topic, 1)));
+    let aliased = engine.ask("PUT", "/kept", Some(r#"{"aliases": {"current": {}}}"#));
+    assert_eq!(aliased.expect("an answer")["acknowledged"], true);
+    let folder = TempDir::new().expect("a temporary directory");
+    let mut scene = Scene { worker: None, engine, node, runtime, folder };
+    scene.start_worker();
+    quick_starts(&scene);
+    let orders = types_and_bad_records(&scene);
+    upserts(&scene);
+    data_stream(&scene);
+    crashes(&mut scene, orders);
+}
+
+fn quick_starts(scene: &Scene) {
+    for topic in &TOPICS[..2] {
+        let value =
+            |text: &str| typed(&[json!({"field": "f1", "type": "string"})], json!({"f1": text}));
+        scene.write(topic, vec![(None, value("value1")), (None, value("value2"))]);
+        let (first, second) = (format!("{topic}+0+0"), format!("{topic}+0+1"));
+        scene.expect(topic, &json!({first: {"f1": "value1"}, second: {"f1": "value2"}}));
+        assert_eq!(scene.type_of(topic, "f1"), "text");
+    }
+}
+
+/// Returns the documents that stay.
+fn types_and_bad_records(scene: &Scene) -> Value {
+    let logical = |name: &str| format!("org.apache.kafka.connect.data.{name}");
+    let fields = [
+        json!({"field": "count", "type": "int32"}),
+        json!({"field": "price", "type": "bytes", "name": logical("Decimal"), "parameters": {"scale": "2"}}),
+        json!({"field": "at", "type": "int64", "name": logical("Timestamp"), "default": 1}),
+        json!({"field": "sizes", "type": "map", "keys": {"type": "int8"}, "values": {"type": "string"}}),
+    ];
+    let full = json!({"count": 1, "price": "BNI=", "at": 1500, "sizes": [[1, "s"]]});
+    let wider = [fields[0].clone(), json!({"field": "note", "type": "string"})];
+    let long_key = "k".repeat(600);
+    let records = vec![
+        (Some("full"), typed(&fields, full)),
+        (Some("gone"), order(2)),
+        // The first does not fit the mapping, the second has no id, the third fails its whole request.
+        (
+            Some("text"),
+            typed(&[json!({"field": "count", "type": "string"})], json!({"count": "x"})),
+        ),
+        (None, order(3)),
+        (Some(long_key.as_str()), order(4)),
+        (Some("gone"), None),
+        (Some("wider"), typed(&wider, json!({"count": 5, "note": "new"}))),
+    ];
+    scene.write("Orders", records);
+    let documents = json!({
+        "full": {"count": 1, "price": 12.34, "at": 1500, "sizes": [{"key": 1, "value": "s"}]},
+        "wider": {"count": 5, "note": "new"}});
+    for index in ["orders", "current"] {
+        scene.expect(index, &documents);
+        let types = ["count", "price", "at", "note"].map(|field| scene.type_of(index, field));
+        assert_eq!(types, ["integer", "double", "date", "text"], "{index}");
+    }
+    let letters = wait(|| Some(scene.letters("dead")).filter(|letters| letters.len() >= 3));
+    let count = |letter: &String| {
+        serde_json::from_str::<Value>(letter).expect("JSON")["payload"]["count"].to_string()
+    };
+    let mut counts: Vec<String> = letters.iter().map(count).collect();
+    counts.sort_unstable();
+    assert_eq!(counts, ["\"x\"", "3", "4"]);
+    documents
+}
+
+fn upserts(scene: &Scene) {
+    // A deletion at offset 0 or 1 with its offset as version would be older than the first upsert.
+    let records = vec![
+        (Some("gone"), Some(json!({"name": "a"}))),
+        (Some("gone"), None),
+        (Some("kept"), Some(json!({"name": "b", "text": "long"}))),
+        (Some("kept"), Some(json!({"age": 3, "text": "__debezium_unavailable_value"}))),
+    ];
+    scene.write("users", records);
+    scene.expect("users", &json!({"kept": {"name": "b", "text": "long", "age": 3}}));
+}
+
+fn visits(count: usize) -> Value {
+    let visit = |offset: usize| {
+        (
+            format!("Visits+0+{offset}"),
+            json!({"count": offset, "@timestamp": 1_700_000_000_000_i64}),
+        )
+    };
+    Value::Object((0..count).map(visit).collect())
+}
+
+fn data_stream(scene: &Scene) {
+    scene.write("hits", vec![(None, order(0))]);
+    scene.expect("web-visits", &visits(1));
+    let streams = scene.engine.ask("GET", "/_data_stream/web-visits", None).expect("an answer");
+    assert_eq!(streams["data_streams"][0]["template"], "web-visits-connector-data-stream-template");
+    assert_eq!(scene.type_of("web-visits", "count"), "integer");
+}
+
+fn crashes(scene: &mut Scene, mut orders: Value) {
+    let keys: Vec<String> = (0..KEYS).map(|key| format!("k{key}")).collect();
+    let round = |scene: &Scene, number: usize| {
+        let each = |value: Option<Value>| -> Vec<(Option<&str>, Option<Value>)> {
+            keys.iter().map(|key| (Some(key.as_str()), value.clone())).collect()
+        };
+        scene.write("Orders", each(order(number)));
+        scene.write("users", each(Some(json!({"count": number}))));
+        scene.write("hits", vec![(None, order(number))]);
+    };
+    round(scene, 1);
+    scene.expect("web-visits", &visits(2));
+    round(scene, 2);
+    scene.engine.server.kill();
+    assert!(TcpStream::connect(scene.engine.address()).is_err(), "the JVM has outlived its kill");
+    round(scene, 3);
+    scene.worker = None;
+    // The new worker has to wait for the server.
+    scene.start_worker();
+    scene.engine.server.start_again();
+
+    let last = || keys.iter().map(|key| (key.clone(), json!({"count": 3})));
+    orders.as_object_mut().expect("documents").extend(last());
+    let mut users: Map<String, Value> = last().collect();
+    users.insert("kept".to_owned(), json!({"name": "b", "text": "long", "age": 3}));
+    scene.expect("orders", &orders);
+    scene.expect("current", &orders);
+    scene.expect("users", &Value::Object(users));
+    scene.expect("web-visits", &visits(4));
+    assert_eq!(scene.letters("late"), Vec::<String>::new(), "repeated records are no conflicts");
+    assert!(!scene.statuses().contains("FAILED"), "{}", scene.statuses());
+}

@@ -1,0 +1,115 @@
+//! OpenSearch as a process on the loopback, and requests to it.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, chown, symlink};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde_json::{Map, Value};
+
+use crate::connect::worker::ask;
+use crate::server::{Server, program};
+
+/// User and group of the server where tests run as root, which it refuses.
+const NOBODY: u32 = 65534;
+/// Longest wait for a state of the server.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+/// A cluster of one server.
+pub struct Engine {
+    pub server: Server,
+}
+
+impl Engine {
+    /// Starts a server; `None` where OpenSearch is not installed.
+    pub fn start() -> Option<Engine> {
+        let found = program("opensearch", "OpenSearch 3, with its bin in OTTLA_TEST_SERVERS")?;
+        let script = found.canonicalize().expect("a file");
+        let installed = script.ancestors().nth(2).expect("bin is in a folder");
+        let mut server = Server::prepare();
+        let home = server.folder().to_owned();
+        let is_root = home.metadata().expect("a folder").uid() == 0;
+        for folder in
+            ["", "config", "logs", "modules", "plugins", "tmp"].map(|name| home.join(name))
+        {
+            fs::create_dir_all(&folder).expect("created");
+            if is_root {
+                chown(&folder, Some(NOBODY), Some(NOBODY)).expect("changed");
+            }
+        }
+        furnish(&home, installed, server.port);
+        let mut arguments = vec![
+            format!("OPENSEARCH_HOME={}", home.display()),
+            format!("OPENSEARCH_PATH_CONF={}/config", home.display()),
+            format!("OPENSEARCH_TMPDIR={}/tmp", home.display()),
+        ];
+        // The package of conda-forge has its Java here.
+        let java = found.with_file_name("../lib/jvm");
+        if java.join("bin/java").exists() {
+            arguments.push(format!("OPENSEARCH_JAVA_HOME={}", java.display()));
+        }
+        if is_root {
+            let (user, group) = (format!("--reuid={NOBODY}"), format!("--regid={NOBODY}"));
+            arguments.extend(["setpriv".to_owned(), user, group, "--clear-groups".to_owned()]);
+        }
+        // Each program replaces itself with the next, so the process that is killed is the JVM.
+        arguments.push(script.display().to_string());
+        server.start(Path::new("env"), &arguments);
+        Some(Engine { server })
+    }
+
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.server.port)
+    }
+
+    /// JSON of an answer; `None` while nothing answers.
+    pub fn ask(&self, method: &str, path: &str, body: Option<&str>) -> Option<Value> {
+        serde_json::from_str(&ask(&self.address(), method, path, body, &[])?.body).ok()
+    }
+
+    /// Documents of an index or a data stream, by their ids.
+    pub fn documents(&self, index: &str) -> Option<Value> {
+        self.ask("POST", &format!("/{index}/_refresh"), None)?;
+        let found = self.ask("GET", &format!("/{index}/_search?size=1000"), None)?;
+        let hits = found["hits"]["hits"].as_array()?.iter();
+        let by_id = hits.map(|hit| Some((hit["_id"].as_str()?.to_owned(), hit["_source"].clone())));
+        by_id.collect::<Option<Map<String, Value>>>().map(Value::Object)
+    }
+
+    /// Waits until an index has these documents and no others. `state` explains a failure.
+    pub fn wait_for(&self, index: &str, expected: &Value, state: impl Fn() -> String) {
+        let begun = Instant::now();
+        loop {
+            let found = self.documents(index).unwrap_or_default();
+            if found == *expected {
+                return;
+            }
+            assert!(
+                begun.elapsed() < PATIENCE,
+                "{index} has\n{found}\nand not\n{expected}\n{}",
+                state()
+            );
+            std::thread::park_timeout(Duration::from_millis(200));
+        }
+    }
+}
+
+/// Fills a home of the server's own, with no module but that for the network: so it starts faster.
+fn furnish(home: &Path, installed: &Path, port: u16) {
+    for part in ["bin", "lib", "modules/transport-netty4"] {
+        symlink(installed.join(part), home.join(part)).expect("linked");
+    }
+    let logging = "config/log4j2.properties";
+    fs::copy(installed.join(logging), home.join(logging)).expect("copied");
+    let (at, installed) = (home.display(), installed.display());
+    let options = format!(
+        "-Xms512m\n-Xmx512m\n-XX:+UseSerialGC\n-XX:TieredStopAtLevel=1\n-XX:-UsePerfData\n\
+         -Djava.io.tmpdir={at}/tmp\n-javaagent:{installed}/agent/opensearch-agent.jar\n"
+    );
+    fs::write(home.join("config/jvm.options"), options).expect("written");
+    let settings = format!(
+        "network.host: 127.0.0.1\nhttp.port: {port}\ntransport.port: 0\ndiscovery.type: single-node\n\
+         cluster.routing.allocation.disk.threshold_enabled: false\n"
+    );
+    fs::write(home.join("config/opensearch.yml"), settings).expect("written");
+}

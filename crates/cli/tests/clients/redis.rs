@@ -1,0 +1,193 @@
+//! The sink for Redis against redis-server, read back by redis-cli.
+
+use std::process::Command;
+
+use ottla_client::producer::ProducerRecord;
+
+use crate::server::{Server, program};
+use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, json, output, until};
+
+const CLASS: &str = "connector.class=com.redis.kafka.connect.RedisSinkConnector";
+const PLAIN_JSON: &str = "key.converter=org.apache.kafka.connect.storage.StringConverter
+    value.converter=org.apache.kafka.connect.json.JsonConverter
+    value.converter.schemas.enable=false";
+
+struct Redis(Server);
+
+impl Redis {
+    /// Starts a server with more lines of configuration; `None` where Redis is not installed.
+    fn start(more: &str) -> Option<Redis> {
+        let program = program("redis-server", "apt-get install redis-server")?;
+        let mut server = Server::prepare();
+        let config = format!("bind 127.0.0.1\nport {}\nsave \"\"\n{more}\n", server.port);
+        std::fs::write(server.folder().join("redis.conf"), config).expect("written");
+        server.start(&program, &["redis.conf".to_owned()]);
+        Some(Redis(server))
+    }
+
+    /// Words of the answer to a command.
+    fn ask(&self, command: &str) -> String {
+        let mut client = Command::new("redis-cli");
+        client.args(["-h", "127.0.0.1", "-p", &self.0.port.to_string()]).args(command.split(' '));
+        output(&mut client).split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn expect(&self, command: &str, answer: &str) {
+        until(
+            || format!("{command}: {}", self.ask(command)),
+            |text| text == format!("{command}: {answer}"),
+        );
+    }
+
+    /// The first lines of a sink of one topic.
+    fn sink(&self, topic: &str) -> String {
+        format!("{CLASS}\ntasks.max=1\ntopics={topic}\nredis.uri=redis://127.0.0.1:{}", self.0.port)
+    }
+}
+
+#[test]
+fn quick_start_and_each_kind_of_key_work_as_pasted() {
+    let Some(redis) = Redis::start("") else { return };
+    let platform = Platform::start(&["pageviews", "scores"]);
+    let view = r#"{"viewtime":1451,"userid":"User_6","pageid":"Page_35"}"#;
+    platform.write("pageviews", [(r#"{"schema":{"type":"int64"},"payload":1451}"#, view)]);
+    platform
+        .write("scores", [("a", "1"), ("b", "2.5"), ("a", ""), ("c", "3"), ("c", ""), ("c", "-4")]);
+    let pageviews = redis.sink("pageviews");
+    platform.configure("redis-sink", &format!("{pageviews}\n{PLAIN_JSON}\nredis.key.ttl=3600"));
+    let documents = "redis.type=JSON
+        key.converter=org.apache.kafka.connect.json.JsonConverter
+        value.converter=org.apache.kafka.connect.storage.StringConverter
+        value.converter.schemas.enable=false
+        transforms=Cast
+        transforms.Cast.type=org.apache.kafka.connect.transforms.Cast$Key
+        transforms.Cast.spec=string";
+    platform.configure("redis-sink-json", &format!("{pageviews}\n{documents}"));
+    for (name, kind, converters) in [
+        ("string", "redis.type=STRING", TEXTS),
+        ("list", "redis.command=LPUSH", TEXTS),
+        ("set", "redis.type=SET", TEXTS),
+        ("sorted", "redis.type=ZSET", PLAIN_JSON),
+    ] {
+        let keyspace = format!("redis.keyspace={name}:${{topic}}");
+        platform.configure(
+            name,
+            &format!("{}\n{kind}\n{keyspace}\n{converters}", redis.sink("scores")),
+        );
+    }
+    redis.expect("XLEN pageviews", "1");
+    let entry = redis.ask("XRANGE pageviews - +");
+    for field in ["viewtime 1451", "userid User_6", "pageid Page_35"] {
+        assert!(entry.contains(field), "{entry}");
+    }
+    until(|| redis.ask("TTL pageviews"), |seconds| seconds.starts_with("35") || seconds == "3600");
+    redis.expect("MGET string:scores:a string:scores:b string:scores:c", "2.5 -4");
+    redis.expect("LRANGE list:scores 0 -1", "c b");
+    redis.expect("SORT set:scores ALPHA", "b c");
+    redis.expect("ZRANGE sorted:scores 0 -1 WITHSCORES", "c -4 b 2.5");
+    if redis.ask("COMMAND INFO JSON.SET").is_empty() {
+        let status = platform.worker().wait_for_states("redis-sink-json", "RUNNING,FAILED");
+        assert!(status.contains("RedisJSON") && !status.contains("User_6"), "{status}");
+    } else {
+        redis.expect("JSON.GET pageviews:1451", view);
+    }
+}
+
+#[test]
+fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
+    // Redis puts off writing to its file while a sync of it lasts, and would lose with `kill -9` what it has answered.
+    let Some(mut redis) = Redis::start("appendonly yes\nappendfsync no") else { return };
+    let mut platform = Platform::start(&["rows", "dead"]);
+    let rows = |keys: std::ops::Range<u32>, more: &'static str| {
+        keys.map(move |key| (key.to_string(), format!(r#"{{"n":{key}{more}}}"#)))
+    };
+    redis.expect("SET rows:taken text", "OK");
+    platform.write("rows", rows(0..100, r#","old":true"#));
+    platform.write("rows", [("taken", r#"{"n":1}"#), ("plain", "7")]);
+    platform.write("rows", rows(100..200, ""));
+    let sink = format!("{}\nredis.type=HASH\n{PLAIN_JSON}\n{DEAD_LETTERS}", redis.sink("rows"));
+    platform.configure("rows", &sink);
+    let dead = platform.read("dead", |records| records.len() >= 2);
+    assert!(headers(&dead[0]).contains("WRONGTYPE"), "{dead:?}");
+    assert!(headers(&dead[1]).contains("a struct or a map"), "{dead:?}");
+    redis.expect("DBSIZE", "201");
+
+    // A server that takes no writes for a while makes no dead letters.
+    redis.expect("CONFIG SET min-replicas-to-write 1", "OK");
+    platform.write("rows", rows(50..250, r#","old":null,"new":"x""#));
+    until(|| redis.ask("INFO errorstats"), |errors| errors.contains("NOREPLICAS"));
+    redis.0.kill();
+    redis.0.start_again();
+    redis.expect("HGET rows:249 new", "x");
+
+    redis.0.kill();
+    platform.write("rows", [("0", "")]);
+    platform.send([ProducerRecord::new("rows", r#"{"n":1}"#)
+        .with_key("last")
+        .with_header("redis.key.ttl", "900")]);
+    platform.kill_worker();
+    platform.start_worker();
+    redis.0.start_again();
+    until(
+        || redis.ask("TTL rows:last"),
+        |seconds| seconds.parse::<i32>().is_ok_and(|left| left > 800),
+    );
+    redis.expect("DBSIZE", "251");
+    redis.expect("HMGET rows:49 n old new", "49 true");
+    redis.expect("HMGET rows:50 n old new", "50 x");
+    platform.worker().wait_for_states("rows", "RUNNING,RUNNING");
+}
+
+#[test]
+fn transactions_go_over_tls_with_a_login_that_no_answer_shows() {
+    let second = Server::prepare();
+    let (port, root) = (second.port, fixture("root.pem"));
+    let (chain, key) = (fixture("chain.pem"), fixture("key.pem"));
+    let config = format!(
+        "tls-port {port}\ntls-cert-file {chain}\ntls-key-file {key}\ntls-ca-cert-file {root}\nuser ann on >xyzzy@1 ~t:ok* +@all"
+    );
+    let Some(redis) = Redis::start(&config) else { return };
+    let platform = Platform::start(&["t", "dead"]);
+    redis.expect("-n 2 SET t:ok-taken text", "OK");
+    platform.write("t", ["ok1", "forbidden", "ok-taken", "ok2"].map(|key| (key, r#"{"n":1}"#)));
+    let sink = format!(
+        "{CLASS}\ntopics=t\nredis.uri=rediss://ann:xyzzy%401@127.0.0.1:{port}/2\nredis.type=HASH\nredis.multiexec=true
+        redis.cacert={root}\nredis.key.cert={chain}\nredis.key.file={}\nredis.key.password=secret
+        {PLAIN_JSON}\n{DEAD_LETTERS}",
+        fixture("key-pbes2.pem")
+    );
+    platform.configure("right", &sink);
+    platform.configure("wrong", &sink.replace("%401", "2"));
+    platform.configure("distrustful", &format!("{sink}\nredis.cacert={}", fixture("names.pem")));
+    let dead = platform.read("dead", |records| records.len() >= 2);
+    assert!(
+        headers(&dead[0]).contains("NOPERM") && headers(&dead[1]).contains("WRONGTYPE"),
+        "{dead:?}"
+    );
+    redis.expect("-n 2 EXISTS t:ok1 t:ok2 t:forbidden", "2");
+    assert!(redis.ask("INFO commandstats").contains("cmdstat_exec:"));
+    let worker = platform.worker();
+    let refused = worker.wait_for_states("wrong", "RUNNING,FAILED");
+    assert!(refused.contains("WRONGPASS") && !refused.contains("xyzzy"), "{refused}");
+    let distrusted = worker.wait_for_states("distrustful", "RUNNING,FAILED");
+    assert!(distrusted.contains("TLS with Redis"), "{distrusted}");
+    let path = "/connector-plugins/RedisSink/config/validate";
+    let (status, validated) = worker.send("PUT", path, Some(&json("right", &sink)));
+    assert!(status == 200 && !validated.contains("xyzzy"), "{validated}");
+}
+
+#[test]
+fn batches_wait_for_replicas_and_are_written_once_meanwhile() {
+    let Some(redis) = Redis::start("repl-diskless-sync-delay 0") else { return };
+    let platform = Platform::start(&["t"]);
+    let sink = format!("{}\nredis.type=LIST\n{TEXTS}", redis.sink("t"));
+    platform.configure("t", &format!("{sink}\nredis.wait.replicas=1\nredis.wait.timeout=50"));
+    platform.write("t", [("a", "1")]);
+    let has_repeated =
+        |calls: &str| calls.contains("wait:calls=") && !calls.contains("wait:calls=1,");
+    until(|| redis.ask("INFO commandstats"), has_repeated);
+    platform.write("t", [("b", "1")]);
+    assert_eq!(redis.ask("LRANGE t 0 -1"), "a");
+    let replica = Redis::start(&format!("replicaof 127.0.0.1 {}", redis.0.port));
+    replica.expect("installed").expect("LRANGE t 0 -1", "a b");
+}

@@ -1,0 +1,160 @@
+//! A node and a standalone worker for the tests of connectors, with records written and read as texts.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use ottla_client::consumer::OffsetReset;
+use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord};
+use ottla_connect::api::json::Json;
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use crate::connect::Worker;
+use crate::node::Node;
+
+/// Longest wait for a condition. A task that has met an outage may pause for over 30 seconds.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// Settings with which a worker that was killed leaves its groups soon.
+const WORKER: [&str; 2] =
+    ["consumer.session.timeout.ms=6000", "consumer.heartbeat.interval.ms=200"];
+
+pub const TEXTS: &str = "key.converter=org.apache.kafka.connect.storage.StringConverter
+    value.converter=org.apache.kafka.connect.storage.StringConverter";
+pub const DEAD_LETTERS: &str = "errors.tolerance=all
+    errors.deadletterqueue.topic.name=dead
+    errors.deadletterqueue.topic.replication.factor=1
+    errors.deadletterqueue.context.headers.enable=true";
+
+pub struct Platform {
+    worker: Option<Worker>,
+    pub node: Node,
+    /// Names and configurations, which a new worker gets again.
+    connectors: RefCell<Vec<(String, String)>>,
+    folder: TempDir,
+    runtime: Runtime,
+}
+
+impl Platform {
+    /// Starts node and worker, and creates topics of one partition.
+    pub fn start(topics: &[&str]) -> Platform {
+        let mut platform = Platform {
+            worker: None,
+            node: Node::start_with(&["group.min.session.timeout.ms=100"]),
+            connectors: RefCell::default(),
+            folder: TempDir::new().expect("a temporary directory"),
+            runtime: Runtime::new().expect("a runtime"),
+        };
+        topics.iter().for_each(|topic| platform.runtime.block_on(platform.node.create(topic, 1)));
+        platform.start_worker();
+        platform
+    }
+
+    pub fn worker(&self) -> &Worker {
+        self.worker.as_ref().expect("the worker runs")
+    }
+
+    /// Ends the worker by `kill -9`.
+    pub fn kill_worker(&mut self) {
+        self.worker = None;
+    }
+
+    pub fn start_worker(&mut self) {
+        self.worker = Some(Worker::start(&self.node, self.folder.path(), &WORKER, &[]));
+        self.connectors.take().iter().for_each(|(name, lines)| self.configure(name, lines));
+    }
+
+    /// Creates or changes a connector by lines of `KEY=VALUE`.
+    pub fn configure(&self, name: &str, lines: &str) {
+        let path = format!("/connectors/{name}/config");
+        let (status, answer) = self.worker().send("PUT", &path, Some(&json(name, lines)));
+        assert!(status < 300, "{answer}");
+        self.connectors.borrow_mut().push((name.to_owned(), lines.to_owned()));
+    }
+
+    /// Writes keys and values; an empty value is a tombstone.
+    pub fn write<T: ToString>(&self, topic: &str, records: impl IntoIterator<Item = (T, T)>) {
+        self.send(records.into_iter().map(|(key, value)| {
+            let record = ProducerRecord::new(topic, value.to_string()).with_key(key.to_string());
+            ProducerRecord {
+                value: record.value.clone().filter(|value| !value.is_empty()),
+                ..record
+            }
+        }));
+    }
+
+    pub fn send(&self, records: impl IntoIterator<Item = ProducerRecord>) {
+        self.runtime.block_on(async {
+            let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
+            for record in records {
+                drop(producer.send(record).await.expect("taken"));
+            }
+            producer.flush().await;
+        });
+    }
+
+    /// Reads a topic from its beginning until its records are complete.
+    pub fn read(
+        &self,
+        topic: &str,
+        is_complete: impl Fn(&[ConsumerRecord]) -> bool,
+    ) -> Vec<ConsumerRecord> {
+        self.runtime.block_on(async {
+            let config = ConsumerConfig::new(&self.node.address, None);
+            let config = ConsumerConfig { offset_reset: OffsetReset::Earliest, ..config };
+            let mut consumer = Consumer::new(config).expect("valid");
+            let partitions = consumer.partitions_of(topic).await.expect("answered");
+            consumer.assign(&partitions).await.expect("possible");
+            let (mut records, begun) = (Vec::<ConsumerRecord>::new(), Instant::now());
+            while !is_complete(&records) {
+                let values: Vec<_> = records.iter().map(ConsumerRecord::value_str).collect();
+                assert!(begun.elapsed() < PATIENCE, "{topic} has only {values:?}");
+                records.extend(consumer.poll(Duration::from_millis(50)).await.expect("polled"));
+            }
+            records
+        })
+    }
+}
+
+/// Lines of a configuration as the JSON of a request; of two with the same key the later one counts.
+pub fn json(name: &str, lines: &str) -> String {
+    let pairs = lines.lines().filter_map(|line| line.trim().split_once('='));
+    let pairs: std::collections::BTreeMap<&str, &str> = pairs.chain([("name", name)]).collect();
+    Json::object(pairs.into_iter().map(|(key, value)| (key, Json::from(value)))).to_string()
+}
+
+/// Headers of a record as `KEY=VALUE`, one a line.
+pub fn headers(record: &ConsumerRecord) -> String {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let lines = record.headers.iter().map(|header| {
+        format!("{}={}\n", text(&header.key), text(header.value.as_deref().unwrap_or_default()))
+    });
+    lines.collect()
+}
+
+/// Waits until a text holds, and shows the last one if it never does.
+pub fn until(mut text: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
+    let begun = Instant::now();
+    loop {
+        let text = text();
+        if holds(&text) {
+            return text;
+        }
+        assert!(begun.elapsed() < PATIENCE, "the condition is never fulfilled: {text}");
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
+}
+
+/// Standard output of a program, whether it succeeds or not.
+pub fn output(command: &mut Command) -> String {
+    let output = command.stdin(Stdio::null()).output().expect("the program runs");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Absolute path of a certificate, key or store.
+pub fn fixture(name: &str) -> String {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/fixtures");
+    folder.join(name).display().to_string()
+}

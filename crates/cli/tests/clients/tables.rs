@@ -1,0 +1,261 @@
+//! Topics as Iceberg tables in a folder, read back through the node's catalog.
+
+#[path = "../../../table-server/src/tests/rows.rs"]
+mod rows;
+
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use ottla_client::admin::{
+    Acl, AclOperation, AclPermission, AlterConfigOp, ConfigAlteration, ConfigResource,
+    ConfigResourceKind, PatternType, ResourceType,
+};
+use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition};
+use ottla_data_files::parquet::Value as Column;
+use ottla_http_client::{HttpClient, Request, authorization};
+use ottla_object_store::{Environment, ObjectStore, StoreSettings};
+use ottla_registry_client::{RegistryClient, RegistryClientConfig, Schema, SchemaType};
+use ottla_security::jaas::LoginModule;
+use ottla_security::oauth::unsecured::create_token;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use self::rows::Row;
+use crate::node::Node;
+
+const PATIENCE: Duration = Duration::from_secs(120);
+const TABLES: &str = "/v1/namespaces/topics/tables";
+const MODULE: &str = "org.apache.kafka.common.security";
+
+/// A node with a store and a catalog.
+struct Lake {
+    node: Node,
+    catalog: String,
+    store: Arc<dyn ObjectStore>,
+    _folder: TempDir,
+}
+
+fn free_addresses<const COUNT: usize>() -> [String; COUNT] {
+    let free = [(); COUNT].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    free.map(|free| free.local_addr().expect("bound").to_string())
+}
+
+impl Lake {
+    /// `file` has the lines of `ottla.iceberg.config`.
+    fn start(catalog: String, settings: &[String], file: &str) -> Lake {
+        let folder = TempDir::new().expect("a temporary directory");
+        let (url, path) =
+            (format!("file://{}/store", folder.path().display()), folder.path().join("c"));
+        std::fs::write(&path, file).expect("written");
+        let own = [
+            format!("ottla.remote.storage.url={url}"),
+            format!("ottla.iceberg.listener={catalog}"),
+            format!("ottla.iceberg.config={}", path.display()),
+        ];
+        let settings: Vec<&str> = own.iter().chain(settings).map(String::as_str).collect();
+        let store = StoreSettings::new(&url, Environment::default()).open().expect("a folder");
+        Lake { node: Node::start_with(&settings), catalog, store, _folder: folder }
+    }
+
+    async fn set_mode(&self, topic: &str, mode: &str) {
+        let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
+        let changes = [("mode", mode), ("commit.interval.ms", "50")].map(|(key, value)| {
+            (format!("ottla.iceberg.{key}"), AlterConfigOp::Set(value.to_owned()))
+        });
+        let change = ConfigAlteration { resource, changes: changes.into() };
+        let altered = self.node.admin().alter_configs(&[change], false).await.expect("answered");
+        altered[0].1.as_ref().expect("altered");
+    }
+
+    /// Status and body of the answer to a request such as `GET /v1/config`.
+    async fn ask(&self, line: &str, login: &str, body: &str) -> (u16, Value) {
+        let (method, path) = line.split_once(' ').expect("a method and a path");
+        let mut request =
+            Request::builder().method(method).uri(format!("http://{}{path}", self.catalog));
+        if !login.is_empty() {
+            request = request.header("Authorization", login);
+        }
+        let request = request.body(Bytes::from(body.to_owned())).expect("valid");
+        let answer = HttpClient::default().exchange(request, PATIENCE).await.expect("an answer");
+        (answer.status().as_u16(), serde_json::from_slice(answer.body()).unwrap_or_default())
+    }
+
+    /// Waits until a table has so many rows, or more.
+    async fn rows(&self, topic: &str, login: &str, count: usize) -> Vec<Row> {
+        let (begun, mut ticks) = (Instant::now(), tokio::time::interval(Duration::from_millis(50)));
+        loop {
+            let (status, mut answer) = self.ask(&format!("GET {TABLES}/{topic}"), login, "").await;
+            if status == 200 {
+                let table = serde_json::from_value(answer["metadata"].take()).expect("a table");
+                let rows = rows::rows(&*self.store, &table).await;
+                if rows.len() >= count {
+                    return rows;
+                }
+                answer = format!("{rows:?}").into();
+            }
+            assert!(begun.elapsed() < PATIENCE, "{topic} lacks rows: {status} {answer}");
+            ticks.tick().await;
+        }
+    }
+
+    /// Waits until the table `t` has these partitions, offsets and numbers as values.
+    async fn expect(&self, expected: &[(i32, i64, u32)]) {
+        let row = |&(partition, offset, value): &(i32, i64, u32)| {
+            (partition, offset, vec![Column::Bytes(value.to_string().into_bytes())])
+        };
+        let found = self.rows("t", "", expected.len()).await;
+        assert_eq!(found.len(), expected.len(), "{found:?}");
+        assert!(expected.iter().all(|one| found.contains(&row(one))), "{found:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new_topic() {
+    let [catalog] = free_addresses();
+    let mut lake = Lake::start(catalog, &[], "");
+    lake.node.create("t", 1).await;
+    lake.node.write("t", 0, 0..2).await;
+    lake.set_mode("t", "raw").await;
+    let mut expected = vec![(0, 0, 0), (0, 1, 1)];
+    lake.expect(&expected).await;
+
+    lake.node.grow("t", 2).await;
+    lake.node.write("t", 1, 2..3).await;
+    expected.push((1, 0, 2));
+    lake.expect(&expected).await;
+
+    // A node that starts with the mode off writes nothing.
+    lake.set_mode("t", "off").await;
+    lake.node.stop();
+    lake.node.start_again();
+    lake.node.write("t", 0, 3..6).await;
+    let deleted = lake.node.admin().delete_records(&[(TopicPartition::new("t", 0), 4)]).await;
+    assert_eq!(deleted.expect("answered")[0].1, Ok(4));
+    lake.set_mode("t", "raw").await;
+    expected.push((0, 4, 5));
+    lake.expect(&expected).await;
+
+    lake.node.delete("t").await;
+    lake.expect(&expected).await;
+    lake.node.create("t", 1).await;
+    lake.node.write("t", 0, 10..16).await;
+    lake.set_mode("t", "raw").await;
+    expected.extend((0..6).map(|offset: u32| (0, offset.into(), 10 + offset)));
+    lake.expect(&expected).await;
+
+    for (line, status, kind) in [
+        ("GET /v1/namespaces/other", 404, "NoSuchNamespaceException"),
+        ("GET /v1/namespaces/topics/tables/none", 404, "NoSuchTableException"),
+        ("GET /v1/namespaces/topics/tables/..%2Ftopics%2Ft", 404, "NoSuchTableException"),
+        ("POST /v1/namespaces/topics/tables/t", 403, "ForbiddenException"),
+        ("DELETE /v1/namespaces/topics/tables/t", 403, "ForbiddenException"),
+    ] {
+        let (found, answer) = lake.ask(line, "", "").await;
+        assert_eq!((found, &answer["error"]["type"]), (status, &json!(kind)), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_ones() {
+    let [catalog, registry] = free_addresses();
+    let mut other = Node::start_with(&[&format!("ottla.registry.listener={registry}")]);
+    let url = format!("http://{registry}");
+    let client = RegistryClient::new(RegistryClientConfig::new(&url)).expect("valid");
+    let text = r#"{"type": "record", "name": "R", "fields": [{"name": "n", "type": "int"}]}"#;
+    let id = client.register("t-value", &Schema::new(SchemaType::Avro, text), false).await;
+    let id = id.expect("registered");
+    other.stop();
+
+    let lake = Lake::start(catalog, &[], &format!("schema.registry.url={url}"));
+    lake.node.create("t", 1).await;
+    let producer = Producer::new(ProducerConfig::new(&lake.node.address)).expect("valid");
+    // The datum is 3.
+    let values = [id, id + 1].map(|id| [&[0][..], &id.to_be_bytes(), &[6]].concat());
+    for value in values.clone() {
+        let delivery = producer.send(ProducerRecord::new("t", value)).await.expect("taken");
+        delivery.await.expect("written");
+    }
+    // The port tells when the writer asks, and answers nothing.
+    let silent = tokio::net::TcpListener::bind(&registry).await.expect("a free port");
+    lake.set_mode("t", "schema").await;
+    let asked = tokio::time::timeout(PATIENCE, silent.accept()).await;
+    drop((asked.expect("a request"), silent));
+    other.start_again();
+
+    let rows = lake.rows("t", "", 2).await;
+    assert_eq!(rows[0].2[0], Column::Int(3), "{rows:?}");
+    let [Column::Null, Column::Struct(error)] = &rows[1].2[..] else { panic!("{rows:?}") };
+    assert_eq!(error[1], Column::Bytes(values[1].clone()));
+}
+
+#[tokio::test]
+async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() {
+    let [catalog, open, login] = free_addresses();
+    let plain = format!("{MODULE}.plain.PlainLoginModule required");
+    let settings = [
+        // The brokers' own listener lets in no users, so the node counts as secured.
+        format!("listeners=PLAINTEXT://{open},SASL_PLAINTEXT://{login}"),
+        "inter.broker.listener.name=PLAINTEXT".to_owned(),
+        "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER".to_owned(),
+        format!(r#"plain.sasl.jaas.config={plain} user_ann="a" user_tables="t";"#),
+        format!(
+            "oauthbearer.sasl.jaas.config={MODULE}.oauthbearer.OAuthBearerLoginModule required;"
+        ),
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
+        "super.users=User:ANONYMOUS".to_owned(),
+    ];
+    let file = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
+         sasl.jaas.config={plain} username=\"tables\" password=\"t\";"
+    );
+    let mut lake = Lake::start(catalog, &settings, &file);
+    lake.node.address = open;
+    let allow = |user: &str, operation, topic: &str| Acl {
+        resource: ResourceType::Topic,
+        name: topic.into(),
+        pattern: PatternType::Literal,
+        principal: format!("User:{user}").into(),
+        host: "*".into(),
+        operation,
+        permission: AclPermission::Allow,
+    };
+    let acls = [
+        allow("tables", AclOperation::Read, "*"),
+        allow("ann", AclOperation::Read, "hers"),
+        allow("ann", AclOperation::Write, "other"),
+    ];
+    lake.node.admin().create_acls(&acls).await.expect("answered");
+    let basic = |pair: &str| authorization(pair).to_str().expect("ASCII").to_owned();
+    for topic in ["hers", "other"] {
+        lake.node.create(topic, 1).await;
+        lake.node.write(topic, 0, 0..1).await;
+        lake.set_mode(topic, "raw").await;
+    }
+    for topic in ["hers", "other"] {
+        lake.rows(topic, &basic("tables:t"), 1).await;
+    }
+    lake.node.delete("hers").await;
+
+    let form = "grant_type=client_credentials&client_id=ann&client_secret=";
+    let (_, granted) = lake.ask("POST /v1/oauth/tokens", "", &format!("{form}a")).await;
+    let granted = format!("Bearer {}", granted["access_token"].as_str().expect("a token"));
+    let module = LoginModule::parse("M required unsecuredLoginStringClaim_sub=\"ann\";");
+    let now_ms = lake.node.admin().cluster().now_ms();
+    let token = create_token(&module.expect("valid"), now_ms).expect("a token");
+    for login in [basic("ann:a"), granted, format!("Bearer {token}")] {
+        let (_, listed) = lake.ask(&format!("GET {TABLES}"), &login, "").await;
+        assert_eq!(listed, json!({"identifiers": [{"namespace": ["topics"], "name": "hers"}]}));
+        for (topic, status) in [("hers", 204), ("other", 404)] {
+            assert_eq!(lake.ask(&format!("HEAD {TABLES}/{topic}"), &login, "").await.0, status);
+        }
+    }
+    for login in ["", &basic("ann:b"), "Bearer none"] {
+        for path in ["/v1/config", TABLES, &format!("{TABLES}/hers")] {
+            assert_eq!(lake.ask(&format!("GET {path}"), login, "").await.0, 401, "{login} {path}");
+        }
+    }
+    let (status, refused) = lake.ask("POST /v1/oauth/tokens", "", &format!("{form}b")).await;
+    assert_eq!((status, &refused["error"]), (401, &json!("invalid_client")));
+}

@@ -1,0 +1,75 @@
+//! The text of [`JsonConverter::to_json`], without its tree for the values that rows mostly have.
+
+use std::fmt::{Display, Write as _};
+
+use super::JsonConverter;
+use crate::data::{Schema, SchemaType, Value};
+use crate::error::ConnectError;
+use crate::json::Json;
+
+/// First byte of the characters that Java holds as two, and that are written as escapes.
+const FOUR_BYTES: u8 = 0xf0;
+
+impl JsonConverter {
+    pub(super) fn write(
+        &self,
+        out: &mut String,
+        schema: Option<&Schema>,
+        value: &Value,
+    ) -> Result<(), ConnectError> {
+        match (schema.map(|schema| (schema.kind, schema)), value) {
+            (Some((SchemaType::Struct, schema)), Value::Struct(record))
+                if schema.takes(&record.schema) =>
+            {
+                out.push('{');
+                for (index, (field, value)) in record.fields().enumerate() {
+                    out.push_str(if index > 0 { "," } else { "" });
+                    write_text(out, &field.name);
+                    out.push(':');
+                    self.write(out, Some(&field.schema), value)?;
+                }
+                out.push('}');
+            }
+            (Some((SchemaType::String, _)), Value::String(text)) => write_text(out, text),
+            (Some((SchemaType::Int32, _)), Value::Int32(number)) => display(out, number),
+            (Some((SchemaType::Int64, _)), Value::Int64(number)) => display(out, number),
+            _ => display(out, self.to_json(schema, value)?),
+        }
+        Ok(())
+    }
+}
+
+fn write_text(out: &mut String, text: &str) {
+    let is_plain = |byte: u8| (b' '..FOUR_BYTES).contains(&byte) && byte != b'"' && byte != b'\\';
+    if text.bytes().all(is_plain) {
+        out.extend(["\"", text, "\""]);
+    } else {
+        display(out, Json::from(text));
+    }
+}
+
+fn display(out: &mut String, value: impl Display) {
+    // Writing to a string never fails.
+    let _ = write!(out, "{value}");
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::convert::Converter as _;
+
+    #[test]
+    fn text_is_that_of_the_tree() {
+        let given = r#"{"schema":{"type":"struct","fields":[{"type":"string","field":"é"},{"type":"string","field":"a\"b"},
+            {"type":"int32","field":"n"},{"type":"int64","optional":true,"default":7,"field":"d"},{"type":"string","field":"s"},
+            {"type":"struct","optional":true,"fields":[{"type":"double","field":"x"}],"field":"inner"}]},
+            "payload":{"é":"€\u007f","a\"b":"\\\n","n":-1,"d":null,"s":"😀","inner":{"x":1e30}}}"#;
+        let converter = JsonConverter::with_schemas();
+        let read = converter.to_value("", Some(&Bytes::from(given))).expect("a value");
+        let (schema, mut text) = (read.schema.as_deref(), String::new());
+        converter.write(&mut text, schema, &read.value).expect("written");
+        assert_eq!(text, converter.to_json(schema, &read.value).expect("a tree").to_string());
+    }
+}

@@ -1,0 +1,60 @@
+//! Places of the records on which a sink has failed, as the last lines of its trace. Pure.
+//!
+//! The console reads these lines, and links to the records.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+
+/// Partitions that a trace names at most.
+const PARTITIONS_MAX: usize = 50;
+
+/// Adds a line for each partition of these records, given as topic, partition and offset in the order of their offsets.
+/// The lines follow the last cause as frames do in Java, so all others stay as they are.
+pub fn at_records<'a>(
+    mut error: ConnectError,
+    records: impl IntoIterator<Item = (&'a str, i32, i64)>,
+) -> ConnectError {
+    let mut ranges: BTreeMap<(&str, i32), (i64, i64)> = BTreeMap::new();
+    for (topic, partition, offset) in records {
+        ranges.entry((topic, partition)).or_insert((offset, offset)).1 = offset;
+    }
+    let line = |((topic, partition), (first, last)): ((&str, i32), (i64, i64))| {
+        let offsets = match first == last {
+            true => format!("offset {first}"),
+            false => format!("offsets {first} to {last}"),
+        };
+        format!("\n\tat topic {topic}, partition {partition}, {offsets}")
+    };
+    let lines: Vec<String> = ranges.into_iter().take(PARTITIONS_MAX).map(line).collect();
+    append_to_last_cause(&mut error, &lines.concat());
+    error
+}
+
+/// Adds a line with the stage in which a record has failed, for the trace does not say whether a converter had the key, the
+/// value or a header. The lines of [`at_records`] follow it.
+pub fn in_stage(mut error: ConnectError, stage: &str, class: &str) -> ConnectError {
+    append_to_last_cause(&mut error, &format!("\n\tat stage {stage}, class {class}"));
+    error
+}
+
+fn append_to_last_cause(error: &mut ConnectError, text: &str) {
+    match &mut error.cause {
+        Some(cause) => append_to_last_cause(cause, text),
+        None => error.message.push_str(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_follow_the_trace_as_it_was() {
+        let error = ConnectError::connect("outer").caused_by(ConnectError::data("inner"));
+        let records = [("a", 1, 5), ("b", 0, 7), ("a", 1, 9)];
+        let places =
+            "\tat topic a, partition 1, offsets 5 to 9\n\tat topic b, partition 0, offset 7\n";
+        assert_eq!(at_records(error.clone(), records).trace(), error.trace() + places);
+    }
+}

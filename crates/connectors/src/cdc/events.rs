@@ -1,0 +1,211 @@
+//! Changes of a table's rows as Debezium's events. Pure.
+//!
+//! A row is the values of the table's [`EventColumn`]s, in their order and without masks: these are applied on the way out.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
+use ottla_connect_api::record::{ConnectRecord, Header};
+
+use super::config::CdcConfig;
+use super::envelope::{Operation, envelope_schema};
+use super::masks::Mask;
+
+/// A column that events have. One that the filters leave out is in keys alone, and stands behind all others.
+pub struct EventColumn {
+    pub name: String,
+    pub schema: Arc<Schema>,
+    /// Longest text that the column takes.
+    pub length: Option<usize>,
+    /// Mark of a value that the server did not send.
+    pub unsent: Option<Value>,
+}
+
+/// Schemas of a table's events.
+pub struct TableEvents {
+    pub schema: String,
+    pub name: String,
+    topic: String,
+    columns: Vec<(EventColumn, Option<Mask>)>,
+    key: Option<(Arc<Schema>, Vec<usize>)>,
+    value: Arc<Schema>,
+    envelope: Arc<Schema>,
+    has_tombstones: bool,
+    skips_unchanged: bool,
+}
+
+impl TableEvents {
+    /// Events of the table with this schema and name. `source` is the schema of their field of that name.
+    ///
+    /// # Errors
+    /// A column that has to be masked cannot be.
+    pub fn new(
+        config: &CdcConfig,
+        (schema, name): (&str, &str),
+        columns: Vec<EventColumn>,
+        key: &[String],
+        source: Arc<Schema>,
+    ) -> Result<TableEvents, ConnectError> {
+        let naming = &config.naming;
+        let topic = naming.topic(&[schema, name]);
+        let named = |part: &str| naming.schema(&format!("{topic}.{part}"));
+        let masked = |column| with_mask(config, &format!("{schema}.{name}"), column, key);
+        let columns: Vec<_> = columns.into_iter().map(masked).collect::<Result<_, _>>()?;
+        let field = |column: &EventColumn| {
+            Field::new(naming.field(&column.name), Arc::clone(&column.schema))
+        };
+        let place = |name: &String| columns.iter().position(|(column, _)| column.name == *name);
+        let places: Vec<usize> = key.iter().filter_map(place).collect();
+        let key = (!places.is_empty()).then(|| {
+            let fields = places.iter().map(|place| field(&columns[*place].0)).collect();
+            (Arc::new(Schema::structure(fields).named(&named("Key"))), places)
+        });
+        let shown = columns.iter().map(|(column, _)| column);
+        let shown = shown.filter(|column| config.filter.has_column(schema, name, &column.name));
+        let row = Schema::structure(shown.map(field).collect());
+        let value = Arc::new(Schema { optional: true, ..row.named(&named("Value")) });
+        Ok(TableEvents {
+            envelope: Arc::new(envelope_schema(&named("Envelope"), &value, source)),
+            schema: schema.to_owned(),
+            name: name.to_owned(),
+            topic,
+            columns,
+            key,
+            value,
+            has_tombstones: config.has_tombstones,
+            skips_unchanged: config.skips_unchanged,
+        })
+    }
+
+    /// Schema of the field `source`.
+    pub fn source_schema(&self) -> &Arc<Schema> {
+        &self.envelope.fields[2].schema
+    }
+
+    /// Key of a row, null for tables without one.
+    pub fn key(&self, row: &[Value]) -> SchemaAndValue {
+        let Some((schema, places)) = &self.key else { return SchemaAndValue::NULL };
+        // A key that is cut could be that of two rows.
+        let value = |place: &usize| match &self.columns[*place] {
+            (column, Some(mask @ Mask::Hash(_))) => mask.apply(&row[*place], column.length),
+            _ => row[*place].clone(),
+        };
+        let values = places.iter().map(value).collect();
+        let key = Struct { schema: Arc::clone(schema), values };
+        SchemaAndValue { schema: Some(Arc::clone(schema)), value: Value::Struct(key) }
+    }
+
+    /// Names of the columns in the key.
+    pub fn key_columns(&self) -> Vec<&str> {
+        let places = self.key.iter().flat_map(|(_, places)| places);
+        places.map(|place| self.columns[*place].0.name.as_str()).collect()
+    }
+
+    /// Records of a change: a deletion has its tombstone, and a row with another key is another row.
+    pub fn records(
+        &self,
+        operation: Operation,
+        before: Option<Vec<Value>>,
+        after: Option<Vec<Value>>,
+        source: Value,
+        now_ns: i64,
+    ) -> Vec<ConnectRecord> {
+        let deletion = |before: Vec<Value>, source| {
+            let event = self.event(Operation::Delete, Some(before), None, source, now_ns);
+            let tombstone = self.has_tombstones.then(|| ConnectRecord {
+                key: event.key.clone(),
+                ..ConnectRecord::new(&self.topic, SchemaAndValue::NULL)
+            });
+            std::iter::once(event).chain(tombstone).collect::<Vec<_>>()
+        };
+        match (before, after) {
+            (Some(before), Some(after)) if self.skips_unchanged && before == after => Vec::new(),
+            (Some(before), Some(after)) if !self.is_same_key(&before, &after) => {
+                let header = |name: &str, row: &[Value]| Header {
+                    key: format!("__debezium.{name}"),
+                    value: self.key(row),
+                };
+                let (old_key, new_key) = (header("oldkey", &before), header("newkey", &after));
+                let mut records = deletion(before, source.clone());
+                records.iter_mut().for_each(|record| record.headers.push(new_key.clone()));
+                let mut creation = self.event(Operation::Create, None, Some(after), source, now_ns);
+                creation.headers.push(old_key);
+                records.push(creation);
+                records
+            }
+            (Some(before), None) => deletion(before, source),
+            (before, after) => vec![self.event(operation, before, after, source, now_ns)],
+        }
+    }
+
+    fn is_same_key(&self, before: &[Value], after: &[Value]) -> bool {
+        let mut places = self.key.iter().flat_map(|(_, places)| places);
+        // Two hashes that are cut may be the same.
+        places.all(|place| before[*place] == after[*place]) || self.key(before) == self.key(after)
+    }
+
+    /// One event.
+    pub fn event(
+        &self,
+        operation: Operation,
+        before: Option<Vec<Value>>,
+        after: Option<Vec<Value>>,
+        source: Value,
+        now_ns: i64,
+    ) -> ConnectRecord {
+        let key = after.as_ref().or(before.as_ref()).map(|row| self.key(row));
+        let row = |row: Option<Vec<Value>>| {
+            row.map_or(Value::Null, |row| Value::Struct(self.masked(row)))
+        };
+        let values = vec![
+            row(before),
+            row(after),
+            source,
+            Value::Null,
+            Value::String(operation.letter().to_owned()),
+            Value::Int64(now_ns / 1_000_000),
+            Value::Int64(now_ns / 1000),
+            Value::Int64(now_ns),
+        ];
+        let value = Value::Struct(Struct { schema: Arc::clone(&self.envelope), values });
+        let value = SchemaAndValue { schema: Some(Arc::clone(&self.envelope)), value };
+        let mut record = ConnectRecord::new(&self.topic, value);
+        record.key = key.unwrap_or(SchemaAndValue::NULL);
+        record
+    }
+
+    /// A row as events show it.
+    pub fn masked(&self, mut values: Vec<Value>) -> Struct {
+        values.truncate(self.value.fields.len());
+        for (value, (column, mask)) in values.iter_mut().zip(&self.columns) {
+            let Some(mask) = mask else { continue };
+            // The mark of a value that was not sent tells nothing, and changed it would be taken for a value.
+            if matches!(mask, Mask::Stars(_)) || column.unsent.as_ref() != Some(&*value) {
+                *value = mask.apply(value, column.length);
+            }
+        }
+        Struct { schema: Arc::clone(&self.value), values }
+    }
+}
+
+/// A column with its mask, which its schema names.
+fn with_mask(
+    config: &CdcConfig,
+    table: &str,
+    mut column: EventColumn,
+    key: &[String],
+) -> Result<(EventColumn, Option<Mask>), ConnectError> {
+    let full = format!("{table}.{}", column.name);
+    let Some(mask) = config.masks.of(&full, &column.schema)? else { return Ok((column, None)) };
+    if matches!(mask, Mask::Stars(_)) && key.contains(&column.name) {
+        return Err(ConnectError::config(format!(
+            "column {full} is part of the key, which would be the same for all rows: use column.mask.hash.v2, \
+             or name other columns in message.key.columns"
+        )));
+    }
+    let schema = Arc::make_mut(&mut column.schema);
+    mask.describe(schema);
+    schema.default = schema.default.as_ref().map(|default| mask.apply(default, column.length));
+    Ok((column, Some(mask.clone())))
+}

@@ -1,0 +1,165 @@
+//! Tables and columns that are read, and columns that are keys. Pure.
+
+use fancy_regex::Regex;
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{Settings, invalid};
+
+use super::keys::KEY_COLUMNS;
+
+/// Regular expressions for whole names, in any case.
+pub struct Names {
+    items: Vec<String>,
+    regexes: Vec<Regex>,
+}
+
+impl Names {
+    /// Reads the value of a key.
+    ///
+    /// # Errors
+    /// An expression is invalid.
+    pub fn new(key: &str, list: &str) -> Result<Names, ConnectError> {
+        let regex = |item: &str| {
+            Regex::new(&format!("(?i)\\A(?:{item})\\z"))
+                .map_err(|error| ConnectError::config(invalid(key, item, &error.to_string())))
+        };
+        let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
+        let items: Vec<String> = items.map(str::to_owned).collect();
+        let regexes = items.iter().map(|item| regex(item)).collect::<Result<_, _>>()?;
+        Ok(Names { items, regexes })
+    }
+
+    /// True without any expression.
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// True if one of them matches.
+    pub fn has(&self, name: &str) -> bool {
+        self.regexes.iter().any(|regex| regex.is_match(name).unwrap_or(false))
+    }
+
+    /// Expressions that match none of these names.
+    pub fn idle(&self, names: &[String]) -> Vec<&str> {
+        let is_idle =
+            |regex: &Regex| !names.iter().any(|name| regex.is_match(name).unwrap_or(false));
+        let idle = self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_idle(regex));
+        idle.map(|(item, _)| item.as_str()).collect()
+    }
+}
+
+/// The keys `PART.include.list` and `PART.exclude.list`.
+pub struct Lists {
+    part: &'static str,
+    include: Names,
+    exclude: Names,
+}
+
+impl Lists {
+    /// Reads both keys.
+    ///
+    /// # Errors
+    /// An expression is invalid.
+    pub fn new(settings: &Settings, part: &'static str) -> Result<Lists, ConnectError> {
+        let names = |side: &str| {
+            let key = format!("{part}.{side}.list");
+            Names::new(&key, &settings.list(&key).join(","))
+        };
+        Ok(Lists { part, include: names("include")?, exclude: names("exclude")? })
+    }
+
+    /// True for a name that both let through.
+    pub fn has(&self, name: &str) -> bool {
+        (self.include.is_empty() || self.include.has(name)) && !self.exclude.has(name)
+    }
+
+    fn idle(&self, names: &[String]) -> Vec<String> {
+        let idle = self.include.idle(names).into_iter();
+        idle.map(|item| format!("{}.include.list={item}", self.part)).collect()
+    }
+}
+
+/// Tables and columns to read.
+pub struct Filter {
+    schemas: Lists,
+    tables: Lists,
+    columns: Lists,
+}
+
+impl Filter {
+    /// Reads the lists. `schemas` is the first word in the keys for them: `schema` or `database`.
+    ///
+    /// # Errors
+    /// An expression is invalid.
+    pub fn new(settings: &Settings, schemas: &'static str) -> Result<Filter, ConnectError> {
+        Ok(Filter {
+            schemas: Lists::new(settings, schemas)?,
+            tables: Lists::new(settings, "table")?,
+            columns: Lists::new(settings, "column")?,
+        })
+    }
+
+    /// True for a schema whose tables may be read.
+    pub fn has_schema(&self, schema: &str) -> bool {
+        self.schemas.has(schema)
+    }
+
+    /// True for a table that is read.
+    pub fn has_table(&self, schema: &str, table: &str) -> bool {
+        self.has_schema(schema) && self.tables.has(&format!("{schema}.{table}"))
+    }
+
+    /// True for a column that is read.
+    pub fn has_column(&self, schema: &str, table: &str, column: &str) -> bool {
+        self.columns.has(&format!("{schema}.{table}.{column}"))
+    }
+
+    /// Settings that name tables or schemas to read, of which there are none among these schemas and names.
+    pub fn idle<'a>(&self, all: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
+        let names = all.map(|(schema, table)| (schema.to_owned(), format!("{schema}.{table}")));
+        let (schemas, tables): (Vec<String>, Vec<String>) = names.unzip();
+        [self.schemas.idle(&schemas), self.tables.idle(&tables)].concat()
+    }
+}
+
+/// Columns that are the keys of tables in place of their own: `message.key.columns`.
+#[derive(Default)]
+pub struct KeyColumns(Vec<Names>);
+
+impl KeyColumns {
+    /// Reads `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where tables are regular expressions.
+    ///
+    /// # Errors
+    /// The text has another form.
+    pub fn new(text: &str) -> Result<KeyColumns, ConnectError> {
+        let refused = || {
+            let reason = "it has the form SCHEMA.TABLE:COLUMN,COLUMN;SCHEMA.TABLE:COLUMN";
+            ConnectError::config(invalid(KEY_COLUMNS, text, reason))
+        };
+        let mut names = Vec::new();
+        for part in text.split(';').map(str::trim).filter(|part| !part.is_empty()) {
+            let (tables, columns) = part.rsplit_once(':').ok_or_else(refused)?;
+            for column in columns.split(',').map(str::trim) {
+                if tables.trim().is_empty() || column.is_empty() {
+                    return Err(refused());
+                }
+                names.push(Names::new(KEY_COLUMNS, &format!("(?:{})\\.{column}", tables.trim()))?);
+            }
+        }
+        Ok(KeyColumns(names))
+    }
+
+    /// Key of a table with these columns; `None` if it keeps its own.
+    pub fn of<'a>(
+        &self,
+        schema: &str,
+        table: &str,
+        columns: impl Iterator<Item = &'a str>,
+    ) -> Option<Vec<String>> {
+        let is_key = |column: &&str| {
+            let full = format!("{schema}.{table}.{column}");
+            self.0.iter().any(|names| names.has(&full))
+        };
+        let key: Vec<String> = columns.filter(is_key).map(str::to_owned).collect();
+        (!key.is_empty()).then_some(key)
+    }
+}

@@ -1,0 +1,214 @@
+//! The state machine of incremental snapshots: signals, chunks and changes go in, rows and progress come out. Pure.
+
+use std::sync::Arc;
+
+use super::chunk::{Cell, Change, Chunk, Closing, Row};
+use super::progress::{Progress, Range, Request};
+use crate::cdc::signals::{Action, Execute, Pattern, Signal};
+
+/// Size of the list of tables, which has to fit into the record of an offset.
+const LIST_BYTES_MAX: usize = 512 * 1024;
+
+/// Incremental snapshots of one connector.
+pub struct Snapshots<C, E> {
+    /// Name in the log.
+    connector: String,
+    progress: Progress,
+    /// Text of the list of tables, once it was asked for.
+    list: Option<Arc<str>>,
+    /// Chunk of the first table, and what closes its window; `None` once it is closed.
+    window: Option<(Chunk<C, E>, Option<Closing>)>,
+}
+
+impl<C: Cell, E> Snapshots<C, E> {
+    /// Snapshots that go on where an offset has left them.
+    pub fn new(connector: &str, progress: Progress) -> Self {
+        Snapshots { connector: connector.to_owned(), progress, list: None, window: None }
+    }
+
+    /// Progress behind the last signal or row.
+    pub fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    /// Text of the list of tables, the same value until that changes; `None` while there are none.
+    pub fn list(&mut self) -> Option<&Arc<str>> {
+        if self.progress.tables.is_empty() {
+            return None;
+        }
+        Some(self.list.get_or_insert_with(|| self.progress.list().into()))
+    }
+
+    /// Carries out a signal, or says in the log why not. `tables` are those that the connector reads.
+    pub fn apply(&mut self, signal: Signal, tables: &[String]) {
+        let Signal { id, action, topic_offset } = signal;
+        self.progress.topic_offset = topic_offset.or(self.progress.topic_offset);
+        let outcome = action.and_then(|action| match action {
+            Action::Execute(execute) => self.execute(&id, &execute, tables),
+            Action::Stop(patterns) => self.stop(&patterns),
+            Action::Pause => self.pause(true),
+            Action::Resume => self.pause(false),
+            Action::Log(message) => Ok(message),
+        });
+        let (connector, signal) = (self.connector.as_str(), id.as_str());
+        match outcome {
+            Ok(message) => tracing::info!(connector, signal, "{message}"),
+            Err(reason) => tracing::warn!(connector, signal, "signal passed over: {reason}"),
+        }
+    }
+
+    /// Table whose next chunk is to be read now, with its range if it is begun.
+    pub fn wanted(&self) -> Option<(&Request, Option<&Range>)> {
+        let is_due = self.window.is_none() && !self.progress.is_paused;
+        let request = self.progress.tables.front().filter(|_| is_due)?;
+        Some((request, self.progress.range.as_ref()))
+    }
+
+    /// Takes the chunk that was [wanted](Self::wanted). The stream must not have moved since it was read.
+    pub fn hold(&mut self, chunk: Chunk<C, E>, closing: Closing) {
+        self.window = Some((chunk, Some(closing)));
+    }
+
+    /// Ends the first table: all of it was read, or the rest cannot be for this reason.
+    pub fn end_table(&mut self, failure: Option<&str>) {
+        let Some(request) = self.progress.tables.pop_front() else { return };
+        self.begin_first_table();
+        let (connector, table) = (self.connector.as_str(), request.table.as_str());
+        let signal = request.signal.as_deref().unwrap_or_default();
+        match failure {
+            None => tracing::info!(connector, signal, table, "incremental snapshot is complete"),
+            Some(reason) => {
+                tracing::error!(
+                    connector,
+                    signal,
+                    table,
+                    "incremental snapshot given up: {reason}"
+                );
+            }
+        }
+    }
+
+    /// True while there is a chunk of this table.
+    pub fn holds(&self, schema: &str, table: &str) -> bool {
+        let first = self.progress.tables.front().filter(|_| self.window.is_some());
+        first.and_then(|first| first.table.strip_prefix(schema)?.strip_prefix('.')) == Some(table)
+    }
+
+    /// Takes note of a change in the stream.
+    pub fn follow(&mut self, change: &Change<'_, C>) {
+        if self.holds(change.schema, change.table)
+            && let Some((chunk, _)) = &mut self.window
+            && !chunk.follow(change)
+        {
+            self.window = None;
+        }
+    }
+
+    /// Takes note of a mark or place that the stream has reached.
+    pub fn reach(&mut self, reached: &Closing) {
+        let Some((_, closing)) = &mut self.window else { return };
+        closing.take_if(|closing| match (&*closing, reached) {
+            (Closing::Place(place), Closing::Place(reached)) => place <= reached,
+            (closing, reached) => closing == reached,
+        });
+    }
+
+    /// True while a chunk waits for the stream.
+    pub fn is_waiting(&self) -> bool {
+        matches!(self.window, Some((_, Some(_))))
+    }
+
+    /// True if the window is closed, and its rows are to be taken.
+    pub fn is_closed(&self) -> bool {
+        matches!(self.window, Some((_, None)))
+    }
+
+    /// Takes a row of a closed window; the progress is behind it then. All rows are taken before the stream goes on.
+    pub fn next_row(&mut self) -> Option<Row<C, E>> {
+        let Some((chunk, None)) = &mut self.window else { return None };
+        while let Some((key, row)) = chunk.take() {
+            self.progress.range = Some(Range { last: Some(key), ..chunk.range.clone() });
+            if row.is_some() {
+                return row;
+            }
+        }
+        match chunk.is_last {
+            true => self.end_table(None),
+            false => self.window = None,
+        }
+        None
+    }
+
+    /// Forgets the chunk, which is read again.
+    pub fn interrupt(&mut self) {
+        self.window = None;
+    }
+
+    fn execute(&mut self, id: &str, execute: &Execute, all: &[String]) -> Result<String, String> {
+        let mut bytes = self.list().map_or(0, |list| list.len());
+        let mut requests = execute.requests(id, all)?;
+        let names: Vec<&str> = requests.iter().map(|request| request.table.as_str()).collect();
+        let mut message = format!("incremental snapshot requested of {}", names.join(", "));
+        let idle =
+            execute.tables.iter().filter(|pattern| !all.iter().any(|name| pattern.has(name)));
+        for pattern in idle {
+            message.push_str(&format!("; no table that the connector reads matches {pattern}"));
+        }
+        // A table that is begun has rows behind it, which the signal asks for again.
+        let begun = usize::from(self.progress.range.is_some() || self.window.is_some());
+        requests.retain(|new| {
+            !self.progress.tables.iter().skip(begun).any(|known| {
+                (&known.table, &known.filter, &known.surrogate_key)
+                    == (&new.table, &new.filter, &new.surrogate_key)
+            })
+        });
+        for request in &requests {
+            bytes += request.to_json().to_string().len() + 1;
+            if bytes > LIST_BYTES_MAX {
+                return Err(format!(
+                    "the list of tables that wait would take more than {LIST_BYTES_MAX} bytes of the offset; \
+                     ask for fewer at once"
+                ));
+            }
+        }
+        self.progress.tables.extend(requests);
+        self.list = None;
+        Ok(message)
+    }
+
+    fn stop(&mut self, patterns: &[Pattern]) -> Result<String, String> {
+        let is_stopped = |request: &Request| {
+            patterns.is_empty() || patterns.iter().any(|pattern| pattern.has(&request.table))
+        };
+        let tables = &mut self.progress.tables;
+        let stopped = tables.iter().filter(|request| is_stopped(request));
+        let names: Vec<String> = stopped.map(|request| request.table.clone()).collect();
+        if names.is_empty() {
+            return Err("no incremental snapshot that it would stop is running".to_owned());
+        }
+        let has_first = tables.front().is_some_and(is_stopped);
+        tables.retain(|request| !is_stopped(request));
+        self.list = None;
+        if has_first {
+            self.begin_first_table();
+        }
+        Ok(format!("incremental snapshot stopped of {}", names.join(", ")))
+    }
+
+    fn pause(&mut self, is_paused: bool) -> Result<String, String> {
+        if self.progress.tables.is_empty() {
+            return Err("no incremental snapshot is running".to_owned());
+        }
+        self.progress.is_paused = is_paused;
+        if is_paused {
+            self.window = None;
+        }
+        Ok(format!("incremental snapshot {}", if is_paused { "paused" } else { "resumed" }))
+    }
+
+    /// Forgets the table that was the first one.
+    fn begin_first_table(&mut self) {
+        (self.list, self.window, self.progress.range) = (None, None, None);
+        self.progress.is_paused &= !self.progress.tables.is_empty();
+    }
+}

@@ -1,0 +1,288 @@
+//! The part of a reader that takes signals, has chunks read, and adds the progress to offsets.
+//!
+//! A reader tells it of each change. Between two transactions it calls `work` if that is due, and takes the rows that are ready.
+
+use std::future::pending;
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::json::Json;
+use tokio::time::{Instant, sleep_until};
+
+use super::config::SignalConfig;
+use super::lists::Lists;
+use super::reading::{self, CLOSE, Database, Failure, OPEN};
+use super::signal::Signal;
+use super::topic::Topic;
+use crate::cdc::config::CdcConfig;
+use crate::cdc::incremental::{Cell, Change, Closing, Progress, Row, Snapshots, TABLES};
+
+/// Member of an offset with the topic that its place among the signals is in.
+const TOPIC: &str = "incremental_snapshot_signal_topic";
+/// First pause before a chunk is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// First wait for a window to close.
+const WINDOW_PATIENCE: Duration = Duration::from_secs(30);
+/// Failures in a row that double both.
+const DOUBLINGS_MAX: u32 = 8;
+
+/// Signals and incremental snapshots of a source with cells `C`, whose events `E` makes.
+pub struct Signals<C, E> {
+    connector: String,
+    config: SignalConfig,
+    snapshots: Snapshots<C, E>,
+    lists: Lists,
+    topic: Option<Topic>,
+    /// Signal from the topic that is not carried out yet.
+    arrived: Option<Signal>,
+    /// No offset has the progress.
+    is_unsaved: bool,
+    failures: u32,
+    /// Earliest time of the next chunk.
+    retry_at: Instant,
+    /// Time at which an open window is given up.
+    give_up_at: Instant,
+}
+
+impl<C: Cell, E: Send + Sync> Signals<C, E> {
+    /// Goes on where the connector's offset has left off.
+    ///
+    /// # Errors
+    /// The settings of the topic's consumer are invalid.
+    pub fn start(config: &CdcConfig, offset: Option<&Json>) -> Result<Self, ConnectError> {
+        let (connector, config) = (config.name.clone(), config.signals.clone());
+        config.unused.iter().for_each(|warning| tracing::warn!(connector, "{warning}"));
+        let mut progress = offset.map(Progress::from_offset).unwrap_or_default();
+        let topic = offset.and_then(|offset| offset.get(TOPIC)?.as_str());
+        if topic.is_some_and(|topic| topic != config.topic) {
+            progress.topic_offset = None;
+        }
+        if !config.is_enabled() && !progress.tables.is_empty() {
+            tracing::warn!(connector, "incremental snapshot stopped: signals are turned off");
+            progress = Progress { topic_offset: progress.topic_offset, ..Progress::default() };
+        }
+        let start = |settings| {
+            Topic::start(
+                settings,
+                (config.topic.as_str(), connector.as_str()),
+                progress.topic_offset,
+            )
+        };
+        let topic = config.consumer.as_ref().map(start).transpose()?;
+        Ok(Signals {
+            snapshots: Snapshots::new(&connector, progress),
+            connector,
+            config,
+            lists: Lists::default(),
+            topic,
+            arrived: None,
+            is_unsaved: false,
+            failures: 0,
+            retry_at: Instant::now(),
+            give_up_at: Instant::now(),
+        })
+    }
+
+    /// Lists for the task, which writes offsets out.
+    pub fn lists(&self) -> Lists {
+        self.lists.clone()
+    }
+
+    /// True while rows of this table wait for the stream.
+    pub fn holds(&self, schema: &str, table: &str) -> bool {
+        self.snapshots.holds(schema, table)
+    }
+
+    /// Has those rows read again: their table was changed, or their mark may be lost with a connection.
+    pub fn interrupt(&mut self) {
+        self.snapshots.interrupt();
+    }
+
+    /// Takes a new row of the signalling table, before any offset is behind it. Its first columns are identifier, type and data.
+    ///
+    /// # Errors
+    /// The tables could not be listed, and the row has to come again.
+    pub async fn inserted(
+        &mut self,
+        database: &mut dyn Database<C, E>,
+        row: &[C],
+    ) -> Result<(), ConnectError> {
+        let [id, kind, data] = [0, 1, 2].map(|place| text(row, place));
+        if kind == CLOSE {
+            self.reach_mark(&id, "-close");
+        } else if kind != OPEN && self.config.reads_table {
+            let signal = Signal::of_row(&id, &kind, &data);
+            let tables = self.tables(database, signal.needs_tables()).await?;
+            self.snapshots.apply(signal, &tables);
+            self.is_unsaved = true;
+        }
+        Ok(())
+    }
+
+    /// Takes a row that was deleted from the signalling table.
+    pub fn deleted(&mut self, row: &[C]) {
+        if self.config.deletes_marks {
+            self.reach_mark(&text(row, 0), "-open");
+        }
+    }
+
+    /// Takes a change of any table.
+    pub fn follow(&mut self, change: &Change<'_, C>) {
+        self.snapshots.follow(change);
+    }
+
+    /// Takes the place before which the stream has brought all transactions.
+    pub fn reach(&mut self, place: u64) {
+        self.snapshots.reach(&Closing::Place(place));
+    }
+
+    /// True if there is [work](Self::work), or there are [rows](Self::next_row).
+    pub fn is_due(&mut self) -> bool {
+        if self.arrived.is_none() {
+            self.arrived = self.topic.as_mut().and_then(|topic| topic.signals.try_recv().ok());
+        }
+        self.arrived.is_some()
+            || self.snapshots.is_closed()
+            || self.next_time().is_some_and(|time| time <= Instant::now())
+    }
+
+    /// Waits until something [is due](Self::is_due) without the stream. May be dropped while it waits.
+    pub async fn due(&mut self) {
+        if self.is_due() {
+            return;
+        }
+        let time = self.next_time();
+        let arrival = async {
+            match &mut self.topic {
+                Some(topic) => topic.signals.recv().await,
+                None => None,
+            }
+        };
+        let timer = async {
+            match time {
+                Some(time) => sleep_until(time).await,
+                None => pending().await,
+            }
+        };
+        self.arrived = tokio::select! {
+            Some(signal) = arrival => Some(signal),
+            () = timer => None,
+        };
+    }
+
+    /// Carries out a signal from the topic, or reads the next chunk.
+    ///
+    /// # Errors
+    /// The connection is of no more use.
+    pub async fn work(&mut self, database: &mut dyn Database<C, E>) -> Result<(), ConnectError> {
+        if let Some(needs_tables) = self.arrived.as_ref().map(Signal::needs_tables) {
+            let tables = self.tables(database, needs_tables).await?;
+            if let Some(signal) = self.arrived.take() {
+                self.snapshots.apply(signal, &tables);
+                self.is_unsaved = true;
+            }
+            return Ok(());
+        }
+        if self.next_time().is_none_or(|time| time > Instant::now()) {
+            return Ok(());
+        }
+        let Some((request, range)) = self.snapshots.wanted() else {
+            self.snapshots.interrupt();
+            self.retry_later(
+                "its window has not closed: the connector is far behind the database, or changes of \
+                 signal.data.collection do not reach it",
+            );
+            return Ok(());
+        };
+        let (request, range) = (request.clone(), range.cloned());
+        match reading::in_window(database, &self.config, (&request, range.as_ref())).await {
+            Ok(Some((chunk, closing))) => {
+                self.give_up_at = Instant::now() + WINDOW_PATIENCE * 2_u32.pow(self.failures);
+                self.snapshots.hold(chunk, closing);
+            }
+            Ok(None) => self.end_table(None),
+            Err(Failure::Refused(reason)) => self.end_table(Some(&reason)),
+            Err(Failure::Later(reason)) => self.retry_later(&reason),
+            Err(Failure::Lost(error)) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Takes a row whose event is due; offsets are behind it from then on. All of them are taken before the stream goes on.
+    pub fn next_row(&mut self) -> Option<Row<C, E>> {
+        if self.snapshots.is_closed() {
+            (self.is_unsaved, self.failures) = (true, 0);
+        }
+        self.snapshots.next_row()
+    }
+
+    /// Says in the log that a row has no event. To fail the task would fail it again at each start.
+    pub fn leave_out(&self, error: &ConnectError) {
+        tracing::error!(connector = self.connector, %error, "row left out of an incremental snapshot");
+    }
+
+    /// True if there is progress that no offset has. In a quiet database no record would bring it.
+    pub fn is_unsaved(&self) -> bool {
+        self.is_unsaved
+    }
+
+    /// Adds the progress to an offset that is on its way to the task, in the short form of [`Lists`].
+    pub fn stamp(&mut self, mut offset: Json) -> Json {
+        self.is_unsaved = false;
+        let Json::Object(members) = &mut offset else { return offset };
+        if let Some(list) = self.snapshots.list() {
+            members.push((TABLES.to_owned(), self.lists.number(list).into()));
+        }
+        let progress = self.snapshots.progress();
+        progress.write(members);
+        if progress.topic_offset.is_some() {
+            members.push((TOPIC.to_owned(), self.config.topic.as_str().into()));
+        }
+        offset
+    }
+
+    /// Names of the tables that a signal can ask for.
+    async fn tables(
+        &mut self,
+        database: &mut dyn Database<C, E>,
+        are_needed: bool,
+    ) -> Result<Vec<String>, ConnectError> {
+        let mut tables = if are_needed { database.tables().await? } else { Vec::new() };
+        tables.retain(|(schema, name)| !self.config.is_table(schema, name));
+        Ok(tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect())
+    }
+
+    fn reach_mark(&mut self, id: &str, end: &str) {
+        if let Some(window) = id.strip_suffix(end) {
+            self.snapshots.reach(&Closing::Mark(window.to_owned()));
+        }
+    }
+
+    fn next_time(&self) -> Option<Instant> {
+        match self.snapshots.is_waiting() {
+            true => Some(self.give_up_at),
+            false => self.snapshots.wanted().map(|_| self.retry_at),
+        }
+    }
+
+    fn end_table(&mut self, failure: Option<&str>) {
+        self.snapshots.end_table(failure);
+        (self.is_unsaved, self.failures) = (true, 0);
+    }
+
+    fn retry_later(&mut self, reason: &str) {
+        let table = self.snapshots.progress().tables.front().map(|first| first.table.as_str());
+        tracing::warn!(
+            connector = self.connector,
+            table,
+            "a chunk of an incremental snapshot will be read again: {reason}"
+        );
+        self.retry_at = Instant::now() + RETRY_PAUSE * 2_u32.pow(self.failures);
+        self.failures = (self.failures + 1).min(DOUBLINGS_MAX);
+    }
+}
+
+/// Text in a column of the signalling table, without the blanks that fill a `char`.
+fn text<C: Cell>(row: &[C], place: usize) -> String {
+    row.get(place).and_then(Cell::identity).unwrap_or_default().trim().to_owned()
+}

@@ -1,0 +1,65 @@
+//! Lists of tables, by number. A list may be long and thousands of records are on their way, so their offsets have its number,
+//! and only an offset that is committed has its text.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_api::json::Json;
+use parking_lot::Mutex;
+
+use crate::cdc::incremental::TABLES;
+
+/// Lists in the offsets that are on their way, shared by a reader and its task.
+#[derive(Clone, Default)]
+pub struct Lists(Arc<Mutex<BTreeMap<i64, Arc<str>>>>);
+
+impl Lists {
+    /// Number of the list, which is the newest one.
+    pub(super) fn number(&self, list: &Arc<str>) -> i64 {
+        let mut lists = self.0.lock();
+        let number = match lists.last_key_value() {
+            Some((number, last)) if Arc::ptr_eq(last, list) => return *number,
+            Some((number, _)) => number + 1,
+            None => 0,
+        };
+        lists.insert(number, Arc::clone(list));
+        number
+    }
+
+    /// An offset as it is committed.
+    pub fn written_out(&self, mut offset: Json) -> Json {
+        if let Json::Object(members) = &mut offset
+            && let Some((_, value)) = members.iter_mut().find(|(name, _)| name == TABLES)
+            && let Some(list) =
+                value.as_i64().and_then(|number| self.0.lock().get(&number).cloned())
+        {
+            *value = Json::from(&*list);
+        }
+        offset
+    }
+
+    /// Forgets the lists before that of an offset whose record the brokers have.
+    pub fn acknowledged(&self, offset: &Json) {
+        if let Some(number) = offset.get(TABLES).and_then(Json::as_i64) {
+            self.0.lock().retain(|known, _| *known >= number);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_are_kept_until_a_later_one_is_acknowledged() {
+        let lists = Lists::default();
+        let (first, second): (Arc<str>, Arc<str>) = ("[1]".into(), "[2]".into());
+        let offsets = [&first, &first, &second]
+            .map(|list| Json::object([(TABLES, Json::Integer(lists.number(list)))]));
+        lists.acknowledged(&offsets[0]);
+        assert_eq!(lists.written_out(offsets[1].clone()).get(TABLES), Some(&Json::from("[1]")));
+        lists.acknowledged(&offsets[2]);
+        assert_eq!(lists.written_out(offsets[2].clone()).get(TABLES), Some(&Json::from("[2]")));
+        assert_eq!(lists.0.lock().len(), 1);
+    }
+}

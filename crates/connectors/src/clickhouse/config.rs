@@ -1,0 +1,212 @@
+//! Pure. Settings of the sink, with the names and defaults of ClickHouse's own.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{
+    ConfigDef, ConfigKey, ConfigType, Properties, Settings, checks, invalid,
+};
+
+use crate::keys::{flag, given, is, mistake, number, refused, required, text};
+
+/// Key that no table lists: answers about a configuration would show a password in it.
+pub const CONNECTION_PROPERTIES: &str = "jdbcConnectionProperties";
+
+pub fn definition() -> ConfigDef {
+    ConfigDef::new([
+        required("hostname", "Host of the server."),
+        number("port", "Port of its HTTP interface: usually 8443 with TLS, 8123 without.")
+            .or("8443"),
+        ConfigKey::new(
+            "ssl",
+            ConfigType::Boolean,
+            "Encrypt the connection; without this key, on the ports 8443 and 443.",
+        )
+        .or_null(),
+        text("username", "User of the server.").or("default"),
+        text("password", "Password of the user.").or(""),
+        text("database", "Database with the tables.").or("default").check(checks::non_empty),
+        text(
+            "topic2TableMap",
+            "Tables that have other names than their topics: TOPIC=TABLE,TOPIC=TABLE.",
+        ),
+        flag(
+            "enableDbTopicSplit",
+            "Read the name of a topic with one dbTopicSplitChar as database and table.",
+        ),
+        text("dbTopicSplitChar", "Text between database and table in the name of a topic."),
+        flag(
+            "suppressTableExistenceException",
+            "Skip the records for a table that does not exist, in place of waiting for it.",
+        ),
+        text(
+            "clickhouseSettings",
+            "Settings of the server for each insert: NAME=VALUE,NAME=VALUE.",
+        ),
+        text("insertFormat", "Format of values that are texts: json, csv or tsv.")
+            .or("json")
+            .check(|name, value| {
+                checks::one_of_any_case(name, value, &["json", "csv", "tsv", "none"])
+            }),
+        flag(
+            "bypassSchemaValidation",
+            "Write a struct that has no value for a column without null and without a default.",
+        ),
+        flag(
+            "ignorePartitionsWhenBatching",
+            "Write the records of all partitions of a topic in one insert.",
+        ),
+        number("timeoutSeconds", "Longest wait for the answer to a query.")
+            .or("30")
+            .check(checks::at_least_one),
+        number("clickhouseClientInsertTimeoutMs", "Longest wait for the answer to an insert.")
+            .or("240000")
+            .check(checks::at_least_one),
+        refused!(
+            "exactlyOnce",
+            "no state is kept in KeeperMap, so records since the last commit come twice after a crash"
+        ),
+        refused!(
+            "auto.evolve",
+            "columns are not added; those that you add are used from the next batch on"
+        ),
+        refused!(
+            "debeziumCDCEnabled",
+            "use the transform ExtractNewRecordState with delete.tombstone.handling.mode=rewrite"
+        ),
+        refused!(
+            "dateTimeFormats",
+            "the server reads the usual forms of times, and the transform TimestampConverter the others"
+        ),
+        refused!("proxyHost", "proxies are not served"),
+        refused!("ssl_socket_sni", "the name for TLS is hostname"),
+    ])
+}
+
+/// Database and name of a table.
+pub type Table = (String, String);
+
+/// Settings of a task.
+pub struct SinkConfig {
+    pub settings: Settings,
+    pub is_encrypted: bool,
+    pub verifies_server: bool,
+    /// File with trusted certificates in PEM.
+    pub root_certificates: Option<String>,
+    pub server_settings: BTreeMap<String, String>,
+    tables: BTreeMap<String, String>,
+}
+
+impl SinkConfig {
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// One is invalid or not served.
+    pub fn new(properties: &Properties) -> Result<SinkConfig, ConnectError> {
+        let settings = definition().parse(properties)?;
+        let has_secure_port = matches!(settings.number("port"), Some(443 | 8443));
+        let mut config = SinkConfig {
+            is_encrypted: settings.flag("ssl")
+                || has_secure_port && !properties.contains_key("ssl"),
+            verifies_server: true,
+            root_certificates: None,
+            server_settings: pairs(&settings, "clickhouseSettings")?,
+            tables: pairs(&settings, "topic2TableMap")?,
+            settings,
+        };
+        let waits = config.server_settings.get("wait_for_async_insert");
+        if waits.is_some_and(|waits| waits == "0" || waits.eq_ignore_ascii_case("false")) {
+            let reason = "With wait_for_async_insert=0 records would be lost unnoticed";
+            return Err(mistake("clickhouseSettings", reason));
+        }
+        config.read_connection(
+            properties.get(CONNECTION_PROPERTIES).map_or("", |text| text.trim()),
+        )?;
+        Ok(config)
+    }
+
+    fn read_connection(&mut self, text: &str) -> Result<(), ConnectError> {
+        for pair in text.split(['?', '&']).filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').unwrap_or_default();
+            match (name, value.to_ascii_lowercase().as_str()) {
+                ("ssl", "true") => self.is_encrypted = true,
+                ("ssl", "false") | ("sslmode", "strict") => {}
+                ("sslmode", "none") => self.verifies_server = false,
+                ("sslrootcert", _) => self.root_certificates = Some(value.to_owned()),
+                _ => {
+                    return Err(mistake(
+                        CONNECTION_PROPERTIES,
+                        "Only ssl, sslmode and sslrootcert are served",
+                    ));
+                }
+            }
+        }
+        match self.root_certificates.is_some() && !self.is_encrypted {
+            true => Err(mistake(CONNECTION_PROPERTIES, "sslrootcert needs ssl=true")),
+            false => Ok(()),
+        }
+    }
+
+    /// The table for a topic.
+    pub fn table(&self, topic: &str) -> Table {
+        let separator = given(&self.settings, "dbTopicSplitChar");
+        let separator = separator.filter(|_| self.settings.flag("enableDbTopicSplit"));
+        let split =
+            separator.and_then(|at| topic.split_once(at).filter(|parts| !parts.1.contains(at)));
+        let (database, name) =
+            split.unwrap_or((self.settings.text("database").unwrap_or_default(), topic));
+        (database.to_owned(), self.tables.get(name).map_or(name, String::as_str).replace('`', ""))
+    }
+
+    /// The server's name for the format of values that are texts.
+    pub fn text_format(&self) -> &'static str {
+        let mut formats = ["CSV", "TSV"].into_iter();
+        formats
+            .find(|format| is(&self.settings, "insertFormat", format))
+            .unwrap_or(super::rows::JSON)
+    }
+}
+
+/// Reads `NAME=VALUE,NAME=VALUE`.
+fn pairs(settings: &Settings, key: &str) -> Result<BTreeMap<String, String>, ConnectError> {
+    let items = settings.text(key).unwrap_or_default().split(',');
+    let pairs =
+        items.filter(|item| !item.trim().is_empty()).map(|item| match item.split_once('=') {
+            Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
+            None => Err(ConnectError::config(invalid(key, item, "Expected NAME=VALUE"))),
+        });
+    pairs.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(lines: &str) -> Result<SinkConfig, ConnectError> {
+        let pairs = lines.split(' ').chain(["hostname=h"]).filter_map(|line| line.split_once('='));
+        SinkConfig::new(&pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+    }
+
+    #[test]
+    fn topics_name_tables_and_ports_imply_tls() {
+        let split = config("enableDbTopicSplit=true dbTopicSplitChar=. topic2TableMap=b=`c`");
+        let tables = ["a.b", "b", "a.b.c"].map(|topic| split.as_ref().expect("valid").table(topic));
+        let names = tables.map(|(database, table)| format!("{database}/{table}"));
+        assert_eq!(names, ["a/c", "default/c", "default/a.b.c"]);
+        let lines = ["", "ssl=false", "port=8123", "port=1 jdbcConnectionProperties=?ssl=true"];
+        let encrypted = lines.map(|lines| config(lines).expect(lines).is_encrypted);
+        assert_eq!(encrypted, [true, false, false, true]);
+    }
+
+    #[test]
+    fn promises_that_are_not_kept_are_refused() {
+        for (line, reason) in [
+            ("exactlyOnce=true", "twice"),
+            ("clickhouseSettings=async_insert=1,wait_for_async_insert=0", "lost"),
+            ("jdbcConnectionProperties=?password=xyzzy", "sslmode"),
+        ] {
+            let message = config(line).err().expect(line).message;
+            assert!(message.contains(reason) && !message.contains("xyzzy"), "{message}");
+        }
+    }
+}

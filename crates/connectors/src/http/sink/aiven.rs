@@ -1,0 +1,181 @@
+//! Aiven's `HttpSinkConnector`: its keys, and the settings of the task that they stand for.
+
+use std::time::Duration;
+
+use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Properties, Settings, checks};
+use ottla_connect_api::convert::JsonConverter;
+use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap};
+use ottla_http_client::{HttpClient, Method};
+
+use super::api::{Api, Grant, Tokens};
+use super::config::{OnError, SinkConfig, common_keys};
+use super::requests::{BodyFormat, Format, Frame, OnNull};
+use super::task::HttpTask;
+use crate::http::text::{StatusCodes, header_value, headers, url_rule};
+use crate::keys::{self, flag, given, is, mistake, needed, number, refused, required, text};
+use crate::outbound::{TlsKeys, client_tls};
+
+const TLS: TlsKeys = TlsKeys("http.ssl.");
+const RENEW_ON: &str = "oauth2.token.renew.on.status.codes";
+
+/// Aiven's `HttpSinkConnector`: a POST request for each record or batch.
+pub struct AivenHttpSink;
+
+impl Connector for AivenHttpSink {
+    fn class(&self) -> &'static str {
+        "io.aiven.kafka.connect.http.HttpSinkConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "io.aiven.kafka.connect.http.HttpSinkTask"
+    }
+
+    fn version(&self) -> &'static str {
+        crate::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        ConfigDef::new(own_keys().into_iter().chain(common_keys()).chain(TLS.keys()))
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        Ok(vec![config.clone(); tasks_max.max(1)])
+    }
+}
+
+impl SinkConnector for AivenHttpSink {
+    fn start<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move {
+            let settings = self.config().parse(properties)?;
+            let config = SinkConfig {
+                api: api(&settings)?,
+                format: format(&settings, properties),
+                retry_pause: keys::duration(&settings, "retry.backoff.ms"),
+                retries_max: settings.number("max.retries").map(i64::unsigned_abs),
+                retry_on: None,
+                on_error: OnError::Fail,
+                tolerates: keys::tolerates_errors(properties),
+            };
+            Ok(Box::new(HttpTask::new(config, None)) as Box<dyn SinkTask>)
+        })
+    }
+}
+
+fn own_keys() -> Vec<ConfigKey> {
+    let list = |name, documentation| ConfigKey::new(name, ConfigType::List, documentation);
+    vec![
+        required("http.url", "Address that gets the records.").check(url_rule),
+        required("http.authorization.type", "Login: none, static or oauth2.").check(
+            |name, value| checks::one_of_any_case(name, value, &["none", "static", "oauth2"]),
+        ),
+        text("http.headers.authorization", "Value of the header Authorization, for static."),
+        text("http.headers.content.type", "Value of the header Content-Type."),
+        list("http.headers.additional", "More headers, each as NAME:VALUE.").or(""),
+        number("http.timeout", "Seconds to wait for an answer.")
+            .or("30")
+            .check(checks::at_least_one),
+        flag("http.ssl.trust.all.certs", "Accept any certificate of the server."),
+        refused!("http.proxy.host", "requests go through no proxy"),
+        text("oauth2.access.token.url", "Address of the issuer of tokens.").check(url_rule),
+        text(
+            "oauth2.client.authorization.mode",
+            "Place of id and secret: HEADER, or URL for the form.",
+        )
+        .or("HEADER")
+        .check(|name, value| checks::one_of_any_case(name, value, &["HEADER", "URL"])),
+        text("oauth2.client.scope", "Scope that tokens are asked for."),
+        text("oauth2.grant.type", "Grant that tokens are asked by.").or("client_credentials"),
+        text("oauth2.request.grant.type.property", "Name of the grant in the form.")
+            .or("grant_type"),
+        text("oauth2.request.client.id.property", "Name of the id in the form.").or("client_id"),
+        text("oauth2.request.client.secret.property", "Name of the secret in the form.")
+            .or("client_secret"),
+        text("oauth2.response.token.property", "Member of the issuer's answer with the token.")
+            .or("access_token"),
+        list(RENEW_ON, "Answers after which a new token is asked for.").or("401"),
+        flag("batching.enabled", "Send several records in one request."),
+        number("batch.max.size", "Records in one request at most.")
+            .or("500")
+            .check(checks::at_least_one),
+        text("batch.separator", "Text between the records of a batch; by default a line break."),
+        text("decimal.format", "Form of decimals in JSON: BASE64 or NUMERIC.")
+            .or("BASE64")
+            .check(|name, value| checks::one_of_any_case(name, value, &["BASE64", "NUMERIC"])),
+    ]
+}
+
+fn api(settings: &Settings) -> Result<Api, ConnectError> {
+    const ADDITIONAL: &str = "http.headers.additional";
+    let mut headers =
+        headers(settings.list(ADDITIONAL)).map_err(|reason| mistake(ADDITIONAL, &reason))?;
+    let value_of =
+        |key: &str| header_value(needed(settings, key)?).map_err(|reason| mistake(key, &reason));
+    if given(settings, "http.headers.content.type").is_some() {
+        headers.insert(CONTENT_TYPE, value_of("http.headers.content.type")?);
+    }
+    if is(settings, "http.authorization.type", "static") {
+        headers.insert(AUTHORIZATION, value_of("http.headers.authorization")?);
+    }
+    let has_tokens = is(settings, "http.authorization.type", "oauth2");
+    let of_tls = |key: &str| given(settings, &format!("http.{key}")).map(str::to_owned);
+    let tls = match settings.flag("http.ssl.trust.all.certs") {
+        true => client_tls(TLS.0, &of_tls, false)?,
+        false => TLS.load(settings)?,
+    };
+    Ok(Api {
+        client: HttpClient::new(Some(tls)),
+        timeout: Duration::from_secs(settings.number("http.timeout").unwrap_or(0).unsigned_abs()),
+        headers,
+        tokens: has_tokens.then(|| tokens(settings)).transpose()?,
+    })
+}
+
+fn tokens(settings: &Settings) -> Result<Tokens, ConnectError> {
+    let of = |name: &str| needed(settings, name);
+    let login_names =
+        (of("oauth2.request.client.id.property")?, of("oauth2.request.client.secret.property")?);
+    let renew_on = StatusCodes::parse(&settings.list(RENEW_ON).join(","));
+    let grant = Grant {
+        url: of("oauth2.access.token.url")?,
+        headers: HeaderMap::new(),
+        grant_type: (of("oauth2.request.grant.type.property")?, of("oauth2.grant.type")?),
+        login_names: is(settings, "oauth2.client.authorization.mode", "URL").then_some(login_names),
+        token_name: of("oauth2.response.token.property")?,
+        renew_on: renew_on.map_err(|reason| mistake(RENEW_ON, &reason))?,
+    };
+    Tokens::new(settings, grant)
+}
+
+fn format(settings: &Settings, properties: &Properties) -> Format {
+    // Settings lose the white space around them, and these may be nothing else.
+    let untrimmed =
+        |name: &str, default: &str| properties.get(name).map_or(default, String::as_str).to_owned();
+    let frame = Frame {
+        prefix: untrimmed("batch.prefix", ""),
+        separator: untrimmed("batch.separator", "\n"),
+        suffix: untrimmed("batch.suffix", "\n"),
+    };
+    let (batch_max, frame) = match settings.flag("batching.enabled") {
+        true => (settings.number("batch.max.size").unwrap_or(1) as usize, frame),
+        false => (1, Frame::default()),
+    };
+    Format {
+        method: Method::POST,
+        url: settings.string("http.url"),
+        has_variables: false,
+        batch_key: String::new(),
+        batch_max,
+        frame,
+        body: BodyFormat::TextOrJson,
+        json: JsonConverter::without_schemas(is(settings, "decimal.format", "NUMERIC")),
+        on_null: OnNull::Fail,
+    }
+}

@@ -1,0 +1,150 @@
+//! The server of the sink, with a fixed login or with tokens of OAuth 2's grant of client credentials.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::Settings;
+use ottla_connect_api::json::Json;
+use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
+use ottla_http_client::{HttpClient, Method, Response, authorization};
+use tokio::time::Instant;
+
+use crate::http::text::{StatusCodes, encoded, header_value, request, server};
+use crate::keys::{given, needed};
+use crate::outbound::Failure;
+
+/// Part of a token's lifetime after which the next one is asked for.
+const TOKEN_USE: f64 = 0.9;
+
+/// A server, and what all requests to it have.
+pub struct Api {
+    pub client: HttpClient,
+    pub timeout: Duration,
+    /// With the login, if it is a fixed one.
+    pub headers: HeaderMap,
+    pub tokens: Option<Tokens>,
+}
+
+/// Names and values in the request for a token and in its answer, which the two tables keep under different keys.
+pub struct Grant<'a> {
+    pub url: &'a str,
+    pub headers: HeaderMap,
+    /// Such as `grant_type` and `client_credentials`.
+    pub grant_type: (&'a str, &'a str),
+    /// Names of the client's id and secret in the form; `None` sends them as a header.
+    pub login_names: Option<(&'a str, &'a str)>,
+    pub token_name: &'a str,
+    /// Answers of the API after which a token is replaced.
+    pub renew_on: StatusCodes,
+}
+
+/// The issuer of tokens, and the last one.
+pub struct Tokens {
+    url: String,
+    headers: HeaderMap,
+    form: Bytes,
+    token_name: String,
+    renew_on: StatusCodes,
+    /// Value of `Authorization`, and the time from which it is not used.
+    current: Option<(HeaderValue, Option<Instant>)>,
+}
+
+impl Api {
+    /// Sends a request; a second time with a new token if the server does not take the last one.
+    ///
+    /// # Errors
+    /// There is no answer, or no token.
+    pub async fn send(
+        &mut self,
+        method: &Method,
+        url: &str,
+        body: &Bytes,
+    ) -> Result<Response<Bytes>, Failure> {
+        let answer = self.send_once(method, url, body).await?;
+        match &mut self.tokens {
+            Some(tokens) if tokens.renew_on.has(answer.status()) => tokens.current = None,
+            _ => return Ok(answer),
+        }
+        self.send_once(method, url, body).await
+    }
+
+    async fn send_once(
+        &mut self,
+        method: &Method,
+        url: &str,
+        body: &Bytes,
+    ) -> Result<Response<Bytes>, Failure> {
+        let mut headers = self.headers.clone();
+        if let Some(tokens) = &mut self.tokens {
+            headers.insert(AUTHORIZATION, tokens.token(&self.client, self.timeout).await?);
+        }
+        let request = request(method.clone(), url, headers, body.clone());
+        Ok(self.client.exchange(request.map_err(ConnectError::data)?, self.timeout).await?)
+    }
+}
+
+impl Tokens {
+    /// Tokens for `oauth2.client.id`, `oauth2.client.secret` and `oauth2.client.scope`.
+    ///
+    /// # Errors
+    /// Id or secret is missing.
+    pub fn new(settings: &Settings, grant: Grant<'_>) -> Result<Tokens, ConnectError> {
+        let id = needed(settings, "oauth2.client.id")?;
+        let secret = needed(settings, "oauth2.client.secret")?;
+        let (mut headers, mut form) = (grant.headers, vec![grant.grant_type]);
+        form.extend(given(settings, "oauth2.client.scope").map(|scope| ("scope", scope)));
+        match grant.login_names {
+            Some((id_name, secret_name)) => form.extend([(id_name, id), (secret_name, secret)]),
+            None => {
+                headers.insert(AUTHORIZATION, authorization(&format!("{id}:{secret}")));
+            }
+        }
+        let kind = HeaderValue::from_static("application/x-www-form-urlencoded");
+        headers.entry(CONTENT_TYPE).or_insert(kind);
+        let pair = |(name, value): (&str, &str)| format!("{}={}", encoded(name), encoded(value));
+        Ok(Tokens {
+            url: grant.url.to_owned(),
+            headers,
+            form: form.into_iter().map(pair).collect::<Vec<String>>().join("&").into(),
+            token_name: grant.token_name.to_owned(),
+            renew_on: grant.renew_on,
+            current: None,
+        })
+    }
+
+    async fn token(
+        &mut self,
+        client: &HttpClient,
+        timeout: Duration,
+    ) -> Result<HeaderValue, Failure> {
+        if let Some((token, end)) = &self.current
+            && end.is_none_or(|end| Instant::now() < end)
+        {
+            return Ok(token.clone());
+        }
+        let request = request(Method::POST, &self.url, self.headers.clone(), self.form.clone());
+        let answer = client.exchange(request.map_err(ConnectError::config)?, timeout).await?;
+        let json = Json::parse_as_texts(answer.body()).unwrap_or(Json::Null);
+        let member = |name: &str| json.get(name).and_then(Json::as_str);
+        let issuer = format!("the issuer of tokens at {}", server(&self.url));
+        if !answer.status().is_success() {
+            // The rest of the answer may repeat the secret.
+            let code = Bytes::from(member("error").unwrap_or_default().to_owned());
+            return Err(Failure::of_answer(&issuer, &answer.map(|_| code)));
+        }
+        let Some(token) = member(&self.token_name) else {
+            let message = format!("the answer of {issuer} has no {}", self.token_name);
+            return Err(ConnectError::connect(message).into());
+        };
+        // Issuers may write the type in small letters, while many servers take only this form.
+        let kind = member("token_type").filter(|kind| !kind.eq_ignore_ascii_case("bearer"));
+        let token = header_value(&format!("{} {token}", kind.unwrap_or("Bearer")));
+        let token = token.map_err(ConnectError::connect)?;
+        let seconds = member("expires_in").and_then(|seconds| seconds.parse::<u32>().ok());
+        let lifetime = seconds.map(|seconds| Duration::from_secs(seconds.into()));
+        let end = lifetime.map(|lifetime| Instant::now() + lifetime.mul_f64(TOKEN_USE));
+        self.current = Some((token.clone(), end));
+        Ok(token)
+    }
+}

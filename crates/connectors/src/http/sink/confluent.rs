@@ -1,0 +1,234 @@
+//! Confluent's `HttpSinkConnector`: its keys, and the settings of the task that they stand for.
+
+use ottla_connect_api::config::{ConfigDef, ConfigKey, Properties, Settings, checks};
+use ottla_connect_api::convert::JsonConverter;
+use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
+use ottla_http_client::{HttpClient, Method, authorization};
+
+use super::api::{Api, Grant, Tokens};
+use super::config::{OnError, SinkConfig, common_keys};
+use super::reporter::{self, Reporter};
+use super::requests::{BodyFormat, Format, Frame, OnNull};
+use super::task::HttpTask;
+use crate::http::text::{StatusCodes, headers, url_rule};
+use crate::keys::{self, flag, given, is, mistake, needed, number, refused, required, text};
+use crate::outbound::TlsKeys;
+
+const TLS: TlsKeys = TlsKeys("https.ssl.");
+const RETRY_ON: &str = "retry.on.status.codes";
+
+/// Confluent's `max.retries`. It counts with `retry.on.status.codes`, which may name answers that never pass.
+const USUAL_RETRIES_MAX: u64 = 10;
+
+/// Confluent's `HttpSinkConnector`: a request for each record or batch, at an address that may depend on the record.
+pub struct ConfluentHttpSink;
+
+impl Connector for ConfluentHttpSink {
+    fn class(&self) -> &'static str {
+        "io.confluent.connect.http.HttpSinkConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "io.confluent.connect.http.HttpSinkTask"
+    }
+
+    fn version(&self) -> &'static str {
+        crate::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        let keys = request_keys().into_iter().chain(login_keys()).chain(common_keys());
+        ConfigDef::new(keys.chain(reporter::keys()).chain(TLS.keys()))
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        reporter::has_key(name)
+    }
+
+    fn makes_clients(&self) -> bool {
+        true
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        Ok(vec![config.clone(); tasks_max.max(1)])
+    }
+}
+
+impl SinkConnector for ConfluentHttpSink {
+    fn start<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move {
+            let mut properties = properties.clone();
+            if !self.config().parse(&properties)?.flag("https.host.verifier.enabled") {
+                let key = "https.ssl.endpoint.identification.algorithm";
+                properties.insert(key.to_owned(), String::new());
+            }
+            let settings = self.config().parse(&properties)?;
+            let config = sink_config(&settings, &properties)?;
+            let reporter = Reporter::open(&settings, &properties).await?;
+            Ok(Box::new(HttpTask::new(config, reporter)) as Box<dyn SinkTask>)
+        })
+    }
+}
+
+fn request_keys() -> Vec<ConfigKey> {
+    vec![
+        required("http.api.url", "Address; ${topic}, ${key} and ${FIELD} are those of the record.")
+            .check(url_rule),
+        text("request.method", "Method: POST, PUT or PATCH.")
+            .or("POST")
+            .check(|name, value| checks::one_of_any_case(name, value, &["POST", "PUT", "PATCH"])),
+        text("request.body.format", "Form of values: string or json.")
+            .or("string")
+            .check(|name, value| checks::one_of_any_case(name, value, &["string", "json"])),
+        text("headers", "Headers of all requests, each as NAME:VALUE."),
+        text("sensitive.headers", "More headers in the same form."),
+        text("header.separator", "Text between these headers.").or("|").check(checks::non_empty),
+        text("behavior.on.null.values", "For a record without value: ignore, log, delete or fail.")
+            .or("ignore")
+            .check(|name, value| {
+                checks::one_of_any_case(name, value, &["ignore", "log", "delete", "fail"])
+            }),
+        text("behavior.on.error", "For a record that the server refuses: fail, log or ignore.")
+            .or("fail")
+            .check(|name, value| checks::one_of_any_case(name, value, &["fail", "log", "ignore"])),
+        text(RETRY_ON, "Answers that are repeated, such as 404,500-; without it 408, 429 and 5xx."),
+        number("http.connect.timeout.ms", "Time to connect, added to the time for the answer.")
+            .or("30000"),
+        number("http.request.timeout.ms", "Time to wait for an answer.")
+            .or("30000")
+            .check(checks::at_least_one),
+        number("batch.max.size", "Records in one request at most.").or("1"),
+        text("batch.key.pattern", "Text with the variables of the address that a batch shares."),
+        text("batch.separator", "Text between the records of a batch; by default a comma."),
+        flag("batch.json.as.array", "Send the records of the form json as an array.").or("true"),
+        refused!(
+            "regex.patterns",
+            "bodies are changed by transforms, batch.prefix and batch.suffix"
+        ),
+    ]
+}
+
+fn login_keys() -> Vec<ConfigKey> {
+    vec![
+        text("auth.type", "Login: NONE, BASIC or OAUTH2.").or("NONE").check(|name, value| {
+            checks::one_of_any_case(name, value, &["NONE", "BASIC", "OAUTH2"])
+        }),
+        text("connection.user", "User for BASIC."),
+        text("connection.password", "Password of the user."),
+        text("oauth2.token.url", "Address of the issuer of tokens.").check(url_rule),
+        text("oauth2.token.property", "Member of the issuer's answer with the token.")
+            .or("access_token"),
+        text("oauth2.client.auth.mode", "Place of id and secret: header, or url for the form.")
+            .or("header")
+            .check(|name, value| checks::one_of_any_case(name, value, &["header", "url"])),
+        text("oauth2.client.scope", "Scope that tokens are asked for; empty for none.").or("any"),
+        text("oauth2.client.headers", "Headers of requests for tokens, each as NAME:VALUE."),
+        text("oauth2.client.header.separator", "Text between these headers.")
+            .or("|")
+            .check(checks::non_empty),
+        refused!("oauth2.jwt.enabled", "tokens are asked for by id and secret alone"),
+        refused!("http.proxy.host", "requests go through no proxy"),
+        flag("https.host.verifier.enabled", "Demand that the server's certificate names its host.")
+            .or("true"),
+    ]
+}
+
+fn sink_config(settings: &Settings, properties: &Properties) -> Result<SinkConfig, ConnectError> {
+    let retry_on = given(settings, RETRY_ON).map(StatusCodes::parse).transpose();
+    let retry_on = retry_on.map_err(|reason| mistake(RETRY_ON, &reason))?;
+    let retries_max = settings.number("max.retries").map(i64::unsigned_abs);
+    Ok(SinkConfig {
+        api: api(settings)?,
+        format: format(settings, properties),
+        retry_pause: keys::duration(settings, "retry.backoff.ms"),
+        retries_max: retries_max.or(retry_on.is_some().then_some(USUAL_RETRIES_MAX)),
+        retry_on,
+        on_error: match settings.string("behavior.on.error").to_ascii_lowercase().as_str() {
+            "log" => OnError::Log,
+            "ignore" => OnError::Ignore,
+            _ => OnError::Fail,
+        },
+        tolerates: keys::tolerates_errors(properties),
+    })
+}
+
+fn headers_of(settings: &Settings, name: &str, separator: &str) -> Result<HeaderMap, ConnectError> {
+    let (list, separator) = (settings.string(name), settings.string(separator));
+    headers(list.split(separator.as_str())).map_err(|reason| mistake(name, &reason))
+}
+
+fn api(settings: &Settings) -> Result<Api, ConnectError> {
+    let mut headers = headers_of(settings, "headers", "header.separator")?;
+    headers.extend(headers_of(settings, "sensitive.headers", "header.separator")?);
+    let is_json = is(settings, "request.body.format", "json");
+    let kind = if is_json { "application/json" } else { "text/plain; charset=UTF-8" };
+    headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(kind));
+    if is(settings, "auth.type", "BASIC") {
+        let user = needed(settings, "connection.user")?;
+        let password = settings.secret("connection.password");
+        headers.insert(AUTHORIZATION, authorization(&format!("{user}:{}", password.reveal())));
+    }
+    Ok(Api {
+        client: HttpClient::new(Some(TLS.load(settings)?)),
+        timeout: keys::duration(settings, "http.connect.timeout.ms")
+            + keys::duration(settings, "http.request.timeout.ms"),
+        headers,
+        tokens: is(settings, "auth.type", "OAUTH2").then(|| tokens(settings)).transpose()?,
+    })
+}
+
+fn tokens(settings: &Settings) -> Result<Tokens, ConnectError> {
+    let is_in_form = is(settings, "oauth2.client.auth.mode", "url");
+    let grant = Grant {
+        url: needed(settings, "oauth2.token.url")?,
+        headers: headers_of(settings, "oauth2.client.headers", "oauth2.client.header.separator")?,
+        grant_type: ("grant_type", "client_credentials"),
+        login_names: is_in_form.then_some(("client_id", "client_secret")),
+        token_name: needed(settings, "oauth2.token.property")?,
+        renew_on: StatusCodes::parse("401").map_err(ConnectError::config)?,
+    };
+    Tokens::new(settings, grant)
+}
+
+fn format(settings: &Settings, properties: &Properties) -> Format {
+    // Settings lose the white space around them, and these may be nothing else.
+    let untrimmed = |name: &str| properties.get(name).cloned().unwrap_or_default();
+    let (prefix, suffix) = (untrimmed("batch.prefix"), untrimmed("batch.suffix"));
+    let separator = properties.get("batch.separator").map_or(",", String::as_str).to_owned();
+    let is_json = is(settings, "request.body.format", "json");
+    let frame = match is_json && settings.flag("batch.json.as.array") {
+        true => {
+            let (prefix, suffix) = (format!("{prefix}["), format!("]{suffix}"));
+            Frame { prefix, separator: ",".to_owned(), suffix }
+        }
+        false => Frame { prefix, separator, suffix },
+    };
+    Format {
+        method: match settings.string("request.method").to_ascii_uppercase().as_str() {
+            "PUT" => Method::PUT,
+            "PATCH" => Method::PATCH,
+            _ => Method::POST,
+        },
+        url: settings.string("http.api.url"),
+        has_variables: true,
+        batch_key: settings.string("batch.key.pattern"),
+        batch_max: settings.number("batch.max.size").unwrap_or(1).max(1) as usize,
+        frame,
+        body: if is_json { BodyFormat::Json } else { BodyFormat::Text },
+        json: JsonConverter::without_schemas(true),
+        on_null: match settings.string("behavior.on.null.values").to_ascii_lowercase().as_str() {
+            "log" => OnNull::Log,
+            "delete" => OnNull::Delete,
+            "fail" => OnNull::Fail,
+            _ => OnNull::Ignore,
+        },
+    }
+}

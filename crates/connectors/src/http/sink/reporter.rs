@@ -1,0 +1,243 @@
+//! Confluent's `reporter.*`: for each record, the server's answer in a topic of results or in one of errors.
+
+use bytes::Bytes;
+use ottla_client::admin::NewTopic;
+use ottla_client::producer::Delivery;
+use ottla_client::{Admin, ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
+use ottla_connect_api::config::{ConfigKey, ConfigType, ConfigValue, Properties, Settings, checks};
+use ottla_connect_api::convert::{self, Converter};
+use ottla_connect_api::data::SchemaAndValue;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPlace};
+use ottla_http_client::Response;
+
+use crate::keys::{given, is, number, text};
+use crate::mirror::internal_topics;
+
+const SERVERS: &str = "reporter.bootstrap.servers";
+
+/// Bytes of an answer or a body that a report holds, so that brokers take it whatever JSON makes of them.
+const REPORTED_BYTES_MAX: usize = 100 * 1024;
+
+/// Keys of the reporter.
+pub fn keys() -> Vec<ConfigKey> {
+    let format = |name, documentation| text(name, documentation).or("json").check(is_format);
+    let count = |name, documentation| number(name, documentation).check(checks::at_least_one);
+    let replicas = |name, documentation| {
+        ConfigKey::new(name, ConfigType::Short, documentation).or("3").check(checks::at_least_one)
+    };
+    vec![
+        text(SERVERS, "Brokers that get the reports; without any, nothing is reported."),
+        text(
+            "reporter.result.topic.name",
+            "Topic for answers to accepted records; empty for none.",
+        )
+        .or("${connector}-success"),
+        replicas("reporter.result.topic.replication.factor", "Replicas of the topic of results."),
+        count("reporter.result.topic.partitions", "Partitions of the topic of results.").or("1"),
+        format("reporter.result.topic.key.format", "Form of the keys of results: json or string."),
+        format("reporter.result.topic.value.format", "Form of results: json or string."),
+        text("reporter.error.topic.name", "Topic for answers to refused records; empty for none.")
+            .or("${connector}-error"),
+        replicas("reporter.error.topic.replication.factor", "Replicas of the topic of errors."),
+        count("reporter.error.topic.partitions", "Partitions of the topic of errors.").or("1"),
+        format("reporter.error.topic.key.format", "Form of the keys of errors: json or string."),
+        format("reporter.error.topic.value.format", "Form of errors: json or string."),
+        text(
+            "report.errors.as",
+            "Value of an error: error_string, or http_response for the answer.",
+        )
+        .or("error_string")
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["error_string", "http_response"])
+        }),
+    ]
+}
+
+fn is_format(name: &str, value: &ConfigValue) -> Result<(), String> {
+    checks::one_of_any_case(name, value, &["json", "string"])
+}
+
+/// True for keys of the reporter's clients and converters.
+pub fn has_key(name: &str) -> bool {
+    name.strip_prefix("reporter.").is_some_and(|rest| {
+        rest.starts_with("producer.") || rest.starts_with("admin.") || rest.contains(".format.")
+    })
+}
+
+/// Outcome of one record.
+pub struct Outcome<'a> {
+    pub record: &'a ConnectRecord,
+    pub place: &'a RecordPlace,
+    /// The record's part of the body.
+    pub payload: Option<&'a Bytes>,
+    /// `None` for a record that was not sent.
+    pub answer: Option<&'a Response<Bytes>>,
+    pub error: Option<&'a ConnectError>,
+}
+
+/// Writer of reports.
+pub struct Reporter {
+    producer: Producer,
+    results: Option<ReportTopic>,
+    errors: Option<ReportTopic>,
+    reports_errors_as_answers: bool,
+    /// One for each record of the task's batch at most.
+    unacknowledged: Vec<Delivery>,
+}
+
+struct ReportTopic {
+    topic: NewTopic,
+    key: Box<dyn Converter>,
+    value: Box<dyn Converter>,
+}
+
+impl Reporter {
+    /// Creates the topics where they are missing. `None` if nothing is to be reported.
+    ///
+    /// # Errors
+    /// A setting is invalid or missing, or the cluster can't be reached.
+    pub async fn open(
+        settings: &Settings,
+        properties: &Properties,
+    ) -> Result<Option<Reporter>, ConnectError> {
+        let Some(servers) = given(settings, SERVERS) else {
+            let is_named = |key: &str| properties.get(key).is_some_and(|name| !name.is_empty());
+            return match is_named("reporter.result.topic.name")
+                || is_named("reporter.error.topic.name")
+            {
+                true => Err(ConnectError::missing(SERVERS)),
+                false => Ok(None),
+            };
+        };
+        let results = ReportTopic::new("reporter.result.topic", settings, properties)?;
+        let errors = ReportTopic::new("reporter.error.topic", settings, properties)?;
+        let topics: Vec<NewTopic> =
+            results.iter().chain(&errors).map(|report| report.topic.clone()).collect();
+        if topics.is_empty() {
+            return Ok(None);
+        }
+        let client = |prefix: &str| {
+            let mut client = behind(prefix, properties);
+            client.entry("bootstrap.servers".to_owned()).or_insert_with(|| servers.to_owned());
+            client
+        };
+        let admin = ClientConfig::from_properties(&client("reporter.admin.")).map_err(failed)?;
+        let admin = Admin::new(Cluster::new(admin.with_logged_warnings()).map_err(failed)?);
+        internal_topics::create(&admin, topics).await.map_err(failed)?;
+        let producer = ProducerConfig::from_properties(&client("reporter.producer."));
+        let producer = producer.map_err(failed)?.with_logged_warnings();
+        Ok(Some(Reporter {
+            producer: Producer::new(producer).map_err(failed)?,
+            results,
+            errors,
+            reports_errors_as_answers: is(settings, "report.errors.as", "http_response"),
+            unacknowledged: Vec::new(),
+        }))
+    }
+
+    /// Begins to write a report.
+    ///
+    /// # Errors
+    /// The record's key has not the topic's form, or the producer does not take the report.
+    pub async fn report(&mut self, outcome: Outcome<'_>) -> Result<(), ConnectError> {
+        let Some(report) = self.record(&outcome)? else { return Ok(()) };
+        let delivery = self.producer.send(report).await.map_err(failed)?;
+        self.unacknowledged.push(delivery);
+        Ok(())
+    }
+
+    /// Waits until the brokers have all reports.
+    ///
+    /// # Errors
+    /// One could not be written.
+    pub async fn flush(&mut self) -> Result<(), ConnectError> {
+        for delivery in std::mem::take(&mut self.unacknowledged) {
+            delivery.await.map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    fn record(&self, outcome: &Outcome<'_>) -> Result<Option<ProducerRecord>, ConnectError> {
+        let Outcome { record, place, payload, answer, error } = *outcome;
+        let to = if error.is_some() { &self.errors } else { &self.results };
+        let Some(ReportTopic { topic, key, value }) = to else { return Ok(None) };
+        let content = answer.map(|answer| beginning(answer.body()));
+        let text = match error {
+            Some(error) if content.is_none() || !self.reports_errors_as_answers => {
+                error.message.clone()
+            }
+            _ => content.clone().unwrap_or_default(),
+        };
+        let mut headers = vec![
+            ("input_record_offset", Some(place.offset.to_string())),
+            ("input_record_timestamp", record.timestamp.map(|ms| ms.to_string())),
+            ("input_record_partition", Some(place.partition.to_string())),
+            ("input_record_topic", Some(place.topic.to_string())),
+        ];
+        if error.is_some() {
+            let status = answer.map(Response::status);
+            headers.extend([
+                ("response_content", content),
+                ("status_code", status.map(|status| status.as_str().to_owned())),
+                ("payload", payload.map(beginning)),
+                ("reason_phrase", status.and_then(|it| it.canonical_reason()).map(str::to_owned)),
+            ]);
+        }
+        let report = ProducerRecord {
+            topic: topic.name.clone(),
+            key: match record.key.value.is_null() {
+                true => None,
+                false => key.to_bytes(&topic.name, &record.key)?,
+            },
+            value: value.to_bytes(&topic.name, &SchemaAndValue::string(text))?,
+            ..ProducerRecord::default()
+        };
+        let known = headers.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        Ok(Some(known.fold(report, |report, (name, value)| report.with_header(name, value))))
+    }
+}
+
+impl ReportTopic {
+    /// The topic whose keys begin with `prefix`; `None` if its name is empty.
+    fn new(
+        prefix: &str,
+        settings: &Settings,
+        properties: &Properties,
+    ) -> Result<Option<ReportTopic>, ConnectError> {
+        let Some(name) = given(settings, &format!("{prefix}.name")) else { return Ok(None) };
+        let number = |end: &str| settings.number(&format!("{prefix}.{end}"));
+        let converter = |side: &str| {
+            let key = format!("{prefix}.{side}.format");
+            let class =
+                if is(settings, &key, "json") { "JsonConverter" } else { "StringConverter" };
+            let mut own = behind(&format!("{key}."), properties);
+            own.entry("schemas.enable".to_owned()).or_insert_with(|| "false".to_owned());
+            own.insert("converter.type".to_owned(), side.to_owned());
+            convert::find(class)
+                .ok_or_else(|| ConnectError::unknown_class(&key, class))?
+                .create(&own)
+        };
+        let topic = NewTopic {
+            name: name.replace("${connector}", properties.get("name").map_or("", String::as_str)),
+            partitions: number("partitions").map(|count| count as i32),
+            replication_factor: number("replication.factor").map(|count| count as i16),
+            ..NewTopic::default()
+        };
+        Ok(Some(ReportTopic { topic, key: converter("key")?, value: converter("value")? }))
+    }
+}
+
+/// Properties with this prefix, without it.
+fn behind(prefix: &str, properties: &Properties) -> Properties {
+    let own = properties.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
+    own.map(|(key, value)| (key.to_owned(), value.clone())).collect()
+}
+
+fn beginning(bytes: &Bytes) -> String {
+    String::from_utf8_lossy(&bytes[..bytes.len().min(REPORTED_BYTES_MAX)]).into_owned()
+}
+
+fn failed(error: impl std::fmt::Display) -> ConnectError {
+    ConnectError::connect(format!("cannot write to the topics of reporter.*: {error}"))
+}

@@ -1,0 +1,78 @@
+//! `HttpSource`: elements of a JSON list that is asked for again and again, like castorm's connector.
+//!
+//! # Layout
+//! - `config`: its keys, and the settings that they stand for
+//! - `requests`, `template`: pure: the request for an offset
+//! - `page`: pure: the new records in an answer; `offset`: their offsets and timestamps
+//! - `task`: asks when it is time
+
+mod config;
+mod offset;
+mod page;
+mod requests;
+mod task;
+mod template;
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::{
+    BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceTask,
+};
+
+use self::config::SourceConfig;
+use self::offset::Offset;
+use self::task::HttpTask;
+
+/// Castorm's `HttpSourceConnector`.
+pub struct HttpSource;
+
+impl Connector for HttpSource {
+    fn class(&self) -> &'static str {
+        "com.github.castorm.kafka.connect.http.HttpSourceConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "com.github.castorm.kafka.connect.http.HttpSourceTask"
+    }
+
+    fn version(&self) -> &'static str {
+        crate::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        config::definition()
+    }
+
+    /// One task: a second would bring the same records.
+    fn task_configs(&self, config: &Properties, _: usize) -> Result<Vec<Properties>, ConnectError> {
+        Ok(vec![config.clone()])
+    }
+}
+
+impl SourceConnector for HttpSource {
+    fn start<'a>(
+        &'a self,
+        properties: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
+        Box::pin(async move {
+            let config = SourceConfig::new(properties)?;
+            let offset = match offsets.offset(&offset::partition()) {
+                Some(stored) if !stored.members().is_empty() => Offset::of_json(&stored)?,
+                _ => config.initial_offset.clone(),
+            };
+            Ok(Box::new(HttpTask::new(config, offset)) as Box<dyn SourceTask>)
+        })
+    }
+
+    fn exactly_once(&self, properties: &Properties) -> Option<bool> {
+        Some(config::page_format(properties).is_ok_and(|format| format.knows_seen_records()))
+    }
+
+    fn check_offset(&self, partition: &Json, offset: &Json) -> Result<(), ConnectError> {
+        if !offset.is_null() && !partition.members().is_empty() {
+            return Err(ConnectError::connect("The only partition of this connector is {}"));
+        }
+        Offset::of_json(offset).map(drop)
+    }
+}

@@ -1,0 +1,316 @@
+//! Keys of the source, with the names and defaults of the original, and the settings that they stand for.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{
+    ConfigDef, ConfigKey, ConfigValue, Importance, Properties, Settings, checks, invalid,
+};
+use ottla_http_client::{HttpClient, Method, authorization};
+use ottla_java::date_pattern::Pattern;
+
+use super::offset::Offset;
+use super::page::{self, Filter, Order, PageFormat};
+use super::requests::RequestFormat;
+use super::template::Template;
+use crate::http::text::{StatusCodes, server, url_rule};
+use crate::keys::{self, duration, given, is, mistake, number, refused, required, text};
+use crate::outbound::client_tls;
+
+const PACKAGE: &str = "com.github.castorm.kafka.connect.";
+const PARSER: &str = "http.response.record.timestamp.parser";
+const PATTERN: &str = "http.response.record.timestamp.parser.pattern";
+const OFFSET_POINTER: &str = "http.response.record.offset.pointer";
+const TEMPLATES: &str = "http.request.template.factory";
+
+/// Keys that name classes of the original, with those that are served; the first is the default.
+const CLASSES: [(&str, &[&str]); 14] = [
+    ("http.timer", &["AdaptableIntervalTimer", "FixedIntervalTimer"]),
+    ("http.client", &["OkHttpClient"]),
+    (
+        "http.auth",
+        &["ConfigurableHttpAuthenticator", "BasicHttpAuthenticator", "NoneHttpAuthenticator"],
+    ),
+    ("http.request.factory", &["TemplateHttpRequestFactory"]),
+    (
+        TEMPLATES,
+        &[
+            "BackwardsCompatibleFreeMarkerTemplateFactory",
+            "FreeMarkerTemplateFactory",
+            "NoTemplateFactory",
+        ],
+    ),
+    ("http.response.parser", &["PolicyHttpResponseParser", "KvHttpResponseParser"]),
+    ("http.response.policy", &["StatusCodeHttpResponsePolicy"]),
+    ("http.response.policy.parser", &["KvHttpResponseParser"]),
+    ("http.response.record.parser", &["JacksonKvRecordHttpResponseParser"]),
+    ("http.response.record.mapper", &["SchemedKvSourceRecordMapper", "StringKvSourceRecordMapper"]),
+    (
+        PARSER,
+        &[
+            "EpochMillisOrDelegateTimestampParser",
+            "EpochMillisTimestampParser",
+            "DateTimeFormatterTimestampParser",
+        ],
+    ),
+    ("http.response.record.timestamp.parser.delegate", &["DateTimeFormatterTimestampParser"]),
+    ("http.record.sorter", &["OrderDirectionSourceRecordSorter"]),
+    (
+        "http.record.filter.factory",
+        &[
+            "OffsetRecordFilterFactory",
+            "OffsetTimestampRecordFilterFactory",
+            "PassthroughRecordFilterFactory",
+        ],
+    ),
+];
+
+/// All keys.
+pub fn definition() -> ConfigDef {
+    let classes = CLASSES.iter().map(|(name, served)| {
+        let documentation =
+            format!("Class of the original, with its package: {}.", served.join(", "));
+        let key = text(name, "").importance(Importance::Low).check(is_served_class);
+        ConfigKey { documentation: documentation.into(), ..key }
+    });
+    ConfigDef::new(request_keys().into_iter().chain(answer_keys()).chain(classes))
+}
+
+fn request_keys() -> Vec<ConfigKey> {
+    const METHODS: [&str; 5] = ["GET", "HEAD", "POST", "PUT", "PATCH"];
+    vec![
+        required("kafka.topic", "Topic that gets the records."),
+        required("http.request.url", "Address; ${offset.NAME} is a member of the offset.")
+            .check(url_rule),
+        text("http.request.method", "Method: GET, HEAD, POST, PUT or PATCH.")
+            .or("GET")
+            .check(|name, value| checks::one_of(name, value, &METHODS)),
+        text("http.request.params", "Template of the query: NAME=VALUE, separated by &."),
+        text("http.request.headers", "Template of headers: NAME: VALUE, separated by commas."),
+        text("http.request.body", "Template of the body."),
+        text(
+            "http.offset.initial",
+            "Offset of the first request: NAME=VALUE, separated by commas.",
+        ),
+        number("http.timer.interval.millis", "Pause between requests.").or("60000"),
+        number(
+            "http.timer.catchup.interval.millis",
+            "Pause after new records that are older than that.",
+        )
+        .or("30000"),
+        number("http.throttler.interval.millis", "Older name of http.timer.interval.millis."),
+        number(
+            "http.throttler.catchup.interval.millis",
+            "Older name of http.timer.catchup.interval.millis.",
+        ),
+        text("http.auth.type", "Login: None or Basic.")
+            .or("None")
+            .check(|name, value| checks::one_of_any_case(name, value, &["None", "Basic"])),
+        text("http.auth.user", "User for Basic."),
+        text("http.auth.password", "Password of the user."),
+        number(
+            "http.client.connection.timeout.millis",
+            "Time to connect, added to the first wait.",
+        )
+        .or("2000"),
+        number(
+            "http.client.read.timeout.millis",
+            "Longest wait for the next bytes; 0 is without end.",
+        )
+        .or("2000"),
+        text("http.client.keystore", "File in PKCS 12 with the client's own key and certificate."),
+        text("http.client.keystore.password", "Password of the key store."),
+        refused!("http.client.proxy.host", "requests go through no proxy"),
+    ]
+}
+
+fn answer_keys() -> Vec<ConfigKey> {
+    let pointer = |name, documentation| text(name, documentation).check(is_pointer);
+    vec![
+        pointer("http.response.list.pointer", "JSON pointer to the list in an answer.").or("/"),
+        pointer("http.response.record.pointer", "JSON pointer to the value in an element.").or("/"),
+        text(
+            OFFSET_POINTER,
+            "Members of the offset: NAME=POINTER; key and timestamp are the record's.",
+        ),
+        pointer("http.response.record.key.pointer", "JSON pointers to the parts of the key."),
+        pointer("http.response.record.timestamp.pointer", "JSON pointer to the timestamp."),
+        text(PATTERN, "Pattern of DateTimeFormatter for timestamps; ISO 8601 is always read.")
+            .or("yyyy-MM-dd'T'HH:mm:ss[.SSS]X"),
+        text("http.response.record.timestamp.parser.zone", "Time zone of timestamps without one.")
+            .or("UTC")
+            .check(|name, value| checks::one_of(name, value, &["UTC", "Etc/UTC", "GMT", "Z"])),
+        text("http.response.list.order.direction", "Order of the list: ASC, DESC or IMPLICIT.")
+            .or("IMPLICIT")
+            .check(|name, value| {
+                checks::one_of_any_case(name, value, &["ASC", "DESC", "IMPLICIT"])
+            }),
+        text("http.response.policy.codes.process", "Answers that have records.").or("200..299"),
+        text("http.response.policy.codes.skip", "Answers that have none.").or("300..399"),
+    ]
+}
+
+fn is_served_class(name: &str, value: &ConfigValue) -> Result<(), String> {
+    let ConfigValue::Text(class) = value else { return Ok(()) };
+    let served =
+        CLASSES.iter().find(|(key, _)| *key == name).map_or(&[][..], |(_, served)| *served);
+    if class.is_empty() || (class.starts_with(PACKAGE) && served.contains(&simple_name(class))) {
+        return Ok(());
+    }
+    let reason = format!("Java classes do not run here; served are {}", served.join(", "));
+    Err(invalid(name, class, &reason))
+}
+
+fn simple_name(class: &str) -> &str {
+    class.rsplit('.').next().unwrap_or(class)
+}
+
+fn has_class(settings: &Settings, name: &str, class: &str) -> bool {
+    settings.text(name).is_some_and(|given| simple_name(given) == class)
+}
+
+fn is_pointer(name: &str, value: &ConfigValue) -> Result<(), String> {
+    match value {
+        ConfigValue::Text(text) if !text.is_empty() && !text.starts_with('/') => {
+            Err(invalid(name, text, "A JSON pointer begins with /"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Settings of the task.
+pub struct SourceConfig {
+    pub client: HttpClient,
+    /// Host and port, for messages.
+    pub server: String,
+    pub connect_timeout: Duration,
+    pub read_timeout: Duration,
+    pub request: RequestFormat,
+    pub page: PageFormat,
+    pub initial_offset: Offset,
+    pub processed: StatusCodes,
+    pub skipped: StatusCodes,
+    pub interval: Duration,
+    pub catch_up_interval: Duration,
+    /// `errors.tolerance=all`
+    pub tolerates: bool,
+}
+
+impl SourceConfig {
+    /// Reads properties, and the key store that they name.
+    ///
+    /// # Errors
+    /// A value is invalid.
+    pub fn new(properties: &Properties) -> Result<SourceConfig, ConnectError> {
+        let settings = definition().parse(properties)?;
+        let codes = |name: &str| {
+            StatusCodes::parse(&settings.string(name)).map_err(|reason| mistake(name, &reason))
+        };
+        let pause = |end: &str| {
+            let (name, older) = (format!("http.timer.{end}"), format!("http.throttler.{end}"));
+            let is_older = properties.contains_key(&older) && !properties.contains_key(&name);
+            duration(&settings, if is_older { &older } else { &name })
+        };
+        let is_fixed = has_class(&settings, "http.timer", "FixedIntervalTimer");
+        let store = given(&settings, "http.client.keystore");
+        let of_tls = |key: &str| match key {
+            "ssl.keystore.location" => store.map(str::to_owned),
+            "ssl.keystore.type" => store.map(|_| "PKCS12".to_owned()),
+            "ssl.keystore.password" => {
+                store.map(|_| settings.string("http.client.keystore.password"))
+            }
+            _ => None,
+        };
+        let read_timeout = duration(&settings, "http.client.read.timeout.millis");
+        Ok(SourceConfig {
+            client: HttpClient::new(Some(client_tls("http.client.keystore", &of_tls, true)?)),
+            server: server(&settings.string("http.request.url")).to_owned(),
+            connect_timeout: duration(&settings, "http.client.connection.timeout.millis"),
+            read_timeout: if read_timeout.is_zero() { Duration::MAX } else { read_timeout },
+            request: request_format(&settings)?,
+            page: page_format(properties)?,
+            initial_offset: Offset::new(pairs(&settings, "http.offset.initial")?.into_iter())?,
+            processed: codes("http.response.policy.codes.process")?,
+            skipped: codes("http.response.policy.codes.skip")?,
+            interval: pause("interval.millis"),
+            catch_up_interval: pause(if is_fixed {
+                "interval.millis"
+            } else {
+                "catchup.interval.millis"
+            }),
+            tolerates: keys::tolerates_errors(properties),
+        })
+    }
+}
+
+fn request_format(settings: &Settings) -> Result<RequestFormat, ConnectError> {
+    let template = |name: &str| match has_class(settings, TEMPLATES, "NoTemplateFactory") {
+        true => Ok(Template::fixed(&settings.string(name))),
+        false => Template::parse(&settings.string(name)).map_err(|reason| mistake(name, &reason)),
+    };
+    let has_login = has_class(settings, "http.auth", "BasicHttpAuthenticator")
+        || (is(settings, "http.auth.type", "Basic")
+            && !has_class(settings, "http.auth", "NoneHttpAuthenticator"));
+    let (user, password) =
+        (settings.string("http.auth.user"), settings.secret("http.auth.password"));
+    let method = Method::from_bytes(settings.string("http.request.method").as_bytes());
+    Ok(RequestFormat {
+        method: method.map_err(|error| ConnectError::config(error.to_string()))?,
+        url: template("http.request.url")?,
+        parameters: template("http.request.params")?,
+        headers: template("http.request.headers")?,
+        body: template("http.request.body")?,
+        login: has_login.then(|| authorization(&format!("{user}:{}", password.reveal()))),
+    })
+}
+
+/// Reads the settings about answers.
+///
+/// # Errors
+/// A value is invalid.
+pub fn page_format(properties: &Properties) -> Result<PageFormat, ConnectError> {
+    let settings = definition().parse(properties)?;
+    let offset_pointers = pairs(&settings, OFFSET_POINTER)?;
+    let key_pointers = settings.string("http.response.record.key.pointer");
+    let key_pointers = key_pointers.split(',').map(str::trim).filter(|pointer| !pointer.is_empty());
+    for (_, pointer) in &offset_pointers {
+        is_pointer(OFFSET_POINTER, &ConfigValue::Text(pointer.clone()))
+            .map_err(ConnectError::config)?;
+    }
+    let pattern = settings.string(PATTERN);
+    let is_plain =
+        has_class(&settings, "http.response.record.mapper", "StringKvSourceRecordMapper");
+    let order = settings.string("http.response.list.order.direction").to_ascii_uppercase();
+    Ok(PageFormat {
+        topic: settings.string("kafka.topic"),
+        list_pointer: settings.string("http.response.list.pointer"),
+        value_pointer: settings.string("http.response.record.pointer"),
+        key_pointers: key_pointers.map(str::to_owned).collect(),
+        timestamp_pointer: given(&settings, "http.response.record.timestamp.pointer")
+            .map(str::to_owned),
+        offset_pointers,
+        reads_milliseconds: !has_class(&settings, PARSER, "DateTimeFormatterTimestampParser"),
+        timestamp_pattern: Pattern::new(&pattern)
+            .map_err(|reason| ConnectError::config(invalid(PATTERN, &pattern, &reason)))?,
+        order: match order.as_str() {
+            "ASC" => Order::Ascending,
+            "DESC" => Order::Descending,
+            _ => Order::Implicit,
+        },
+        filter: match simple_name(&settings.string("http.record.filter.factory")) {
+            "OffsetTimestampRecordFilterFactory" => Filter::Timestamp,
+            "PassthroughRecordFilterFactory" => Filter::All,
+            _ => Filter::Offset,
+        },
+        schemas: (!is_plain).then(page::schemas),
+    })
+}
+
+/// Reads `a=1, b=2`.
+fn pairs(settings: &Settings, name: &str) -> Result<Vec<(String, String)>, ConnectError> {
+    let pair = |item: &str| match item.split_once('=') {
+        Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
+        None => Err(mistake(name, "An item is not of the form NAME=VALUE")),
+    };
+    settings.string(name).split(',').filter(|item| !item.trim().is_empty()).map(pair).collect()
+}

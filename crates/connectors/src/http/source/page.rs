@@ -1,0 +1,251 @@
+//! Pure. The records in an answer: found by JSON pointers, put in order, and without those that were seen before.
+
+use std::sync::Arc;
+
+use md5::{Digest as _, Md5};
+use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, SourceRecord};
+use ottla_java::date_pattern::Pattern;
+
+use super::offset::{self, KEY, Offset, TIMESTAMP, text_of};
+use crate::instants::{instant_text, read_instant};
+
+/// Last millisecond of the year 9999.
+const TIMESTAMP_MAX: i64 = 253_402_300_799_999;
+
+/// Order of the list in an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    Ascending,
+    Descending,
+    /// By the timestamps of the first and the last element.
+    Implicit,
+}
+
+/// Elements that count as new.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filter {
+    /// Later than the offset, or behind its element.
+    Offset,
+    /// Later than the offset.
+    Timestamp,
+    All,
+}
+
+/// Rules by which an answer becomes records.
+pub struct PageFormat {
+    pub topic: String,
+    pub list_pointer: String,
+    pub value_pointer: String,
+    /// Parts of the key, which goes before the offset's.
+    pub key_pointers: Vec<String>,
+    /// Goes before the offset's.
+    pub timestamp_pointer: Option<String>,
+    /// Names of the offset's members, each with its pointer.
+    pub offset_pointers: Vec<(String, String)>,
+    /// True if a timestamp that is a number counts as milliseconds.
+    pub reads_milliseconds: bool,
+    pub timestamp_pattern: Pattern,
+    pub order: Order,
+    pub filter: Filter,
+    /// Schemas of key and value; `None` if both are plain texts.
+    pub schemas: Option<(Arc<Schema>, Arc<Schema>)>,
+}
+
+/// An element of the list.
+#[derive(Debug)]
+pub struct Element {
+    pub offset: Offset,
+    pub timestamp: Option<i64>,
+    value: String,
+}
+
+impl PageFormat {
+    /// True if a record that comes again in a later answer is left out, and no other is.
+    pub fn knows_seen_records(&self) -> bool {
+        let is_in_offset = self.offset_pointers.iter().any(|(name, _)| name == TIMESTAMP);
+        self.filter == Filter::Offset && (is_in_offset || self.timestamp_pointer.is_some())
+    }
+
+    /// Elements of an answer, each or the reason for which it is no record.
+    ///
+    /// # Errors
+    /// The answer is no JSON, or has no list.
+    pub fn elements(
+        &self,
+        body: &[u8],
+    ) -> Result<Vec<Result<Element, ConnectError>>, ConnectError> {
+        if body.trim_ascii().is_empty() {
+            return Ok(Vec::new());
+        }
+        let json = Json::parse_exact(body)
+            .map_err(|reason| ConnectError::data(format!("the answer is no JSON: {reason}")))?;
+        let list = match at(&json, &self.list_pointer) {
+            Some(Json::Array(elements)) => elements.as_slice(),
+            Some(Json::Null) => &[],
+            Some(only) => std::slice::from_ref(only),
+            None => {
+                let message = format!("the answer has nothing at {}", self.list_pointer);
+                return Err(ConnectError::data(message));
+            }
+        };
+        let element = |(index, json): (usize, &Json)| {
+            let mistake =
+                |reason| ConnectError::data(format!("element {index} of the answer {reason}"));
+            self.element(json).map_err(mistake)
+        };
+        Ok(list.iter().enumerate().map(element).collect())
+    }
+
+    fn element(&self, json: &Json) -> Result<Element, String> {
+        let text_at = |pointer: &str| {
+            at(json, pointer).map(text_of).ok_or_else(|| format!("has nothing at {pointer}"))
+        };
+        let value = text_at(&self.value_pointer)?;
+        let mut offset = Offset::default();
+        for (name, pointer) in &self.offset_pointers {
+            offset.0.insert(name.clone(), text_at(pointer)?);
+        }
+        let mut key = Vec::new();
+        for pointer in &self.key_pointers {
+            key.push(text_at(pointer)?);
+        }
+        key.retain(|part| !part.is_empty());
+        if !key.is_empty() {
+            offset.0.insert(KEY.to_owned(), key.join("+"));
+        }
+        offset.0.entry(KEY.to_owned()).or_insert_with(|| name_uuid(&value));
+        let time = match &self.timestamp_pointer {
+            Some(pointer) => Some(text_at(pointer)?),
+            None => offset.0.get(TIMESTAMP).cloned(),
+        };
+        let timestamp = time.map(|text| self.timestamp(&text)).transpose()?;
+        offset.0.extend(timestamp.map(|ms| (TIMESTAMP.to_owned(), instant_text(ms))));
+        Ok(Element { offset, timestamp, value })
+    }
+
+    fn timestamp(&self, text: &str) -> Result<i64, String> {
+        let number = text.parse::<i64>().ok().filter(|_| self.reads_milliseconds);
+        let by_pattern = || self.timestamp_pattern.parse(text).ok()?.utc_ms();
+        let ms = number.or_else(by_pattern).or_else(|| read_instant(text));
+        // Kafka has no time before 1970.
+        ms.filter(|ms| (0..=TIMESTAMP_MAX).contains(ms))
+            .ok_or_else(|| format!("has the timestamp {text:.50}, which is no time from 1970 on"))
+    }
+
+    /// The elements behind an offset, the oldest first.
+    pub fn unseen(&self, mut elements: Vec<Element>, offset: &Offset) -> Vec<Element> {
+        let time = |element: Option<&Element>| element.and_then(|element| element.timestamp);
+        let falls = time(elements.first()) > time(elements.last());
+        if self.order == Order::Descending || (self.order == Order::Implicit && falls) {
+            elements.reverse();
+        }
+        let (last_time, mut is_behind) = (offset.timestamp(), false);
+        elements.retain(|element| {
+            let is_later = element.timestamp.is_none() || element.timestamp > last_time;
+            let is_new = self.filter == Filter::All || is_later || is_behind;
+            is_behind |= self.filter == Filter::Offset && element.offset == *offset;
+            is_new
+        });
+        elements
+    }
+
+    /// The record of an element. One without a timestamp gets `now_ms`.
+    pub fn record(&self, element: Element, now_ms: i64) -> SourceRecord {
+        let Element { offset, timestamp, value } = element;
+        let timestamp = timestamp.unwrap_or(now_ms);
+        let key = offset.0.get(KEY).cloned().unwrap_or_default();
+        let structure = |schema: &Arc<Schema>, values: Vec<Value>| {
+            let fields = Struct { schema: Arc::clone(schema), values };
+            SchemaAndValue::new(Arc::clone(schema), Value::Struct(fields))
+        };
+        let (key, value) = match &self.schemas {
+            Some((of_key, of_value)) => {
+                let key = Value::String(key);
+                let values = vec![Value::String(value), key.clone(), Value::Int64(timestamp)];
+                (structure(of_key, vec![key]), structure(of_value, values))
+            }
+            None => {
+                let text = |text| {
+                    SchemaAndValue::new(Schema::new(SchemaType::String), Value::String(text))
+                };
+                (text(key), text(value))
+            }
+        };
+        let record = ConnectRecord::new(self.topic.as_str(), value);
+        let record = ConnectRecord { key, timestamp: Some(timestamp), ..record };
+        SourceRecord { record, partition: offset::partition(), offset: offset.to_json() }
+    }
+}
+
+/// The original's schemas of key and value. A registry takes them for the same only with the same descriptions.
+pub fn schemas() -> (Arc<Schema>, Arc<Schema>) {
+    let described = |doc: &str, schema: Schema| Schema { doc: Some(doc.to_owned()), ..schema };
+    let field = |name: &str, doc: &str, schema: Schema| Field::new(name, described(doc, schema));
+    let key = field("key", "HTTP Record Key", Schema::optional(SchemaType::String));
+    let value = field("value", "HTTP Record Value", Schema::new(SchemaType::String));
+    let time = field("timestamp", "HTTP Record Timestamp", Schema::optional(SchemaType::Int64));
+    let structure = |name: &str, fields: Vec<Field>| {
+        let class = format!("com.github.castorm.kafka.connect.http.{name}");
+        Arc::new(described(&format!("Message {name}"), Schema::structure(fields).named(&class)))
+    };
+    (structure("Key", vec![key.clone()]), structure("Value", vec![value, key, time]))
+}
+
+/// The value at a pointer of RFC 6901. As in the original, `/` is the whole.
+fn at<'a>(json: &'a Json, pointer: &str) -> Option<&'a Json> {
+    if pointer == "/" {
+        return Some(json);
+    }
+    pointer.split('/').skip(1).try_fold(json, |json, step| match json {
+        Json::Array(elements) => elements.get(step.parse::<usize>().ok()?),
+        _ => json.get(&step.replace("~1", "/").replace("~0", "~")),
+    })
+}
+
+/// Java's `UUID.nameUUIDFromBytes`.
+fn name_uuid(text: &str) -> String {
+    let mut bytes = Md5::digest(text.as_bytes()).to_vec();
+    bytes[6] = (bytes[6] & 0x0f) | 0x30;
+    bytes[8] = (bytes[8] & 0x3f) | 0x80;
+    let hex =
+        format!("{:032x}", bytes.iter().fold(0_u128, |all, byte| (all << 8) | u128::from(*byte)));
+    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::config::page_format;
+    use super::*;
+
+    fn unseen_keys(settings: &[(&str, &str)], body: &str) -> Vec<String> {
+        let base = [("kafka.topic", "t"), ("http.request.url", "http://h.invalid")];
+        let pairs = base.iter().chain(settings);
+        let properties = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let format = page_format(&properties.collect()).expect("valid");
+        let elements = format.elements(body.as_bytes()).expect("a list");
+        let members = [(KEY, "b"), (TIMESTAMP, "1970-01-01T00:00:02Z")];
+        let offset = Offset(members.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
+        let unseen = format.unseen(elements.into_iter().flatten().collect(), &offset);
+        unseen.iter().map(|element| element.offset.0[KEY].clone()).collect()
+    }
+
+    #[test]
+    fn lists_are_put_in_order_and_filtered() {
+        let pointers = ("http.response.record.offset.pointer", "key=/a~1b, timestamp=/at/0");
+        let element = |(key, at): (&str, i64)| format!(r#"{{"a/b":"{key}","at":[{at}]}}"#);
+        let newest_first = [("d", 3000), ("c", 2000), ("b", 2000), ("bad", -1), ("a", 2000)];
+        let body = format!("[{}]", newest_first.map(element).join(","));
+        let filter = |class| [pointers, ("http.record.filter.factory", class)];
+        assert_eq!(unseen_keys(&[pointers], &body), ["c", "d"]);
+        let class =
+            "com.github.castorm.kafka.connect.http.record.OffsetTimestampRecordFilterFactory";
+        assert_eq!(unseen_keys(&filter(class), &body), ["d"]);
+        let class = "com.github.castorm.kafka.connect.http.record.PassthroughRecordFilterFactory";
+        assert_eq!(unseen_keys(&filter(class), &body), ["a", "b", "c", "d"]);
+        // The MD5 of `abc` is 900150983cd24fb0d6963f7d28e17f72.
+        assert_eq!(unseen_keys(&[], r#"["abc"]"#), ["90015098-3cd2-3fb0-9696-3f7d28e17f72"]);
+    }
+}

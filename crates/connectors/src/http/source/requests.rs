@@ -1,0 +1,47 @@
+//! Pure. The request for the records behind an offset.
+
+use bytes::Bytes;
+use ottla_http_client::header::{AUTHORIZATION, HeaderValue};
+use ottla_http_client::{Method, Request};
+
+use super::offset::Offset;
+use super::template::Template;
+use crate::http::text::{headers, request};
+
+/// Parts of a request.
+pub struct RequestFormat {
+    pub method: Method,
+    pub url: Template,
+    /// `a=1 & b=2`
+    pub parameters: Template,
+    /// `A: 1, B: 2`, with `\,` for a comma in a value.
+    pub headers: Template,
+    pub body: Template,
+    pub login: Option<HeaderValue>,
+}
+
+impl RequestFormat {
+    /// The request for an offset.
+    ///
+    /// # Errors
+    /// A template can't be filled, or what it gives is no address or no header.
+    pub fn request(&self, offset: &Offset) -> Result<Request<Bytes>, String> {
+        let mut url = self.url.fill(offset)?;
+        let parameters = self.parameters.fill(offset)?;
+        for parameter in parameters.split('&').filter(|parameter| !parameter.trim().is_empty()) {
+            let pair = parameter.split_once('=');
+            let (name, value) = pair.ok_or("A parameter is not of the form NAME=VALUE")?;
+            let separator = if url.contains('?') { '&' } else { '?' };
+            url = format!("{url}{separator}{}={}", name.trim(), value.trim());
+        }
+        // No header has a zero, so it can stand in for escaped commas.
+        let lines = self.headers.fill(offset)?.replace("\\,", "\0");
+        let mut headers = headers(lines.split(',').map(|line| line.replace('\0', ",")))?;
+        if let Some(login) = &self.login {
+            headers.insert(AUTHORIZATION, login.clone());
+        }
+        let has_body = self.method != Method::GET && self.method != Method::HEAD;
+        let body = if has_body { self.body.fill(offset)?.into() } else { Bytes::new() };
+        request(self.method.clone(), &url, headers, body)
+    }
+}

@@ -1,0 +1,148 @@
+//! Pure. The part of FreeMarker's templates that puts members of an offset into a request. All else is refused.
+//!
+//! `${offset.NAME}` or `${NAME}`, then perhaps a default as `!'text'`, or steps such as `?datetime.iso?long`.
+
+use ottla_java::date_pattern::{Pattern, ZonedTime};
+
+use super::offset::Offset;
+use crate::http::text::encoded;
+use crate::instants::read_instant;
+
+const SERVED: &str = "of FreeMarker, ${offset.NAME} is served, with a default as !'TEXT' or with ?url, ?number, ?c, \
+                      ?datetime.iso?long and ?datetime.iso?string['PATTERN']";
+
+/// A text with variables.
+#[derive(Debug)]
+pub struct Template(Vec<Piece>);
+
+#[derive(Debug)]
+enum Piece {
+    Text(String),
+    Variable { name: String, form: Form },
+}
+
+#[derive(Debug)]
+enum Form {
+    Plain,
+    OrElse(String),
+    Encoded,
+    Milliseconds,
+    Time(Pattern),
+}
+
+impl Template {
+    /// A text in which nothing is replaced.
+    pub fn fixed(text: &str) -> Template {
+        Template(vec![Piece::Text(text.to_owned())])
+    }
+
+    /// Reads a template.
+    ///
+    /// # Errors
+    /// It has a directive, or an expression that is not served.
+    pub fn parse(mut rest: &str) -> Result<Template, String> {
+        if rest.contains("<#") || rest.contains("<@") {
+            return Err(format!("Directives are not served; {SERVED}"));
+        }
+        let mut pieces = Vec::new();
+        while let Some((before, behind)) = rest.split_once("${") {
+            let (expression, behind) = behind.split_once('}').ok_or("A ${ has no }")?;
+            let variable = variable(expression.trim());
+            pieces.push(Piece::Text(before.to_owned()));
+            pieces.push(
+                variable.ok_or_else(|| format!("${{{expression}}} is not served; {SERVED}"))?,
+            );
+            rest = behind;
+        }
+        pieces.push(Piece::Text(rest.to_owned()));
+        Ok(Template(pieces))
+    }
+
+    /// The text for an offset.
+    ///
+    /// # Errors
+    /// The offset lacks a member, or one that is to be a time is none.
+    pub fn fill(&self, offset: &Offset) -> Result<String, String> {
+        let text = |piece: &Piece| match piece {
+            Piece::Text(text) => Ok(text.clone()),
+            Piece::Variable { name, form } => form.text(name, offset.0.get(name)),
+        };
+        self.0.iter().map(text).collect()
+    }
+}
+
+impl Form {
+    fn text(&self, name: &str, value: Option<&String>) -> Result<String, String> {
+        let value = match (value, self) {
+            (Some(value), _) | (None, Form::OrElse(value)) => value,
+            (None, _) => {
+                return Err(format!(
+                    "The offset has no {name}; hint: name it in http.offset.initial and in \
+                     http.response.record.offset.pointer"
+                ));
+            }
+        };
+        let ms = || read_instant(value).ok_or_else(|| format!("The offset's {name} is no time"));
+        Ok(match self {
+            Form::Plain | Form::OrElse(_) => value.clone(),
+            Form::Encoded => encoded(value),
+            Form::Milliseconds => ms()?.to_string(),
+            Form::Time(pattern) => pattern.format(&ZonedTime::utc(ms()?)),
+        })
+    }
+}
+
+fn variable(expression: &str) -> Option<Piece> {
+    let expression = expression.strip_prefix("offset.").unwrap_or(expression);
+    let steps = expression.trim_start_matches(|next: char| next.is_alphanumeric() || next == '_');
+    let name = &expression[..expression.len() - steps.len()];
+    let form = match steps.strip_suffix("?c").unwrap_or(steps) {
+        "" | "?number" => Form::Plain,
+        "?url" => Form::Encoded,
+        "?datetime.iso?long" => Form::Milliseconds,
+        "!" => Form::OrElse(String::new()),
+        _ => match steps.strip_prefix('!') {
+            Some(number) if number.parse::<i64>().is_ok() => Form::OrElse(number.to_owned()),
+            Some(text) => Form::OrElse(unquoted(text)?.to_owned()),
+            None => {
+                let pattern = steps.strip_prefix("?datetime.iso?string")?;
+                let pattern = pattern.strip_prefix(['[', '('])?.strip_suffix([']', ')'])?;
+                // FreeMarker has names for formats, which are no patterns: they are refused for their letters.
+                Form::Time(Pattern::simple(unquoted(pattern)?).ok()?)
+            }
+        },
+    };
+    (!name.is_empty()).then(|| Piece::Variable { name: name.to_owned(), form })
+}
+
+/// Content of one string literal without escapes.
+fn unquoted(text: &str) -> Option<&str> {
+    let quote = text.chars().next().filter(|quote| ['\'', '"'].contains(quote))?;
+    let content = text.strip_prefix(quote)?.strip_suffix(quote)?;
+    (!content.contains([quote, '\\'])).then_some(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expressions_are_filled_in_or_refused() {
+        let members = [("key", "a+b"), ("timestamp", "2020-05-08T07:55:44Z")];
+        let offset = Offset(members.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
+        let fill = |text: &str| Template::parse(text).and_then(|template| template.fill(&offset));
+        for (template, expected) in [
+            ("{\"a\":[${offset.timestamp?datetime.iso?long}]}", "{\"a\":[1588924544000]}"),
+            ("${timestamp?datetime.iso?string['yyyy/MM/dd HH:mm']}", "2020/05/08 07:55"),
+            ("${timestamp?datetime.iso?string(\"yyyy-MM-dd'T'HH\")}", "2020-05-08T07"),
+            ("${offset.key} ${key?url} ${offset.page!1} ${page!'x'}", "a+b a%2Bb 1 x"),
+        ] {
+            assert_eq!(fill(template).as_deref(), Ok(expected));
+        }
+        for wrong in
+            ["${offset.page}", "${key?number + 1}", "<#if a>", "${key", "${key?datetime.iso?long}"]
+        {
+            assert!(fill(wrong).is_err(), "{wrong}");
+        }
+    }
+}

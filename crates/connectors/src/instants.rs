@@ -1,0 +1,42 @@
+//! Pure. Moments as texts in ISO 8601.
+
+use ottla_java::date_pattern::{Pattern, ZonedTime};
+
+/// Milliseconds of a time in ISO 8601 with a zone, and with a fraction of any length or without one.
+pub fn read_instant(text: &str) -> Option<i64> {
+    let (seconds, rest) = text.split_once('.').unwrap_or((text, ""));
+    let zone = rest.trim_start_matches(|digit: char| digit.is_ascii_digit());
+    let fraction = format!("{:0<3}", &rest[..rest.len() - zone.len()]);
+    let pattern = Pattern::new("uuuu-MM-dd'T'HH:mm:ssX").ok()?;
+    let whole = pattern.parse(&format!("{seconds}{zone}")).ok()?.utc_ms()?;
+    whole.checked_add(fraction[..3].parse().ok()?)
+}
+
+/// Text of a `java.time.Instant`.
+pub fn instant_text(ms: i64) -> String {
+    let pattern = match ms % 1000 {
+        0 => "uuuu-MM-dd'T'HH:mm:ss'Z'",
+        _ => "uuuu-MM-dd'T'HH:mm:ss.SSS'Z'",
+    };
+    Pattern::new(pattern).expect("both are patterns").format(&ZonedTime::utc(ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instants_are_read_with_any_fraction_and_written_as_by_java() {
+        for (given, written) in [
+            ("2020-01-01T00:00:00Z", "2020-01-01T00:00:00Z"),
+            ("2020-05-08T07:55:44.099+0000", "2020-05-08T07:55:44.099Z"),
+            ("2020-05-15T02:00:06.008000001+02:00", "2020-05-15T00:00:06.008Z"),
+            ("1969-12-31T23:59:59.5Z", "1969-12-31T23:59:59.500Z"),
+        ] {
+            assert_eq!(read_instant(given).map(instant_text).as_deref(), Some(written));
+        }
+        for wrong in ["", "2020-01-01", "1589500806008", "2020-01-01T00:00:00.ä"] {
+            assert_eq!(read_instant(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,302 @@
+//! Settings of the sink, with the names and defaults of Confluent's. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{
+    ConfigDef, ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
+};
+
+use crate::cdc::marks::{self, Marks, PLACEHOLDER};
+use crate::jdbc::database::{self, Maker};
+use crate::jdbc::{Dialect, Quotes};
+
+const MAPPING: &str = "topics.to.tables.mapping";
+
+/// `insert.mode`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InsertMode {
+    Insert,
+    Upsert,
+    Update,
+}
+
+/// `pk.mode`: part of a record that is the primary key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyMode {
+    None,
+    /// Topic, partition and offset.
+    Kafka,
+    RecordKey,
+    RecordValue,
+}
+
+impl KeyMode {
+    /// Name in settings.
+    pub fn name(self) -> &'static str {
+        match self {
+            KeyMode::None => "none",
+            KeyMode::Kafka => "kafka",
+            KeyMode::RecordKey => "record_key",
+            KeyMode::RecordValue => "record_value",
+        }
+    }
+}
+
+/// All keys.
+pub fn definition(maker: Maker) -> ConfigDef {
+    let insert_mode = match maker {
+        Maker::Confluent => ConfigKey::new(
+            "insert.mode",
+            ConfigType::String,
+            "Statement for a record: insert, upsert or update.",
+        )
+        .check(|name, value| checks::one_of_any_case(name, value, &["insert", "upsert", "update"])),
+        Maker::Aiven => ConfigKey::new(
+            "insert.mode",
+            ConfigType::String,
+            "Statement for a record: insert, multi (the same), upsert or update.",
+        )
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["insert", "multi", "upsert", "update"])
+        }),
+    };
+    let mut keys = Vec::from(database::keys());
+    keys.push(insert_mode.importance(Importance::High).or("insert"));
+    keys.extend(common_keys());
+    if maker == Maker::Aiven {
+        keys.extend([
+            ConfigKey::new("sql.quote.identifiers", ConfigType::Boolean, "Quote names.").or("true"),
+            ConfigKey::new(
+                "table.name.normalize",
+                ConfigType::Boolean,
+                "Replace all but letters and digits in the names of tables by underscores.",
+            )
+            .or("false"),
+            ConfigKey::new(MAPPING, ConfigType::List, "Tables of some topics, as TOPIC:TABLE.")
+                .or(""),
+        ]);
+    }
+    ConfigDef::new(keys)
+}
+
+fn common_keys() -> Vec<ConfigKey> {
+    let key = |name, kind, text| ConfigKey::new(name, kind, text);
+    let text = |name, text| key(name, ConfigType::String, text).importance(Importance::High);
+    let flag = |name, text| key(name, ConfigType::Boolean, text).or("false");
+    let low = |name, kind, text| key(name, kind, text).importance(Importance::Low);
+    vec![
+        key("batch.size", ConfigType::Int, "Records that are written at once.")
+            .or("3000")
+            .check(checks::at_least_zero),
+        flag(
+            "delete.enabled",
+            "Delete the row of a record without value; needs pk.mode=record_key.",
+        ),
+        low("replace.null.with.default", ConfigType::Boolean, "Write a field's default for null.")
+            .or("true"),
+        key("table.name.format", ConfigType::String, "Name of the table; ${topic} is the topic's.")
+            .or("${topic}")
+            .check(checks::non_empty),
+        text("pk.mode", "Primary key: none, kafka, record_key or record_value.").or("none").check(
+            |name, value| {
+                let modes = ["none", "kafka", "record_key", "record_value"];
+                checks::one_of_any_case(name, value, &modes)
+            },
+        ),
+        key("pk.fields", ConfigType::List, "Columns of the primary key.").or(""),
+        key("fields.whitelist", ConfigType::List, "Fields to write; empty for all.").or(""),
+        low(
+            "string.output.value.column.name",
+            ConfigType::String,
+            "Column for values that are text.",
+        )
+        .or("record_value")
+        .check(checks::non_empty),
+        low(
+            "unavailable.value.placeholder",
+            ConfigType::String,
+            "Stands for a large value that an update left as it was; its column is left alone.",
+        )
+        .or(PLACEHOLDER),
+        key("date.timezone", ConfigType::String, "Time zone of dates.")
+            .or("UTC")
+            .check(|name, value| checks::one_of(name, value, &["UTC", "DB_TIMEZONE"])),
+        key(
+            "timestamp.fields.list",
+            ConfigType::List,
+            "Fields whose numbers are timestamps: texts, or INT64 without a type of its own.",
+        )
+        .or(""),
+        low("timestamp.precision.mode", ConfigType::String, "Unit of these numbers since 1970.")
+            .or("microseconds")
+            .check(|name, value| {
+                checks::one_of_any_case(name, value, &["microseconds", "nanoseconds"])
+            }),
+        flag("auto.create", "Create tables that are missing."),
+        flag("auto.evolve", "Add columns that are missing."),
+        key("quote.sql.identifiers", ConfigType::String, "Quote names: always or never.")
+            .or("ALWAYS")
+            .check(|name, value| checks::one_of_any_case(name, value, &["ALWAYS", "NEVER"])),
+        key(
+            "max.retries",
+            ConfigType::Int,
+            "Attempts after a failure that may pass; without it, there is no end to them.",
+        )
+        .or_null(),
+        key("retry.backoff.ms", ConfigType::Int, "Pause before another attempt.")
+            .or("3000")
+            .check(checks::at_least_zero),
+    ]
+}
+
+/// Settings of a task.
+#[derive(Clone, Debug)]
+pub struct SinkConfig {
+    pub connector: String,
+    pub insert_mode: InsertMode,
+    pub batch_max: usize,
+    pub deletes: bool,
+    pub fills_defaults: bool,
+    table_format: String,
+    /// `table.name.normalize`
+    normalizes: bool,
+    /// Tables of topics for which the format does not count.
+    tables: BTreeMap<String, String>,
+    pub key_mode: KeyMode,
+    pub key_fields: Vec<String>,
+    /// Empty for all.
+    pub fields: Vec<String>,
+    pub text_column: String,
+    /// Fields with numbers that are timestamps, and the name of their type.
+    pub timestamps: (Vec<String>, &'static str),
+    pub marks: Marks,
+    /// `errors.tolerance=all`
+    pub tolerates: bool,
+    pub creates: bool,
+    pub evolves: bool,
+    quotes: bool,
+    pub retries_max: Option<u64>,
+    pub retry_pause: Duration,
+}
+
+impl SinkConfig {
+    /// Reads properties.
+    ///
+    /// # Errors
+    /// A value is invalid, or two of them contradict each other.
+    pub(super) fn new(
+        maker: Maker,
+        settings: &Settings,
+        properties: &Properties,
+    ) -> Result<SinkConfig, ConnectError> {
+        let lower = |name: &str| settings.string(name).to_ascii_lowercase();
+        let list = |name: &str| {
+            let items = settings.list(name).iter().filter(|item| !item.is_empty());
+            items.cloned().collect::<Vec<String>>()
+        };
+        let config = SinkConfig {
+            connector: properties.get("name").cloned().unwrap_or_default(),
+            insert_mode: match lower("insert.mode").as_str() {
+                "upsert" => InsertMode::Upsert,
+                "update" => InsertMode::Update,
+                _ => InsertMode::Insert,
+            },
+            batch_max: settings.number("batch.size").unwrap_or(0).max(1) as usize,
+            deletes: settings.flag("delete.enabled"),
+            fills_defaults: settings.flag("replace.null.with.default"),
+            table_format: settings.string("table.name.format"),
+            normalizes: settings.flag("table.name.normalize"),
+            tables: list(MAPPING).iter().map(|pair| mapping(pair)).collect::<Result<_, _>>()?,
+            key_mode: match lower("pk.mode").as_str() {
+                "kafka" => KeyMode::Kafka,
+                "record_key" => KeyMode::RecordKey,
+                "record_value" => KeyMode::RecordValue,
+                _ => KeyMode::None,
+            },
+            key_fields: list("pk.fields"),
+            fields: list("fields.whitelist"),
+            text_column: settings.string("string.output.value.column.name"),
+            timestamps: (
+                list("timestamp.fields.list"),
+                match lower("timestamp.precision.mode").as_str() {
+                    "nanoseconds" => "io.debezium.time.NanoTimestamp",
+                    _ => "io.debezium.time.MicroTimestamp",
+                },
+            ),
+            marks: Marks::new(&marks::placeholder(
+                &settings.string("unavailable.value.placeholder"),
+            )?),
+            tolerates: properties
+                .get("errors.tolerance")
+                .is_some_and(|tolerance| tolerance.trim().eq_ignore_ascii_case("all")),
+            creates: settings.flag("auto.create"),
+            evolves: settings.flag("auto.evolve"),
+            quotes: lower("quote.sql.identifiers") != "never"
+                && (maker != Maker::Aiven || settings.flag("sql.quote.identifiers")),
+            retries_max: settings.number("max.retries").map(|max| max.max(0).unsigned_abs()),
+            retry_pause: Duration::from_millis(
+                settings.number("retry.backoff.ms").unwrap_or(0).max(0).unsigned_abs(),
+            ),
+        };
+        if config.deletes && config.key_mode != KeyMode::RecordKey {
+            return Err(ConnectError::config(
+                "Primary key mode must be 'record_key' when delete support is enabled",
+            ));
+        }
+        Ok(config)
+    }
+
+    /// Name of a topic's table, which may have points and quotes.
+    pub fn table(&self, topic: &str) -> String {
+        if let Some(table) = self.tables.get(topic) {
+            return table.clone();
+        }
+        let name = self.table_format.replace("${topic}", topic);
+        match self.normalizes {
+            true => name.replace(|character: char| !character.is_ascii_alphanumeric(), "_"),
+            false => name,
+        }
+    }
+
+    /// Quotes of names in a dialect.
+    pub fn quotes<D: Dialect>(&self) -> Quotes {
+        Quotes(self.quotes.then_some(D::QUOTE))
+    }
+}
+
+/// Topic and table of `TOPIC:TABLE`.
+fn mapping(pair: &str) -> Result<(String, String), ConnectError> {
+    match pair.split_once(':').map(|(topic, table)| (topic.trim(), table.trim())) {
+        Some((topic, table)) if !topic.is_empty() && !table.is_empty() => {
+            Ok((topic.to_owned(), table.to_owned()))
+        }
+        _ => Err(ConnectError::config(invalid(MAPPING, pair, "it is not TOPIC:TABLE"))),
+    }
+}
+
+#[cfg(test)]
+pub fn config(pairs: &[(&str, &str)]) -> Result<SinkConfig, ConnectError> {
+    let base = [("connection.url", "jdbc:postgresql://h/d?user=u"), ("name", "sink")];
+    let pairs = base.iter().chain(pairs);
+    let properties = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    SinkConfig::new(Maker::Aiven, &definition(Maker::Aiven).parse(&properties)?, &properties)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tables_are_named_by_mapping_or_format() {
+        let pairs = [
+            (MAPPING, "a.b:first"),
+            ("table.name.format", "k-${topic}"),
+            ("table.name.normalize", "true"),
+        ];
+        let named = config(&pairs).expect("valid");
+        assert_eq!([named.table("a.b"), named.table("a.c")], ["first", "k_a_c"]);
+        assert!(config(&[(MAPPING, "a.b")]).is_err());
+    }
+}

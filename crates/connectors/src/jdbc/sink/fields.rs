@@ -1,0 +1,342 @@
+//! Columns of a record: which fields are the key, which are not, and where their values are. Pure.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
+use ottla_connect_api::record::ConnectRecord;
+
+use super::config::{KeyMode, SinkConfig};
+
+/// Columns of a key that is the place of its record.
+const PLACE: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
+
+/// Place of a column's value in its record.
+#[derive(Clone, Debug, PartialEq)]
+enum Origin {
+    Topic,
+    Partition,
+    Offset,
+    /// The whole key or value.
+    Key,
+    Value,
+    /// A field of the key or value, by its index.
+    KeyField(usize),
+    ValueField(usize),
+}
+
+/// A column that records write.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SinkColumn {
+    pub name: String,
+    pub schema: Arc<Schema>,
+    pub is_key: bool,
+    /// Its type in the table, once that is known.
+    pub kind: String,
+    origin: Origin,
+}
+
+impl SinkColumn {
+    /// True if the column may be null.
+    pub fn is_optional(&self) -> bool {
+        !self.is_key && self.schema.optional
+    }
+
+    /// True if rows have to bring a value for a column that is made from this one.
+    pub fn is_required(&self) -> bool {
+        !self.is_optional() && self.schema.default.is_none()
+    }
+
+    fn new(name: &str, schema: Arc<Schema>, is_key: bool, origin: Origin) -> SinkColumn {
+        SinkColumn { name: name.to_owned(), schema, is_key, kind: String::new(), origin }
+    }
+}
+
+/// Columns for records with one pair of schemas: the key first.
+pub type SinkColumns = Vec<SinkColumn>;
+
+/// Columns of the key, and the others.
+pub fn keys_and_others(columns: &[SinkColumn]) -> (&[SinkColumn], &[SinkColumn]) {
+    columns.split_at(columns.partition_point(|column| column.is_key))
+}
+
+fn refused(message: String) -> ConnectError {
+    ConnectError::connect(message)
+}
+
+fn kind(part: &SchemaAndValue) -> Option<SchemaType> {
+    part.schema.as_ref().map(|schema| schema.kind)
+}
+
+fn is_primitive(kind: SchemaType) -> bool {
+    !matches!(kind, SchemaType::Struct | SchemaType::Array | SchemaType::Map)
+}
+
+/// Refuses records that lack what the settings ask for, with Confluent's sentence.
+pub fn check(config: &SinkConfig, record: &ConnectRecord) -> Result<(), ConnectError> {
+    let refuse = |part: &SchemaAndValue, needs: &str, name: &str| {
+        let describe = |text: Option<&str>| text.unwrap_or("null").to_owned();
+        let value = part.value.java_class().rsplit('.').next().filter(|_| !part.value.is_null());
+        Err(refused(format!(
+            "Sink connector '{}' is configured with 'delete.enabled={}' and 'pk.mode={}' and therefore requires \
+             records with a non-null {needs}, but found record at \
+             (topic='{}',partition={},offset={},timestamp={}) with a {} {name} and {} {name} schema.",
+            config.connector,
+            config.deletes,
+            config.key_mode.name(),
+            record.topic,
+            record.partition.unwrap_or(-1),
+            record.offset.unwrap_or(-1),
+            record.timestamp.unwrap_or(-1),
+            describe(value),
+            describe(kind(part).map(SchemaType::name)),
+        )))
+    };
+    let is_missing = |part: &SchemaAndValue, is_valid: fn(SchemaType) -> bool| {
+        part.value.is_null() || !kind(part).is_some_and(is_valid)
+    };
+    if config.key_mode == KeyMode::RecordKey
+        && is_missing(&record.key, |kind| kind == SchemaType::Struct || is_primitive(kind))
+    {
+        let needs = "key and non-null Struct or primitive key schema";
+        return refuse(&record.key, needs, "key");
+    }
+    let is_row = |kind| matches!(kind, SchemaType::Struct | SchemaType::String);
+    if !config.deletes && is_missing(&record.value, is_row) {
+        let needs = "Struct or String value and non-null Struct or String schema";
+        return refuse(&record.value, needs, "value");
+    }
+    Ok(())
+}
+
+/// Finds the columns of a record, key first.
+///
+/// # Errors
+/// The schemas lack what the settings ask for.
+pub fn columns(
+    config: &SinkConfig,
+    table: &str,
+    record: &ConnectRecord,
+) -> Result<SinkColumns, ConnectError> {
+    let value = record.value.schema.as_ref();
+    if value.is_some_and(|schema| !matches!(schema.kind, SchemaType::Struct | SchemaType::String)) {
+        return Err(refused("Value schema must be of type Struct or String".to_owned()));
+    }
+    let mut columns = keys(config, table, record)?;
+    let is_free = |columns: &SinkColumns, name: &str| columns.iter().all(|one| one.name != name);
+    match value {
+        Some(schema) if schema.kind == SchemaType::String => {
+            let name = &config.text_column;
+            if !is_free(&columns, name) {
+                return Err(refused(format!(
+                    "Configured string.output.value.column.name '{name}' conflicts with a primary key column for table \
+                     '{table}'"
+                )));
+            }
+            let schema = Arc::new(Schema::optional(SchemaType::String));
+            columns.push(SinkColumn::new(name, schema, false, Origin::Value));
+        }
+        Some(schema) => {
+            for (index, field) in schema.fields.iter().enumerate() {
+                let is_wanted = config.fields.is_empty() || config.fields.contains(&field.name);
+                if is_wanted && is_free(&columns, &field.name) {
+                    let (schema, origin) = (Arc::clone(&field.schema), Origin::ValueField(index));
+                    columns.push(SinkColumn::new(&field.name, schema, false, origin));
+                }
+            }
+        }
+        None => {}
+    }
+    let (names, kind) = &config.timestamps;
+    for column in columns.iter_mut().filter(|column| names.contains(&column.name)) {
+        let has_numbers = matches!(column.schema.kind, SchemaType::Int64 | SchemaType::String);
+        if has_numbers && column.schema.name.is_none() {
+            column.schema = Arc::new((*column.schema).clone().named(kind));
+        }
+    }
+    if columns.is_empty() {
+        return Err(refused(format!(
+            "No fields found using key and value schemas for table: {table}"
+        )));
+    }
+    Ok(columns)
+}
+
+fn keys(
+    config: &SinkConfig,
+    table: &str,
+    record: &ConnectRecord,
+) -> Result<SinkColumns, ConnectError> {
+    let column = |name: &str, schema: &Arc<Schema>, origin| {
+        SinkColumn::new(name, Arc::clone(schema), true, origin)
+    };
+    let fields = &config.key_fields;
+    let mode = config.key_mode.name();
+    match config.key_mode {
+        KeyMode::None => Ok(Vec::new()),
+        KeyMode::Kafka => {
+            let names: Vec<&str> = match fields.len() {
+                0 => PLACE.into(),
+                3 => fields.iter().map(String::as_str).collect(),
+                _ => {
+                    return Err(refused(format!(
+                        "PK mode for table '{table}' is {mode} so there should either be no field names defined for \
+                         defaults [{}] to be applicable, or exactly 3, defined fields are: [{}]",
+                        PLACE.join(", "),
+                        fields.join(", ")
+                    )));
+                }
+            };
+            let parts = [
+                (SchemaType::String, Origin::Topic),
+                (SchemaType::Int32, Origin::Partition),
+                (SchemaType::Int64, Origin::Offset),
+            ];
+            let columns = names.into_iter().zip(parts);
+            Ok(columns
+                .map(|(name, (kind, origin))| column(name, &Arc::new(Schema::new(kind)), origin))
+                .collect())
+        }
+        KeyMode::RecordKey | KeyMode::RecordValue => {
+            let is_key = config.key_mode == KeyMode::RecordKey;
+            let (part, name) = if is_key { (&record.key, "key") } else { (&record.value, "value") };
+            let schema = part.schema.as_ref().ok_or_else(|| {
+                refused(format!(
+                    "PK mode for table '{table}' is {mode}, but record {name} schema is missing"
+                ))
+            })?;
+            if is_key && is_primitive(schema.kind) {
+                let [name] = fields.as_slice() else {
+                    return Err(refused(format!(
+                        "Need exactly one PK column defined since the key schema for records is a primitive type, \
+                         defined columns are: [{}]",
+                        fields.join(", ")
+                    )));
+                };
+                return Ok(vec![column(name, schema, Origin::Key)]);
+            }
+            if schema.kind != SchemaType::Struct {
+                return Err(refused(match is_key {
+                    true => format!(
+                        "Key schema must be primitive type or Struct, but is of type: {}",
+                        schema.kind.name()
+                    ),
+                    false => {
+                        "pk.mode record_value is not supported with String value schemas".to_owned()
+                    }
+                }));
+            }
+            let all = schema.fields.iter().map(|field| field.name.clone()).collect();
+            let names = if fields.is_empty() { all } else { fields.clone() };
+            let find = |field: &String| {
+                let (index, found) = schema.field(field).ok_or_else(|| {
+                    refused(format!(
+                        "PK mode for table '{table}' is {mode} with configured PK fields [{}], but record {name} \
+                         schema does not contain field: {field}",
+                        fields.join(", ")
+                    ))
+                })?;
+                let origin =
+                    if is_key { Origin::KeyField(index) } else { Origin::ValueField(index) };
+                Ok(column(field, found, origin))
+            };
+            names.iter().map(find).collect()
+        }
+    }
+}
+
+/// Value of a column in a record.
+pub fn value<'a>(column: &SinkColumn, record: &'a ConnectRecord) -> Cow<'a, Value> {
+    fn field(part: &SchemaAndValue, index: usize) -> Cow<'_, Value> {
+        match &part.value {
+            Value::Struct(row) => {
+                row.values.get(index).map_or(Cow::Owned(Value::Null), Cow::Borrowed)
+            }
+            _ => Cow::Owned(Value::Null),
+        }
+    }
+    match column.origin {
+        Origin::Topic => Cow::Owned(Value::String(record.topic.clone())),
+        Origin::Partition => Cow::Owned(record.partition.map_or(Value::Null, Value::Int32)),
+        Origin::Offset => Cow::Owned(record.offset.map_or(Value::Null, Value::Int64)),
+        Origin::Key => Cow::Borrowed(&record.key.value),
+        Origin::Value => Cow::Borrowed(&record.value.value),
+        Origin::KeyField(index) => field(&record.key, index),
+        Origin::ValueField(index) => field(&record.value, index),
+    }
+}
+
+#[cfg(test)]
+impl SinkColumn {
+    pub fn example(name: &str, schema: Schema, is_key: bool) -> SinkColumn {
+        SinkColumn {
+            kind: "int".to_owned(),
+            ..SinkColumn::new(name, schema.into(), is_key, Origin::Value)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::{Field, Struct};
+
+    use super::super::config::config;
+    use super::*;
+
+    fn record() -> ConnectRecord {
+        let part = |fields: &[&str]| {
+            let fields =
+                fields.iter().map(|name| Field::new(*name, Schema::new(SchemaType::Int32)));
+            let schema = Arc::new(Schema::structure(fields.collect()));
+            let values = (1..).take(schema.fields.len()).map(Value::Int32).collect();
+            let value = Value::Struct(Struct { schema: Arc::clone(&schema), values });
+            SchemaAndValue { schema: Some(schema), value }
+        };
+        let mut record = ConnectRecord::new("t", part(&["id", "a", "b"]));
+        record.key = part(&["id"]);
+        (record.partition, record.offset) = (Some(4), Some(5));
+        record
+    }
+
+    fn names(pairs: &[(&str, &str)]) -> Result<Vec<(String, bool)>, ConnectError> {
+        let columns = columns(&config(pairs).expect("valid"), "t", &record())?;
+        Ok(columns.into_iter().map(|column| (column.name, column.is_key)).collect())
+    }
+
+    #[test]
+    fn keys_come_from_where_the_mode_says() {
+        let key = |name: &str| (name.to_owned(), true);
+        let plain = |name: &str| (name.to_owned(), false);
+        assert_eq!(names(&[]), Ok(vec![plain("id"), plain("a"), plain("b")]));
+        assert_eq!(
+            names(&[("pk.mode", "record_key")]),
+            Ok(vec![key("id"), plain("a"), plain("b")])
+        );
+        assert_eq!(
+            names(&[("pk.mode", "record_value"), ("pk.fields", "a"), ("fields.whitelist", "b")]),
+            Ok(vec![key("a"), plain("b")])
+        );
+        assert_eq!(
+            names(&[("pk.mode", "kafka"), ("fields.whitelist", "a")]),
+            Ok(vec![key(PLACE[0]), key(PLACE[1]), key(PLACE[2]), plain("a")])
+        );
+        assert!(names(&[("pk.mode", "record_key"), ("pk.fields", "x")]).is_err());
+    }
+
+    #[test]
+    fn records_without_a_row_are_refused() {
+        let insert = config(&[]).expect("valid");
+        let mut deletion = record();
+        deletion.value = SchemaAndValue::NULL;
+        assert!(check(&insert, &record()).is_ok());
+        let refusal = check(&insert, &deletion).expect_err("no value");
+        assert!(refusal.message.ends_with("with a null value and null value schema."), "{refusal}");
+        let delete = config(&[("pk.mode", "record_key"), ("delete.enabled", "true")]);
+        let delete = delete.expect("valid");
+        assert!(check(&delete, &deletion).is_ok());
+        deletion.key = SchemaAndValue::NULL;
+        assert!(check(&delete, &deletion).is_err());
+        assert!(config(&[("delete.enabled", "true")]).is_err());
+    }
+}

@@ -1,0 +1,21 @@
+//! Records as rows, like Confluent's JDBC sink.
+//!
+//! # Layout
+//! - `connector`: the connectors and their task
+//! - `config`: settings with Confluent's names
+//! - `writer`: a batch in one transaction; `tables`: tables and columns, created on the way
+//! - `dialect`: all that a kind of database adds
+//! - `fields`, `statements`: pure: columns of a record, and the SQL for them that all databases read
+
+mod config;
+mod connector;
+mod dialect;
+mod fields;
+pub mod statements;
+mod tables;
+mod writer;
+
+pub use config::{KeyMode, SinkConfig};
+pub use connector::{AivenJdbcSink, PostgresSink};
+pub use dialect::{Action, Existing, Failure, Run, SinkDialect};
+pub use fields::SinkColumn;

@@ -1,0 +1,160 @@
+//! Statements that are the same in all dialects, but for quotes, types and parameters. Pure.
+
+use ottla_connect_api::ConnectError;
+
+use super::config::InsertMode;
+use super::dialect::{Action, Run, SinkDialect};
+use super::fields::{SinkColumn, keys_and_others};
+use crate::jdbc::Quotes;
+
+/// Action for a record with a row. `is_partial`: some of its columns are left alone.
+///
+/// # Errors
+/// The mode needs a key, or other columns, and there are none.
+pub(super) fn action(
+    mode: InsertMode,
+    table: impl Fn() -> String,
+    columns: &[SinkColumn],
+    is_partial: bool,
+) -> Result<Action, ConnectError> {
+    let (keys, others) = keys_and_others(columns);
+    match mode {
+        InsertMode::Insert => Ok(Action::Insert),
+        InsertMode::Update if others.is_empty() => Err(ConnectError::connect(format!(
+            "Write to table '{}' in UPDATE mode has nothing to set: all fields belong to the key",
+            table()
+        ))),
+        InsertMode::Update => Ok(Action::Update),
+        InsertMode::Upsert if keys.is_empty() => Err(ConnectError::connect(format!(
+            "Write to table '{}' in UPSERT mode requires key field names to be known, check the primary key \
+             configuration",
+            table()
+        ))),
+        InsertMode::Upsert => Ok(if is_partial { Action::Change } else { Action::Upsert }),
+    }
+}
+
+/// Names of columns, with commas between them.
+pub fn list(quotes: Quotes, columns: &[SinkColumn]) -> String {
+    let names: Vec<String> = columns.iter().map(|column| quotes.name(&column.name)).collect();
+    names.join(",")
+}
+
+/// Beginning of a statement that inserts rows, up to their values.
+pub fn insert(quotes: Quotes, run: &Run) -> String {
+    format!("INSERT INTO {} ({})", quotes.table(&run.table), list(quotes, &run.columns))
+}
+
+/// Statement that updates the row of a key, or all rows without one. `values` has the SQL for each column, here and below.
+pub fn update(quotes: Quotes, run: &Run, values: &[&str]) -> String {
+    let (keys, others) = run.keys_and_others();
+    let pairs = pairs(quotes, others, &values[keys.len()..], ", ");
+    format!("UPDATE {} SET {pairs}{}", quotes.table(&run.table), condition(quotes, run, values))
+}
+
+/// Statement that deletes the row of a key.
+pub fn delete(quotes: Quotes, run: &Run, values: &[&str]) -> String {
+    format!("DELETE FROM {}{}", quotes.table(&run.table), condition(quotes, run, values))
+}
+
+/// End of a statement for the row of a key.
+pub fn condition(quotes: Quotes, run: &Run, values: &[&str]) -> String {
+    match run.keys_and_others().0 {
+        [] => String::new(),
+        keys => format!(" WHERE {}", pairs(quotes, keys, values, " AND ")),
+    }
+}
+
+fn pairs(quotes: Quotes, columns: &[SinkColumn], values: &[&str], separator: &str) -> String {
+    let pairs = columns.iter().zip(values);
+    let pairs = pairs.map(|(column, value)| format!("{} = {value}", quotes.name(&column.name)));
+    pairs.collect::<Vec<_>>().join(separator)
+}
+
+/// Statement that creates a table, from the [`specification`]s of its columns.
+pub(super) fn create(
+    quotes: Quotes,
+    table: &str,
+    mut specifications: Vec<String>,
+    keys: &[SinkColumn],
+) -> String {
+    if !keys.is_empty() {
+        specifications.push(format!("PRIMARY KEY({})", list(quotes, keys)));
+    }
+    format!("CREATE TABLE {table} ({})", specifications.join(", "))
+}
+
+/// Statement that adds columns to a table.
+pub(super) fn alter(table: &str, specifications: &[String]) -> String {
+    format!("ALTER TABLE {table} ADD {}", specifications.join(", ADD "))
+}
+
+/// Name, type and default of a new column of this type.
+pub(super) fn specification<D: SinkDialect>(
+    quotes: Quotes,
+    column: &SinkColumn,
+    kind: &str,
+) -> Result<String, ConnectError> {
+    let rest = match &column.schema.default {
+        Some(default) => match D::default_of(default, &column.schema, &kind.to_lowercase())? {
+            Some(default) => format!("DEFAULT {default}"),
+            None => "NULL".to_owned(),
+        },
+        None if column.is_optional() => "NULL".to_owned(),
+        None => "NOT NULL".to_owned(),
+    };
+    Ok(format!("{} {kind} {rest}", quotes.name(&column.name)))
+}
+
+/// Rows of the table `s.t`, whose key is `id`, for tests of dialects.
+#[cfg(test)]
+pub fn example(action: Action, rows: &[[&str; 3]]) -> Run {
+    use ottla_connect_api::data::{Schema, SchemaType};
+
+    let column = |name| SinkColumn::example(name, Schema::new(SchemaType::Int32), name == "id");
+    let row = |row: &[&str; 3]| row.iter().map(|text| Some((*text).to_owned())).collect();
+    Run {
+        action,
+        table: crate::jdbc::TableName::parse("s.t", '"').0,
+        columns: Vec::from(["id", "a", "b"].map(column)).into(),
+        rows: rows.iter().map(row).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::{Schema, SchemaType, Value};
+
+    use super::*;
+    use crate::postgres::dialect::Postgres;
+
+    #[test]
+    fn new_columns_have_defaults_or_say_whether_they_may_be_null() {
+        let quotes = Quotes(Some('"'));
+        let default = Some(Value::String("it's".to_owned()));
+        let columns = [
+            SinkColumn::example("id", Schema::optional(SchemaType::Int64), true),
+            SinkColumn::example("a", Schema::optional(SchemaType::Float64), false),
+            SinkColumn::example("b", Schema { default, ..Schema::new(SchemaType::String) }, false),
+        ];
+        let specify = |column| specification::<Postgres>(quotes, column, "T").expect("a default");
+        let all: Vec<String> = columns.iter().map(specify).collect();
+        assert_eq!(
+            alter("t", &all[1..]),
+            r#"ALTER TABLE t ADD "a" T NULL, ADD "b" T DEFAULT 'it''s'"#
+        );
+        assert_eq!(
+            create(quotes, "t", all, &columns[..1]),
+            r#"CREATE TABLE t ("id" T NOT NULL, "a" T NULL, "b" T DEFAULT 'it''s', PRIMARY KEY("id"))"#
+        );
+    }
+
+    #[test]
+    fn modes_are_refused_without_the_columns_that_they_need() {
+        let columns = example(Action::Insert, &[]).columns;
+        let action = |mode, columns| action(mode, String::new, columns, true).ok();
+        assert_eq!(action(InsertMode::Upsert, &columns[..]), Some(Action::Change));
+        assert_eq!(action(InsertMode::Upsert, &columns[1..]), None);
+        assert_eq!(action(InsertMode::Update, &columns[..1]), None);
+    }
+}

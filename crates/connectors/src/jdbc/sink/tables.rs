@@ -1,0 +1,254 @@
+//! Tables that records are written to: their columns are looked up once, and created where the settings allow it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::Schema;
+use ottla_connect_api::record::ConnectRecord;
+
+use super::config::{InsertMode, SinkConfig};
+use super::dialect::{Existing, Failure, SinkDialect};
+use super::fields::{self, SinkColumn, SinkColumns};
+use super::statements;
+use crate::jdbc::{DatabaseError, TableName};
+
+/// Columns of a table by their names.
+type Columns = BTreeMap<String, Existing>;
+
+/// Columns of the records of a table, for the schemas that they had last.
+struct Known {
+    schemas: [Option<Arc<Schema>>; 2],
+    columns: Arc<SinkColumns>,
+}
+
+/// Knowledge of a database's tables.
+#[derive(Default)]
+pub struct Tables {
+    existing: BTreeMap<TableName, Columns>,
+    known: BTreeMap<TableName, Known>,
+    /// Tables whose indexes were examined for upserts.
+    examined: BTreeSet<TableName>,
+    /// A transaction is open that a change of a table would commit.
+    pub is_frozen: bool,
+}
+
+impl Tables {
+    /// Has all tables looked up again.
+    pub fn forget(&mut self) {
+        self.existing.clear();
+        self.known.clear();
+    }
+
+    /// Columns of a record, if the last one of its table had the same schemas.
+    pub fn known(&self, table: &TableName, record: &ConnectRecord) -> Option<Arc<SinkColumns>> {
+        let same = |left: &Option<Arc<Schema>>, right: &Option<Arc<Schema>>| match (left, right) {
+            (Some(left), Some(right)) => Arc::ptr_eq(left, right) || left == right,
+            (None, None) => true,
+            _ => false,
+        };
+        let Known { schemas: [key, value], columns } = self.known.get(table)?;
+        (same(key, &record.key.schema) && same(value, &record.value.schema))
+            .then(|| Arc::clone(columns))
+    }
+
+    /// Columns of a record, all of which the table has afterwards. `None` for a deletion from a table that is not there.
+    pub async fn prepare<D: SinkDialect>(
+        &mut self,
+        connection: &mut D,
+        config: &SinkConfig,
+        table: &TableName,
+        record: &ConnectRecord,
+    ) -> Result<Option<Arc<SinkColumns>>, Failure> {
+        let mut columns = fields::columns(config, &table.name, record)?;
+        let name = config.quotes::<D>().table(table);
+        let mut definer = Definer { connection, config, name, is_frozen: self.is_frozen };
+        let mut existing = match self.existing.remove(table) {
+            Some(existing) => existing,
+            None => definer.look_up().await?,
+        };
+        // A deletion has the key alone, and says nothing about the other columns.
+        let has_row = record.value.schema.is_some();
+        let defined = match existing.is_empty() {
+            true if record.value.value.is_null() => return Ok(None),
+            true => definer.create(&mut existing, &columns).await,
+            false => definer.evolve(&mut existing, &columns, has_row).await,
+        };
+        adopt(&existing, &mut columns);
+        if !existing.is_empty() {
+            self.existing.insert(table.clone(), existing);
+        }
+        defined?;
+        if config.insert_mode == InsertMode::Upsert && has_row && !self.examined.contains(table) {
+            definer.examine(&columns).await?;
+            self.examined.insert(table.clone());
+        }
+        let columns = Arc::new(columns);
+        let schemas = [record.key.schema.clone(), record.value.schema.clone()];
+        self.known.insert(table.clone(), Known { schemas, columns: Arc::clone(&columns) });
+        Ok(Some(columns))
+    }
+
+    /// Lets all columns of a table be null but these.
+    pub async fn relax<D: SinkDialect>(
+        &mut self,
+        connection: &mut D,
+        config: &SinkConfig,
+        table: &TableName,
+        kept: &[SinkColumn],
+    ) -> Result<(), Failure> {
+        let Some(existing) = self.existing.get_mut(table) else { return Ok(()) };
+        let name = config.quotes::<D>().table(table);
+        Definer { connection, config, name, is_frozen: self.is_frozen }.relax(existing, kept).await
+    }
+}
+
+/// Column of a table with this name, or one that differs in case.
+fn find<'a>(existing: &'a Columns, wanted: &str) -> Option<(&'a String, &'a Existing)> {
+    let is_same = |(name, _): &(&String, &Existing)| name.to_lowercase() == wanted.to_lowercase();
+    existing.get_key_value(wanted).or_else(|| existing.iter().find(is_same))
+}
+
+/// Gives columns the types and names that the table has for them: in quotes, those in another case would be missing.
+fn adopt(existing: &Columns, columns: &mut SinkColumns) {
+    for column in columns {
+        if let Some((name, found)) = find(existing, &column.name) {
+            column.name.clone_from(name);
+            column.kind.clone_from(&found.kind);
+        }
+    }
+}
+
+/// Reads and changes the definition of one table.
+struct Definer<'a, D> {
+    connection: &'a mut D,
+    config: &'a SinkConfig,
+    /// Name of the table in SQL.
+    name: String,
+    is_frozen: bool,
+}
+
+impl<D: SinkDialect> Definer<'_, D> {
+    async fn look_up(&mut self) -> Result<Columns, Failure> {
+        let found = self.connection.existing(&self.name).await;
+        found.map_err(|error| unread(error, &self.name))
+    }
+
+    async fn create(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), Failure> {
+        if !self.config.creates {
+            let message = format!("Table {} is missing and auto-creation is disabled", self.name);
+            return Err(ConnectError::connect(message).into());
+        }
+        let (specifications, made) = self.specify(all, all)?;
+        let (quotes, keys) = (self.config.quotes::<D>(), fields::keys_and_others(all).0);
+        let sql = statements::create(quotes, &self.name, specifications, keys);
+        self.define(&sql).await?;
+        *existing = made;
+        Ok(())
+    }
+
+    async fn evolve(
+        &mut self,
+        existing: &mut Columns,
+        all: &[SinkColumn],
+        has_row: bool,
+    ) -> Result<(), Failure> {
+        if self.config.evolves && has_row {
+            self.relax(existing, all).await?;
+        }
+        let is_missing = |column: &&SinkColumn| find(existing, &column.name).is_none();
+        let missing: Vec<SinkColumn> = all.iter().filter(is_missing).cloned().collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let name = &self.name;
+        if let Some(column) = missing.iter().find(|column| column.is_required()) {
+            return Err(ConnectError::connect(format!(
+                "Cannot ALTER TABLE {name} to add missing field {}, as the field is not optional and does not have a \
+                 default value",
+                column.name
+            ))
+            .into());
+        }
+        if !self.config.evolves {
+            let names: Vec<&str> = missing.iter().map(|column| column.name.as_str()).collect();
+            return Err(ConnectError::connect(format!(
+                "Table {name} is missing fields ({}) and auto-evolution is disabled",
+                names.join(", ")
+            ))
+            .into());
+        }
+        let (specifications, made) = self.specify(&missing, all)?;
+        let sql = statements::alter(name, &specifications);
+        self.define(&sql).await?;
+        existing.extend(made);
+        Ok(())
+    }
+
+    /// Lets columns be null that the source has dropped, or that this connector does not write.
+    async fn relax(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), Failure> {
+        let quotes = self.config.quotes::<D>();
+        for (name, column) in existing {
+            if column.is_required && !all.iter().any(|one| one.name.eq_ignore_ascii_case(name)) {
+                let sql = self.connection.relaxation(quotes, &self.name, name).await;
+                let sql = sql.map_err(|error| unread(error, &self.name))?;
+                self.define(&sql).await?;
+                column.is_required = false;
+            }
+        }
+        Ok(())
+    }
+
+    /// Warns of indexes by which an upsert does not find the row of its key.
+    async fn examine(&mut self, all: &[SinkColumn]) -> Result<(), Failure> {
+        let flaw = self.connection.upsert_flaw(&self.name, all).await;
+        if let Some(flaw) = flaw.map_err(|error| unread(error, &self.name))? {
+            tracing::warn!(table = self.name, "{flaw}");
+        }
+        Ok(())
+    }
+
+    /// New columns in SQL, and as the table has them afterwards.
+    fn specify(
+        &self,
+        new: &[SinkColumn],
+        all: &[SinkColumn],
+    ) -> Result<(Vec<String>, Columns), ConnectError> {
+        let (mut specifications, mut made) = (Vec::new(), Columns::new());
+        for column in new {
+            let kind = self.connection.type_of(column, all).ok_or_else(|| {
+                ConnectError::connect(format!(
+                    "{} ({}) type doesn't have a mapping to the SQL database column type",
+                    column.schema.name.as_deref().unwrap_or("null"),
+                    column.schema.kind.name()
+                ))
+            })?;
+            let quotes = self.config.quotes::<D>();
+            specifications.push(statements::specification::<D>(quotes, column, &kind)?);
+            let existing =
+                Existing { kind: kind.to_lowercase(), is_required: column.is_required() };
+            made.insert(column.name.clone(), existing);
+        }
+        Ok((specifications, made))
+    }
+
+    /// Runs a statement that changes the table.
+    async fn define(&mut self, sql: &str) -> Result<(), Failure> {
+        if self.is_frozen {
+            let message = format!("table {} has changed while a batch was written", self.name);
+            return Err(ConnectError::retriable(message).into());
+        }
+        tracing::info!(sql, "changing the database");
+        self.connection.run(sql).await.map_err(|error| {
+            if error.is_made_already() {
+                // Another task was faster: the next attempt finds its work.
+                return ConnectError::retriable(error.to_string()).into();
+            }
+            Failure::broken(error, &format!("cannot run {sql}"))
+        })
+    }
+}
+
+fn unread(error: impl DatabaseError, table: &str) -> Failure {
+    Failure::broken(error, &format!("cannot read the columns of {table}"))
+}

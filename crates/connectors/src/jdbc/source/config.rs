@@ -1,0 +1,194 @@
+//! Settings of the source, with the names and defaults of Confluent's.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Settings, checks};
+
+use super::place::{Mode, Place};
+use super::tables::{Tables, table_types};
+use crate::cdc::attempts::now_ns;
+use crate::jdbc::database::{self, Database, Maker};
+
+/// All keys.
+pub fn definition(maker: Maker) -> ConfigDef {
+    let mut keys = Vec::from(database::keys());
+    keys.extend(common_keys());
+    if maker == Maker::Aiven {
+        let number = |name, text| ConfigKey::new(name, ConfigType::Long, text).or_null();
+        keys.extend([
+            number("timestamp.initial.ms", "Time in ms behind which a table is read first."),
+            number(
+                "incrementing.initial",
+                "Number behind which a table is read first; without it, -1.",
+            ),
+        ]);
+    }
+    ConfigDef::new(keys)
+}
+
+fn common_keys() -> Vec<ConfigKey> {
+    let key = |name, kind, text| ConfigKey::new(name, kind, text);
+    let text = |name, text| key(name, ConfigType::String, text);
+    let low = |name, kind, text| key(name, kind, text).importance(Importance::Low);
+    vec![
+        text("mode", "How new rows are found.").importance(Importance::High).check(
+            |name, value| {
+                let modes = ["bulk", "timestamp", "incrementing", "timestamp+incrementing"];
+                checks::one_of(name, value, &modes)
+            },
+        ),
+        text("incrementing.column.name", "Column that grows with each new row.").or(""),
+        text(
+            "timestamp.column.name",
+            "Column with the time of the last change; of several the first that is not null.",
+        )
+        .or(""),
+        key("timestamp.delay.interval.ms", ConfigType::Long, "Age from which rows are read.")
+            .or("0")
+            .check(checks::at_least_zero),
+        key("table.whitelist", ConfigType::List, "Tables to read; empty for all.").or(""),
+        key("table.blacklist", ConfigType::List, "Tables to leave out.").or(""),
+        text("table.include.list", "Tables to read, as SCHEMA.TABLE: regular expressions.").or(""),
+        text("table.exclude.list", "Tables to leave out, as SCHEMA.TABLE: regular expressions.")
+            .or(""),
+        key("table.types", ConfigType::List, "Kinds of tables, such as TABLE and VIEW.")
+            .or("TABLE")
+            .check(table_types),
+        text("schema.pattern", "Schemas whose tables are read, as in LIKE.").or_null(),
+        text(
+            "catalog.pattern",
+            "Databases of MySQL whose tables are read in place of the URL's, as in LIKE.",
+        )
+        .or_null(),
+        text("query", "Rows to read in place of tables; the topic is topic.prefix.").or(""),
+        low("query.masked", ConfigType::String, "The same by another name.").or(""),
+        text("query.suffix", "Text behind each query, such as a limit.").or(""),
+        key(
+            "timestamp.initial",
+            ConfigType::Long,
+            "Time in ms from which a table is read first; -1 for the time of the start.",
+        )
+        .or_null(),
+        text("topic.prefix", "In front of the table's name, which is the topic.")
+            .importance(Importance::High),
+        key("poll.interval.ms", ConfigType::Int, "Time between two queries.")
+            .or("5000")
+            .check(checks::at_least_zero),
+        low("numeric.mapping", ConfigType::String, "Types of PostgreSQL's numeric columns.")
+            .or("none")
+            .check(|name, value| {
+                let all = ["none", "precision_only", "best_fit", "best_fit_eager_double"];
+                checks::one_of_any_case(name, value, &all)
+            }),
+        low(
+            "numeric.precision.mapping",
+            ConfigType::Boolean,
+            "Former name: true is numeric.mapping=precision_only.",
+        )
+        .or("false"),
+        low("timestamp.granularity", ConfigType::String, "Form of time stamps.")
+            .or("connect_logical")
+            .check(|name, value| checks::one_of(name, value, &["connect_logical"])),
+        low("batch.max.rows", ConfigType::Int, "Rows that are handed over at once.")
+            .or("1000")
+            .check(checks::at_least_one),
+    ]
+}
+
+/// `numeric.mapping`: numeric columns that become numbers of the language.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Numbers {
+    /// None.
+    Decimals,
+    /// Whole numbers that fit.
+    Whole,
+    /// Others too, where both parts fit.
+    Fitting,
+    /// All but whole numbers that do not fit.
+    All,
+}
+
+/// Settings of a task.
+pub struct SourceConfig {
+    pub numbers: Numbers,
+    pub mode: Mode,
+    pub delay_ms: i64,
+    /// Place of a table that was never read.
+    pub begin: Place,
+    pub tables: Tables,
+    /// Query in place of tables.
+    pub query: Option<String>,
+    pub suffix: String,
+    pub prefix: String,
+    pub interval: Duration,
+    pub batch_rows: usize,
+}
+
+impl SourceConfig {
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// A value is invalid, or the mode lacks its column.
+    pub fn new(settings: &Settings, database: &Database) -> Result<SourceConfig, ConnectError> {
+        let number = |key: &str| settings.number(key).unwrap_or(0);
+        let numbers = match settings.string("numeric.mapping").to_ascii_lowercase().as_str() {
+            "precision_only" => Numbers::Whole,
+            "best_fit" => Numbers::Fitting,
+            "best_fit_eager_double" => Numbers::All,
+            _ if settings.flag("numeric.precision.mapping") => Numbers::Whole,
+            _ => Numbers::Decimals,
+        };
+        if numbers != Numbers::Decimals && matches!(database, Database::MySql(_)) {
+            tracing::warn!("numeric.mapping has no effect: MySQL's DECIMAL columns stay decimals");
+        }
+        let initial_us = match settings.number("timestamp.initial") {
+            Some(..0) => Some(now_ns() / 1000),
+            given => {
+                given.or(settings.number("timestamp.initial.ms")).map(|ms| ms.saturating_mul(1000))
+            }
+        };
+        Ok(SourceConfig {
+            numbers,
+            mode: mode(settings)?,
+            delay_ms: number("timestamp.delay.interval.ms"),
+            begin: Place {
+                timestamp_us: initial_us,
+                incrementing: settings.number("incrementing.initial"),
+            },
+            tables: Tables::new(settings, database)?,
+            query: ["query.masked", "query"]
+                .iter()
+                .filter_map(|key| settings.text(key))
+                .map(|text| text.trim().trim_end_matches(';').to_owned())
+                .find(|text| !text.is_empty()),
+            suffix: settings.string("query.suffix"),
+            prefix: settings.string("topic.prefix"),
+            interval: Duration::from_millis(number("poll.interval.ms").unsigned_abs()),
+            batch_rows: number("batch.max.rows").max(1) as usize,
+        })
+    }
+}
+
+fn mode(settings: &Settings) -> Result<Mode, ConnectError> {
+    let kind = settings.string("mode");
+    let column = |mode: &str, key: &str| {
+        if !kind.contains(mode) {
+            return Ok(None);
+        }
+        let name = settings.string(key);
+        match name.is_empty() {
+            true => Err(ConnectError::config(format!("mode={kind} needs {key}"))),
+            false => Ok(Some(name)),
+        }
+    };
+    Ok(Mode {
+        timestamps: column("timestamp", "timestamp.column.name")?
+            .iter()
+            .flat_map(|names| names.split(',').map(str::trim))
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned)
+            .collect(),
+        incrementing: column("incrementing", "incrementing.column.name")?,
+    })
+}

@@ -1,0 +1,187 @@
+//! Pure. The connection string. No message quotes any part of it: a password with a wrong character may be anywhere in it.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{HIDDEN, Secret, invalid};
+use percent_encoding::percent_decode_str;
+
+use super::login::Mechanism;
+use crate::mongodb::bson::{Bson, Document};
+use crate::outbound::Address;
+
+pub const URI: &str = "connection.uri";
+pub const USUAL_PORT: u16 = 27017;
+const FORM: &str = "Expected mongodb://[USER:PASSWORD@]HOST[:PORT][,…][/[DATABASE][?OPTIONS]], with reserved characters percent-encoded";
+
+/// Options that change neither the data nor their protection. Reads always go to the primary.
+const IDLE: [&str; 19] = [
+    "appname",
+    "compressors",
+    "heartbeatfrequencyms",
+    "localthresholdms",
+    "maxconnecting",
+    "maxidletimems",
+    "maxlifetimems",
+    "maxpoolsize",
+    "maxstalenessseconds",
+    "minpoolsize",
+    "readconcernlevel",
+    "readpreference",
+    "readpreferencetags",
+    "retryreads",
+    "retrywrites",
+    "serverselectiontimeoutms",
+    "uuidrepresentation",
+    "waitqueuetimeoutms",
+    "zlibcompressionlevel",
+];
+
+/// Servers, and the way to talk to them.
+#[derive(Debug)]
+pub struct Uri {
+    /// Hosts as they are written, sorted. Offsets are kept under them.
+    pub hosts: Vec<String>,
+    pub seeds: Vec<Address>,
+    /// Empty for no login.
+    pub user: String,
+    pub password: Secret,
+    pub login_database: String,
+    /// `None` for the best one that the server has for the user.
+    pub mechanism: Option<Mechanism>,
+    pub replica_set: Option<String>,
+    /// True if no server is asked but those in the string.
+    pub is_direct: bool,
+    pub is_encrypted: bool,
+    pub checks_host_name: bool,
+    pub write_concern: Document,
+    pub connect_timeout: Duration,
+    pub socket_timeout: Duration,
+}
+
+impl Uri {
+    /// Reads a connection string.
+    ///
+    /// # Errors
+    /// It is invalid, or asks for something that is not served.
+    pub fn parse(text: &str) -> Result<Uri, ConnectError> {
+        Uri::read(text.trim()).map_err(|reason| ConnectError::config(invalid(URI, HIDDEN, reason)))
+    }
+
+    fn read(text: &str) -> Result<Uri, &'static str> {
+        if text.starts_with("mongodb+srv://") {
+            return Err(
+                "mongodb+srv:// is not served: write mongodb:// with the hosts of the SRV record, the options of the TXT record and tls=true",
+            );
+        }
+        let rest = text.strip_prefix("mongodb://").ok_or(FORM)?;
+        let (rest, options) = rest.split_once('?').unwrap_or((rest, ""));
+        let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let (login, hosts) = authority.rsplit_once('@').unwrap_or((":", authority));
+        let (user, password) = login.split_once(':').ok_or(FORM)?;
+        let mut hosts: Vec<String> = hosts.split(',').map(str::to_owned).collect();
+        let seeds = hosts.iter().map(|host| Address::parse(host, USUAL_PORT));
+        let seeds = seeds.collect::<Option<_>>().filter(|_| !database.contains('@')).ok_or(FORM)?;
+        hosts.sort();
+        let mut uri = Uri {
+            hosts,
+            seeds,
+            user: decoded(user),
+            password: Secret::new(decoded(password)),
+            login_database: decoded(if database.is_empty() { "admin" } else { database }),
+            mechanism: None,
+            replica_set: None,
+            is_direct: false,
+            is_encrypted: false,
+            checks_host_name: true,
+            write_concern: Document::of("w", "majority").with("wtimeout", 30_000),
+            connect_timeout: Duration::from_secs(10),
+            socket_timeout: Duration::from_secs(60),
+        };
+        for option in options.split(['&', ';']).filter(|option| !option.is_empty()) {
+            let (name, value) = option.split_once('=').ok_or(FORM)?;
+            uri.set(&name.to_ascii_lowercase(), &decoded(value))?;
+        }
+        Ok(uri)
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+        let flag = || value.to_ascii_lowercase().parse().or(Err("An option is not true or false"));
+        let number = || value.parse::<u32>().or(Err("A time-out is no number"));
+        // Zero stands for no limit, with which a task would wait for ever for a server that is gone.
+        let time = |usual| {
+            number().map(|ms| if ms == 0 { usual } else { Duration::from_millis(ms.into()) })
+        };
+        match name {
+            "authsource" => self.login_database = value.to_owned(),
+            "authmechanism" if value == "DEFAULT" => {}
+            "authmechanism" => {
+                let reason = "Logins other than SCRAM-SHA-256 and SCRAM-SHA-1 are not served";
+                self.mechanism = Some(Mechanism::named(value).ok_or(reason)?);
+            }
+            "replicaset" => self.replica_set = Some(value.to_owned()),
+            "directconnection" => self.is_direct = flag()?,
+            "tls" | "ssl" => self.is_encrypted |= flag()?,
+            "tlsinsecure" | "tlsallowinvalidhostnames" | "sslinvalidhostnameallowed" => {
+                self.checks_host_name = !flag()?;
+            }
+            "w" => match value.parse::<i32>() {
+                Ok(..=0) => return Err("w=0 is not served: records would be lost unnoticed"),
+                Ok(members) => self.write_concern.set("w", members),
+                Err(_) => self.write_concern.set("w", value),
+            },
+            "journal" => self.write_concern.set("j", Bson::Boolean(flag()?)),
+            "wtimeoutms" => self.write_concern.set("wtimeout", i64::from(number()?)),
+            "connecttimeoutms" => self.connect_timeout = time(self.connect_timeout)?,
+            "sockettimeoutms" => self.socket_timeout = time(self.socket_timeout)?,
+            _ if IDLE.contains(&name) => {}
+            _ => {
+                return Err(
+                    "An option is not served; those with an effect are authSource, authMechanism, replicaSet, directConnection, tls, tlsAllowInvalidHostnames, w, journal, wtimeoutMS, connectTimeoutMS and socketTimeoutMS",
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Text as Java's `URLDecoder` reads it.
+fn decoded(text: &str) -> String {
+    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strings_give_hosts_login_and_options() {
+        let text =
+            "mongodb://ann:p%40ss@b:1,[::1]/shop?replicaSet=rs&TLS=true&w=2&retryWrites=true";
+        let uri = Uri::parse(text).expect("valid");
+        assert_eq!(uri.hosts, ["[::1]", "b:1"]);
+        assert_eq!(uri.seeds[1].to_string(), "[::1]:27017");
+        assert_eq!(
+            [&uri.user, uri.password.reveal(), &uri.login_database],
+            ["ann", "p@ss", "shop"]
+        );
+        assert!(uri.is_encrypted && uri.replica_set.as_deref() == Some("rs"));
+        assert_eq!(uri.write_concern.number("w"), Some(2));
+    }
+
+    #[test]
+    fn refusals_do_not_quote_the_string() {
+        for (text, reason) in [
+            ("mongodb+srv://ann:xyzzy@h", "SRV record"),
+            ("mongodb://ann:xyzzy@h/?authMechanism=PLAIN", "SCRAM"),
+            ("mongodb://ann:xyzzy@h/?w=0", "lost"),
+            ("mongodb://h/?xyzzy=1", "not served"),
+            ("mongodb://ann:12/xyzzy@h", "Expected"),
+            ("mongodb://ann:xyzzy", "Expected"),
+            ("mongodb://xyzzy@h", "Expected"),
+        ] {
+            let message = Uri::parse(text).expect_err(text).message;
+            assert!(message.contains(reason) && !message.contains("xyzzy"), "{message}");
+        }
+    }
+}

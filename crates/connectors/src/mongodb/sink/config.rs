@@ -1,0 +1,134 @@
+//! Pure. Settings of each topic: the connector's, with those behind `topic.override.TOPIC.` in their place.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{ConfigDef, Properties, Settings};
+
+use super::keys::{DELETIONS, HANDLERS, MAPPERS, MODELS, topic_keys};
+use super::processors::{Chain, IdStrategy, Side};
+use super::writes::Model;
+use crate::cdc::marks::{Marks, PLACEHOLDER};
+use crate::keys::{given, is};
+use crate::mongodb::keys::wrong;
+
+/// Settings of all topics.
+pub struct SinkConfig {
+    usual: TopicConfig,
+    overridden: BTreeMap<String, TopicConfig>,
+}
+
+/// Settings of one topic.
+pub struct TopicConfig {
+    pub database: Name,
+    pub collection: Name,
+    /// True if a record must have the fields that name them.
+    pub needs_names: bool,
+    pub chain: Chain,
+    pub model: Model,
+    /// Write for a record without a value; `None` refuses it.
+    pub deletion: Option<Model>,
+    /// True if values are events of a change stream.
+    pub has_events: bool,
+    pub marks: Marks,
+    pub writes_max: usize,
+    /// `mongo.errors.tolerance`, if it is given.
+    pub tolerates_errors: Option<bool>,
+}
+
+/// Name of a database or collection.
+pub struct Name {
+    /// Path of the field that has it.
+    pub field: Option<(Side, String)>,
+    /// `None` for the topic's.
+    pub usual: Option<String>,
+}
+
+/// Topic and key of `topic.override.TOPIC.KEY`. Topics have dots too, so the longest key counts.
+pub fn overriding(name: &str) -> Option<(&str, &str)> {
+    let (rest, keys) = (name.strip_prefix("topic.override.")?, topic_keys());
+    let mut splits = rest.match_indices('.').map(|(at, _)| (&rest[..at], &rest[at + 1..]));
+    splits.find(|(_, key)| keys.iter().any(|known| known.name == *key))
+}
+
+impl SinkConfig {
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// One is invalid, or they contradict each other.
+    pub fn new(properties: &Properties) -> Result<SinkConfig, ConnectError> {
+        let mut topics = BTreeMap::new();
+        for (name, value) in properties {
+            if let Some((topic, key)) = overriding(name) {
+                let own = topics.entry(topic.to_owned()).or_insert_with(|| properties.clone());
+                own.insert(key.to_owned(), value.clone());
+            }
+        }
+        let overridden =
+            topics.into_iter().map(|(topic, own)| Ok((topic, TopicConfig::new(&own)?)));
+        let overridden = overridden.collect::<Result<_, ConnectError>>()?;
+        Ok(SinkConfig { usual: TopicConfig::new(properties)?, overridden })
+    }
+
+    pub fn of(&self, topic: &str) -> &TopicConfig {
+        self.overridden.get(topic).unwrap_or(&self.usual)
+    }
+}
+
+impl TopicConfig {
+    fn new(properties: &Properties) -> Result<TopicConfig, ConnectError> {
+        let settings = &ConfigDef::new(topic_keys()).parse(properties)?;
+        let chain = Chain::new(settings)?;
+        let has_events = HANDLERS.chosen(settings, "change.data.capture.handler").is_some();
+        if has_events && chain.changes_fields() {
+            let reason = "post.processor.chain does not apply to events: use the source's pipeline";
+            return Err(wrong(settings, "change.data.capture.handler", reason));
+        }
+        let tolerance = given(settings, "mongo.errors.tolerance");
+        Ok(TopicConfig {
+            database: Name::new(settings, "database")?,
+            collection: Name::new(settings, "collection")?,
+            needs_names: settings.flag("namespace.mapper.error.if.invalid"),
+            model: MODELS.chosen(settings, "writemodel.strategy").unwrap_or(Model::Replace),
+            deletion: deletion(settings, chain.strategy)?,
+            chain,
+            has_events,
+            marks: Marks::new(PLACEHOLDER),
+            writes_max: match settings.number("max.batch.size") {
+                Some(writes @ 1..) => writes as usize,
+                _ => usize::MAX,
+            },
+            tolerates_errors: tolerance.map(|_| !is(settings, "mongo.errors.tolerance", "none")),
+        })
+    }
+}
+
+impl Name {
+    fn new(settings: &Settings, part: &str) -> Result<Name, ConnectError> {
+        let is_mapped = MAPPERS.chosen(settings, "namespace.mapper") == Some(true);
+        let key = |side: Side| format!("namespace.mapper.{}.{part}.field", side.name());
+        let field = |side| Some((side, given(settings, &key(side))?.to_owned()));
+        let mut fields =
+            [Side::Key, Side::Value].into_iter().filter_map(field).filter(|_| is_mapped);
+        match (fields.next(), fields.next()) {
+            (field, None) => Ok(Name { field, usual: given(settings, part).map(str::to_owned) }),
+            _ => Err(wrong(settings, &key(Side::Key), &format!("{} is set too", key(Side::Value)))),
+        }
+    }
+}
+
+fn deletion(settings: &Settings, strategy: IdStrategy) -> Result<Option<Model>, ConnectError> {
+    use IdStrategy::{FullKey, Partial, Provided, ProvidedUuid};
+    if !settings.flag("delete.on.null.values") {
+        return Ok(None);
+    }
+    match (DELETIONS.chosen(settings, "delete.writemodel.strategy") == Some(true), strategy) {
+        (true, Partial(Side::Key)) => Ok(Some(Model::DeleteByBusinessKey)),
+        (false, FullKey | Partial(Side::Key) | Provided(Side::Key) | ProvidedUuid(Side::Key)) => {
+            Ok(Some(Model::Delete))
+        }
+        _ => Err(ConnectError::config(
+            "delete.on.null.values needs a document.id.strategy that reads the key, and PartialKeyStrategy for a business key",
+        )),
+    }
+}

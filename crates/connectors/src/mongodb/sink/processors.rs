@@ -1,0 +1,277 @@
+//! Changes of a record's documents before they are written: its id, projections, new names.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::UNIX_EPOCH;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::Settings;
+use ottla_connect_api::record::ConnectRecord;
+
+use super::keys::{ID_STRATEGIES, PROCESSORS};
+use super::projection::Projection;
+use crate::keys::{given, is};
+use crate::mongodb::bson::{Bson, Document};
+use crate::mongodb::keys::{objects, wrong};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Key,
+    Value,
+}
+
+/// Origin of a document's `_id`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdStrategy {
+    ObjectId,
+    Uuid,
+    /// `TOPIC#PARTITION#OFFSET`.
+    Place,
+    FullKey,
+    /// A projection of key or value.
+    Partial(Side),
+    /// The field `_id` of key or value.
+    Provided(Side),
+    ProvidedUuid(Side),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Processor {
+    AddId,
+    Allow(Side),
+    Block(Side),
+    RemoveNulls,
+    Rename,
+}
+
+/// Key and value of a record.
+pub struct Documents {
+    /// An error only where the key is needed.
+    pub key: Result<Option<Document>, ConnectError>,
+    pub value: Option<Document>,
+}
+
+/// The processors of a topic, with their settings.
+pub struct Chain {
+    pub strategy: IdStrategy,
+    processors: Vec<Processor>,
+    overwrites_ids: bool,
+    has_binary_uuids: bool,
+    /// Of key and value.
+    projections: [Projection; 2],
+    /// Fields of a partial id, and true if they are those to keep.
+    partial: (Projection, bool),
+    /// Paths such as `value.a.b`, each with the new name of its last part.
+    renamed: Vec<(String, String)>,
+}
+
+impl Side {
+    pub fn name(self) -> &'static str {
+        if self == Side::Key { "key" } else { "value" }
+    }
+}
+
+impl Documents {
+    /// One of them; `None` for null.
+    ///
+    /// # Errors
+    /// The key is no document.
+    pub fn of(&self, side: Side) -> Result<Option<&Document>, ConnectError> {
+        match (side, &self.key) {
+            (Side::Value, _) => Ok(self.value.as_ref()),
+            (Side::Key, Ok(key)) => Ok(key.as_ref()),
+            (Side::Key, Err(error)) => Err(ConnectError::data(format!("the key is {error}"))),
+        }
+    }
+}
+
+impl Chain {
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// A projection would have no effect, or a partial id lacks one.
+    pub fn new(settings: &Settings) -> Result<Chain, ConnectError> {
+        let classes = settings.list("post.processor.chain").iter();
+        let mut processors: Vec<_> = classes.filter_map(|class| PROCESSORS.find(class)).collect();
+        if !processors.contains(&Processor::AddId) {
+            processors.insert(0, Processor::AddId);
+        }
+        let strategy = ID_STRATEGIES.chosen(settings, "document.id.strategy");
+        let strategy = strategy.unwrap_or(IdStrategy::ObjectId);
+        let projection = |side: Side| {
+            let key = format!("{}.projection.list", side.name());
+            let is_used = strategy == IdStrategy::Partial(side)
+                || processors.contains(&Processor::Allow(side))
+                || processors.contains(&Processor::Block(side));
+            match given(settings, &key) {
+                Some(_) if !is_used => {
+                    Err(wrong(settings, &key, "post.processor.chain has no projector for it"))
+                }
+                list => Ok(Projection::new(list.unwrap_or_default())),
+            }
+        };
+        let pair = |names: &Document| {
+            Some((names.text("oldName")?.to_owned(), names.text("newName")?.to_owned()))
+        };
+        let key = "field.renamer.mapping";
+        let renamed: Option<_> = objects(settings, key)?.iter().map(pair).collect();
+        Ok(Chain {
+            strategy,
+            overwrites_ids: settings.flag("document.id.strategy.overwrite.existing"),
+            has_binary_uuids: is(settings, "document.id.strategy.uuid.format", "binary"),
+            projections: [projection(Side::Key)?, projection(Side::Value)?],
+            processors,
+            partial: partial(settings, strategy)?,
+            renamed: renamed
+                .ok_or_else(|| wrong(settings, key, "Each needs oldName and newName"))?,
+        })
+    }
+
+    /// True if it does more than add ids.
+    pub fn changes_fields(&self) -> bool {
+        self.processors.len() > 1
+    }
+
+    /// Runs all processors.
+    ///
+    /// # Errors
+    /// The record has no id.
+    pub fn apply(&self, record: &ConnectRecord, both: &mut Documents) -> Result<(), ConnectError> {
+        // The original's `_id` is the key itself, and changes with it. Only so a later deletion finds the document.
+        let mut id_is_key = false;
+        for processor in &self.processors {
+            let mut change = |side: Side, change: &dyn Fn(&mut Document)| {
+                let value = both.value.as_mut();
+                if side == Side::Value {
+                    return value.into_iter().for_each(change);
+                }
+                let id = value.and_then(|value| value.get_mut("_id")).filter(|_| id_is_key);
+                let keys = both.key.iter_mut().flatten();
+                keys.chain(id.into_iter().flat_map(Bson::documents_mut)).for_each(change);
+            };
+            match *processor {
+                Processor::Allow(side) => {
+                    change(side, &|it| self.projections[side as usize].allow(it))
+                }
+                Processor::Block(side) => {
+                    change(side, &|it| self.projections[side as usize].block(it))
+                }
+                Processor::RemoveNulls => change(Side::Value, &remove_nulls),
+                Processor::Rename => {
+                    change(Side::Key, &|key| self.rename("key", key));
+                    change(Side::Value, &|value| self.rename("value", value));
+                }
+                Processor::AddId => {
+                    let wants_id =
+                        |value: &Document| self.overwrites_ids || value.get("_id").is_none();
+                    if both.value.as_ref().is_some_and(wants_id) {
+                        let id = self.id(record, both)?;
+                        both.value.get_or_insert_default().set("_id", id);
+                        id_is_key = self.strategy == IdStrategy::FullKey;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The id by the strategy.
+    ///
+    /// # Errors
+    /// The record lacks what it is made of.
+    pub fn id(&self, record: &ConnectRecord, both: &Documents) -> Result<Bson, ConnectError> {
+        let lacks = |part: &str| ConnectError::data(format!("document.id.strategy needs {part}"));
+        let whole = |side: Side| both.of(side)?.ok_or_else(|| lacks(&format!("a {}", side.name())));
+        let provided = |side: Side| {
+            let id = whole(side)?.get("_id").filter(|id| **id != Bson::Null);
+            id.cloned().ok_or_else(|| lacks(&format!("the field _id in the {}", side.name())))
+        };
+        Ok(match self.strategy {
+            IdStrategy::ObjectId => new_object_id(),
+            IdStrategy::Uuid => new_uuid(self.has_binary_uuids),
+            IdStrategy::Place => {
+                let (partition, offset) =
+                    (record.partition.unwrap_or(0), record.offset.unwrap_or(0));
+                Bson::String(format!("{}#{partition}#{offset}", record.topic))
+            }
+            IdStrategy::FullKey => whole(Side::Key)?.clone().into(),
+            IdStrategy::Partial(side) => {
+                let mut id = whole(side)?.clone();
+                match &self.partial {
+                    (fields, true) => fields.allow(&mut id),
+                    (fields, false) => fields.block(&mut id),
+                }
+                id.into()
+            }
+            IdStrategy::Provided(side) => provided(side)?,
+            IdStrategy::ProvidedUuid(side) => match provided(side)? {
+                id @ Bson::Binary(3 | 4, _) => id,
+                id => id.as_str().and_then(Bson::uuid).ok_or_else(|| lacks("a UUID as _id"))?,
+            },
+        })
+    }
+
+    /// Renamed fields move to the end, as in the original.
+    fn rename(&self, path: &str, document: &mut Document) {
+        let mut moved = Vec::new();
+        for (name, mut value) in std::mem::take(&mut document.0) {
+            let own_path = format!("{path}.{name}");
+            let new = self.renamed.iter().find(|(old, _)| *old == own_path).map(|found| &found.1);
+            if let Bson::Document(inner) = &mut value {
+                self.rename(&format!("{path}.{}", new.unwrap_or(&name)), inner);
+            }
+            match new {
+                Some(new) => moved.push((new, value)),
+                None => document.0.push((name, value)),
+            }
+        }
+        moved.into_iter().for_each(|(name, value)| document.set(name, value));
+    }
+}
+
+fn partial(settings: &Settings, strategy: IdStrategy) -> Result<(Projection, bool), ConnectError> {
+    let IdStrategy::Partial(side) = strategy else { return Ok(Default::default()) };
+    let setting = |end: &str| {
+        let key = format!("{}.projection.{end}", side.name());
+        let own = given(settings, &format!("document.id.strategy.partial.{key}"));
+        own.or(given(settings, &key)).unwrap_or_default()
+    };
+    let keeps = match setting("type").to_ascii_lowercase().as_str() {
+        "allowlist" | "whitelist" => true,
+        "blocklist" | "blacklist" => false,
+        _ => return Err(wrong(settings, "document.id.strategy", "It needs a projection.type")),
+    };
+    Ok((Projection::new(setting("list")), keeps))
+}
+
+fn remove_nulls(document: &mut Document) {
+    document.0.retain_mut(|(_, value)| {
+        value.documents_mut().for_each(remove_nulls);
+        *value != Bson::Null
+    });
+}
+
+fn random() -> u64 {
+    getrandom::u64().expect("the system has random numbers")
+}
+
+/// Seconds since 1970, and a counter that begins at random in each process.
+fn new_object_id() -> Bson {
+    static COUNTER: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(random()));
+    let seconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as u32;
+    let mut id = [0; 12];
+    id[..4].copy_from_slice(&seconds.to_be_bytes());
+    id[4..].copy_from_slice(&COUNTER.fetch_add(1, Ordering::Relaxed).to_be_bytes());
+    Bson::ObjectId(id)
+}
+
+/// A UUID of version 4.
+fn new_uuid(is_binary: bool) -> Bson {
+    let (high, low) = (random() & !0xf000 | 0x4000, random() >> 2 | 1 << 63);
+    if is_binary {
+        return Bson::Binary(4, [high.to_be_bytes(), low.to_be_bytes()].concat());
+    }
+    let mut text = format!("{high:016x}{low:016x}");
+    [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
+    Bson::String(text)
+}

@@ -1,0 +1,177 @@
+//! Pure. Settings of the source, and the commands that follow from them.
+
+use std::time::Duration;
+
+use fancy_regex::Regex;
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::Settings;
+use ottla_connect_api::json::Json;
+
+use crate::instants::read_instant;
+use crate::keys::{duration, given, is};
+use crate::mongodb::bson::{Bson, Document};
+use crate::mongodb::client::Uri;
+use crate::mongodb::keys::{object, objects, wrong};
+
+/// Settings for reading.
+pub struct SourceConfig {
+    /// Empty for all.
+    pub database: String,
+    pub collection: String,
+    /// `None` if nothing is copied.
+    pub copy: Option<CopyConfig>,
+    pub batch_size: i64,
+    pub await_time: Duration,
+    /// True if the task goes on when the oplog no longer has its place.
+    pub tolerates_gaps: bool,
+    pipeline: Vec<Document>,
+    /// Options of the stage `$changeStream`.
+    options: Document,
+    collation: Document,
+    start_time: Option<Bson>,
+}
+
+/// Settings of `copy_existing`.
+pub struct CopyConfig {
+    pub namespaces: Regex,
+    pipeline: Vec<Document>,
+    allows_disk_use: bool,
+}
+
+/// The partition that the offset is kept under. It has the hosts of the connection string, and nothing else of it.
+pub fn partition(uri: &Uri, settings: &Settings) -> Json {
+    let names = [given(settings, "database"), given(settings, "collection")];
+    let namespace = names.into_iter().flatten().collect::<Vec<_>>().join(".");
+    let usual = format!("mongodb://{}/{namespace}", uri.hosts.join(","));
+    Json::object([("ns", given(settings, "offset.partition.name").unwrap_or(&usual).into())])
+}
+
+impl SourceConfig {
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// One is invalid.
+    pub fn new(settings: &Settings) -> Result<SourceConfig, ConnectError> {
+        let (database, collection) = (settings.string("database"), settings.string("collection"));
+        if database.is_empty() && !collection.is_empty() {
+            return Err(wrong(settings, "collection", "It needs a database"));
+        }
+        let copies = match given(settings, "startup.mode") {
+            Some(_) => is(settings, "startup.mode", "copy_existing"),
+            None => settings.flag("copy.existing"),
+        };
+        let sizes = ["batch.size", "poll.max.batch.size"].map(|key| settings.number(key));
+        Ok(SourceConfig {
+            copy: copies.then(|| CopyConfig::new(settings)).transpose()?,
+            batch_size: sizes.into_iter().flatten().filter(|size| *size > 0).min().unwrap_or(1),
+            await_time: duration(settings, "poll.await.time.ms"),
+            tolerates_gaps: is(settings, "mongo.errors.tolerance", "all"),
+            pipeline: objects(settings, "pipeline")?,
+            options: stream_options(settings)?,
+            collation: object(settings, "collation")?,
+            start_time: start_time(settings)?,
+            database,
+            collection,
+        })
+    }
+
+    /// Forgets the time to start at, which the oplog no longer has.
+    pub fn start_now(&mut self) {
+        self.start_time = None;
+    }
+
+    /// Database and command that open the change stream behind a resume token. The first batch is empty, and has a token.
+    pub fn watch(&self, token: Option<&Document>) -> (&str, Document) {
+        let mut options = self.options.clone();
+        match (token, &self.start_time) {
+            (Some(token), _) => options.set("startAfter", token.clone()),
+            (None, Some(time)) => options.set("startAtOperationTime", time.clone()),
+            (None, None) => {}
+        }
+        if self.database.is_empty() {
+            options.set("allChangesForCluster", true);
+        }
+        let target =
+            if self.collection.is_empty() { 1.into() } else { self.collection.as_str().into() };
+        let stages = [&[Document::of("$changeStream", options)], &self.pipeline[..]].concat();
+        let mut command = aggregate(target, stages, 0);
+        if !self.collation.0.is_empty() {
+            command.set("collation", self.collation.clone());
+        }
+        (if self.database.is_empty() { "admin" } else { &self.database }, command)
+    }
+
+    /// Command that reads each document of a collection as the event of its insertion.
+    pub fn read(&self, copy: &CopyConfig, database: &str, collection: &str) -> Document {
+        let namespace = Document::of("db", database).with("coll", collection);
+        let event = Document::of("_id", Document::of("_id", "$_id").with("copyingData", true))
+            .with("operationType", "insert")
+            .with("documentKey", Document::of("_id", "$_id"))
+            .with("fullDocument", "$$ROOT")
+            .with("ns", Document::of("$literal", namespace));
+        let as_event = [Document::of("$replaceRoot", Document::of("newRoot", event))];
+        let stages = [&copy.pipeline[..], &as_event, &self.pipeline].concat();
+        aggregate(collection.into(), stages, self.batch_size)
+            .with("allowDiskUse", copy.allows_disk_use)
+    }
+}
+
+impl CopyConfig {
+    fn new(settings: &Settings) -> Result<CopyConfig, ConnectError> {
+        let key = |older: &str| {
+            let newer = format!("startup.mode.{older}");
+            if given(settings, &newer).is_some() { newer } else { older.to_owned() }
+        };
+        let expression = key("copy.existing.namespace.regex");
+        Ok(CopyConfig {
+            namespaces: Regex::new(&settings.string(&expression))
+                .map_err(|error| wrong(settings, &expression, &error.to_string()))?,
+            pipeline: objects(settings, &key("copy.existing.pipeline"))?,
+            allows_disk_use: settings.flag("startup.mode.copy.existing.allow.disk.use")
+                && settings.flag("copy.existing.allow.disk.use"),
+        })
+    }
+}
+
+fn aggregate(target: Bson, stages: Vec<Document>, batch_size: i64) -> Document {
+    Document::of("aggregate", target)
+        .with("pipeline", Bson::Array(stages.into_iter().map(Bson::from).collect()))
+        .with("cursor", Document::of("batchSize", batch_size))
+}
+
+fn stream_options(settings: &Settings) -> Result<Document, ConnectError> {
+    let mut options = Document::default();
+    let after = ["default", "updateLookup", "whenAvailable", "required"];
+    let before = ["default", "off", "whenAvailable", "required"];
+    for (key, option, choices) in [
+        ("change.stream.full.document", "fullDocument", after),
+        ("change.stream.full.document.before.change", "fullDocumentBeforeChange", before),
+    ] {
+        match choices.into_iter().find(|choice| is(settings, key, choice)) {
+            None if given(settings, key).is_some() => {
+                return Err(wrong(settings, key, &format!("Expected {}", choices.join(", "))));
+            }
+            None | Some("default") => {}
+            Some(choice) => options.set(option, choice),
+        }
+    }
+    if settings.flag("publish.full.document.only") {
+        options.set("fullDocument", "updateLookup");
+    }
+    if settings.flag("change.stream.show.expanded.events") {
+        options.set("showExpandedEvents", true);
+    }
+    Ok(options)
+}
+
+fn start_time(settings: &Settings) -> Result<Option<Bson>, ConnectError> {
+    let key = "startup.mode.timestamp.start.at.operation.time";
+    let text = given(settings, key).filter(|_| is(settings, "startup.mode", "timestamp"));
+    let Some(text) = text else { return Ok(None) };
+    let seconds = text.parse().ok().or_else(|| u32::try_from(read_instant(text)? / 1000).ok());
+    match (seconds, Bson::parse(text)) {
+        (Some(seconds), _) => Ok(Some(Bson::Timestamp(seconds, 0))),
+        (None, Ok(time @ Bson::Timestamp(..))) => Ok(Some(time)),
+        _ => Err(wrong(settings, key, "Expected seconds since 1970, ISO 8601 or a $timestamp")),
+    }
+}

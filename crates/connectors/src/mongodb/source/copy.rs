@@ -1,0 +1,103 @@
+//! The copy of documents that were there before the change stream, one collection after the other.
+
+use std::collections::VecDeque;
+
+use super::config::{CopyConfig, SourceConfig};
+use crate::mongodb::bson::{Bson, Document};
+use crate::mongodb::client::{Connection, Cursor, MongoError};
+
+/// Databases of the server itself, whose changes no stream has.
+const INTERNAL: [&str; 3] = ["admin", "config", "local"];
+
+/// Progress of a copy.
+#[derive(Default)]
+pub struct Copying {
+    /// Databases and collections that are left, the one being read first; `None` before they are listed.
+    left: Option<VecDeque<(String, String)>>,
+    cursor: Option<Cursor>,
+}
+
+impl Copying {
+    /// The next documents as events; `None` at the end.
+    ///
+    /// # Errors
+    /// A command has failed. The next call begins its collection anew.
+    pub async fn next(
+        &mut self,
+        connection: &mut Connection,
+        config: &SourceConfig,
+        copy: &CopyConfig,
+    ) -> Result<Option<Vec<Document>>, MongoError> {
+        let left = match &mut self.left {
+            Some(left) => left,
+            None => self.left.insert(namespaces(connection, config, copy).await?),
+        };
+        let Some((database, collection)) = left.front() else { return Ok(None) };
+        let mut cursor = match self.cursor.take() {
+            Some(cursor) => {
+                cursor.next(connection, Document::of("batchSize", config.batch_size)).await?
+            }
+            None => {
+                tracing::info!(database, collection, "copying a collection of MongoDB");
+                Cursor::open(connection, database, config.read(copy, database, collection)).await?
+            }
+        };
+        let mut events = std::mem::take(&mut cursor.batch);
+        for event in &mut events {
+            // The original's events have it last, whatever the pipeline adds.
+            if let Some(namespace) = event.remove("ns") {
+                event.set("ns", namespace);
+            }
+        }
+        match cursor.is_exhausted() {
+            true => drop(left.pop_front()),
+            false => self.cursor = Some(cursor),
+        }
+        Ok(Some(events))
+    }
+}
+
+async fn namespaces(
+    connection: &mut Connection,
+    config: &SourceConfig,
+    copy: &CopyConfig,
+) -> Result<VecDeque<(String, String)>, MongoError> {
+    let mut databases = vec![config.database.clone()];
+    if config.database.is_empty() {
+        let command = Document::of("listDatabases", 1).with("nameOnly", true);
+        let reply = connection.run("admin", command).await?;
+        databases = names(reply.items("databases").iter().filter_map(Bson::as_document));
+        databases.retain(|name| !INTERNAL.contains(&name.as_str()));
+    }
+    let mut namespaces = VecDeque::new();
+    for database in databases {
+        let collections = match config.collection.is_empty() {
+            true => collections(connection, &database).await?,
+            false => vec![config.collection.clone()],
+        };
+        namespaces.extend(collections.into_iter().map(|collection| (database.clone(), collection)));
+    }
+    namespaces.retain(|(database, collection)| {
+        copy.namespaces.is_match(format!("{database}.{collection}").as_str()).unwrap_or(false)
+    });
+    Ok(namespaces)
+}
+
+async fn collections(
+    connection: &mut Connection,
+    database: &str,
+) -> Result<Vec<String>, MongoError> {
+    let command = Document::of("listCollections", 1).with("nameOnly", true);
+    let mut cursor = Cursor::open(connection, database, command).await?;
+    let mut all = names(&cursor.batch);
+    while !cursor.is_exhausted() {
+        cursor = cursor.next(connection, Document::default()).await?;
+        all.extend(names(&cursor.batch));
+    }
+    all.retain(|name| !name.starts_with("system."));
+    Ok(all)
+}
+
+fn names<'a>(listed: impl IntoIterator<Item = &'a Document>) -> Vec<String> {
+    listed.into_iter().filter_map(|entry| entry.text("name")).map(str::to_owned).collect()
+}

@@ -1,0 +1,280 @@
+//! Settings of source and sink, with the names and defaults of Confluent's.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{
+    ConfigDef, ConfigKey, ConfigType, ConfigValue, HIDDEN, Importance, Secret, Settings, checks,
+    invalid,
+};
+use ottla_tls::ClientTls;
+
+use super::packet::TEXT_BYTES_MAX;
+use crate::outbound::{Address, client_tls};
+
+const SERVERS: &str = "mqtt.server.uri";
+pub const CLIENT_ID: &str = "mqtt.client.id";
+pub const CLEAN_SESSION: &str = "mqtt.clean.session.enabled";
+
+/// Keys of TLS, each with Kafka's name and its documentation.
+const STORES: [(&str, &str, &str); 5] = [
+    (
+        "mqtt.ssl.trust.store.path",
+        "ssl.truststore.location",
+        "JKS or PKCS12 file with trusted certificates; without it, the system's count.",
+    ),
+    ("mqtt.ssl.trust.store.password", "ssl.truststore.password", "Password of the trust store."),
+    (
+        "mqtt.ssl.key.store.path",
+        "ssl.keystore.location",
+        "JKS or PKCS12 file with the client's own key and certificate.",
+    ),
+    ("mqtt.ssl.key.store.password", "ssl.keystore.password", "Password of the key store."),
+    ("mqtt.ssl.key.password", "ssl.key.password", "Password of the client's key."),
+];
+
+/// All keys of the source.
+pub fn source_definition() -> ConfigDef {
+    let count = |name, default, documentation| {
+        let key = ConfigKey::new(name, ConfigType::Int, documentation).or(default);
+        key.importance(Importance::Low).check(checks::at_least_one)
+    };
+    let own = [
+        ConfigKey::new(
+            "mqtt.topics",
+            ConfigType::List,
+            "Topics to subscribe to; + stands for one level, # for all further ones.",
+        )
+        .importance(Importance::High)
+        .check(checks::non_empty_list)
+        .check(filters),
+        ConfigKey::new("kafka.topic", ConfigType::String, "Topic that gets the records.")
+            .or("mqtt")
+            .importance(Importance::High)
+            .check(checks::non_empty),
+        ConfigKey::new(
+            CLEAN_SESSION,
+            ConfigType::Boolean,
+            "False has the server keep messages of QoS 1 and 2 while the task is away.",
+        )
+        .or("true"),
+        count(
+            "records.buffer.queue.size",
+            "10000",
+            "Messages that are held until the brokers have their records.",
+        ),
+        count(
+            "records.buffer.queue.max.batch.size",
+            "4096",
+            "Records that are handed to the worker at once.",
+        ),
+    ];
+    ConfigDef::new(client_keys().into_iter().chain(own))
+}
+
+/// All keys of the sink.
+pub fn sink_definition() -> ConfigDef {
+    let documentation =
+        "Have the server keep the last message of each topic for later subscribers.";
+    let retained = ConfigKey::new("mqtt.retained.enabled", ConfigType::Boolean, documentation);
+    ConfigDef::new(client_keys().into_iter().chain([retained.or("true")]))
+}
+
+fn client_keys() -> Vec<ConfigKey> {
+    let text = |name, documentation| ConfigKey::new(name, ConfigType::String, documentation).or("");
+    let number = |name, default, documentation| {
+        ConfigKey::new(name, ConfigType::Int, documentation).or(default)
+    };
+    let mut keys = vec![
+        ConfigKey::new(
+            SERVERS,
+            ConfigType::List,
+            "Servers, tried in this order: tcp://HOST:PORT, or ssl://HOST:PORT for TLS.",
+        )
+        .importance(Importance::High)
+        .check(checks::filled_list)
+        .check(|_, value| match value {
+            ConfigValue::List(uris) => uris.iter().try_for_each(|uri| server(uri).map(drop)),
+            _ => Ok(()),
+        }),
+        text("mqtt.username", "User of the server; empty for no login."),
+        text("mqtt.password", "Password of the user."),
+        text(
+            CLIENT_ID,
+            "Id of the client; without it ottla-NAME for a session that lasts, else a random one.",
+        ),
+        number("mqtt.qos", "0", "Quality of service: 0, 1 or 2.")
+            .check(|name, value| between(name, value, 0, 2)),
+        number("mqtt.connect.timeout.seconds", "30", "Longest wait for the server.")
+            .check(checks::at_least_one),
+        number(
+            "mqtt.keepalive.interval.seconds",
+            "60",
+            "Longest time without a packet to the server.",
+        )
+        .check(|name, value| between(name, value, 1, u16::MAX.into())),
+        ConfigKey::new(
+            "max.retry.time.ms",
+            ConfigType::Long,
+            "Time without a connection after which the task fails; without it, there is no end.",
+        )
+        .or_null(),
+    ];
+    keys.extend(STORES.map(|(name, _, documentation)| text(name, documentation)));
+    keys
+}
+
+fn between(name: &str, value: &ConfigValue, least: i64, most: i64) -> Result<(), String> {
+    match value {
+        ConfigValue::Number(number) if (least..=most).contains(number) => Ok(()),
+        _ => {
+            Err(invalid(name, &value.to_string(), &format!("Value must be from {least} to {most}")))
+        }
+    }
+}
+
+/// Refuses filters for which a server would end the connection without a reason.
+fn filters(name: &str, value: &ConfigValue) -> Result<(), String> {
+    let ConfigValue::List(filters) = value else { return Ok(()) };
+    let is_valid = |filter: &str| {
+        let levels = if filter == "#" { "" } else { filter.strip_suffix("/#").unwrap_or(filter) };
+        is_text(filter)
+            && levels.split('/').all(|level| level == "+" || !level.contains(['+', '#']))
+    };
+    match filters.iter().find(|filter| !is_valid(filter)) {
+        Some(filter) => Err(invalid(
+            name,
+            filter,
+            "+ must be a whole level of a topic, and # the whole last one",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// True for a text that MQTT can carry.
+pub fn is_text(text: &str) -> bool {
+    text.len() <= TEXT_BYTES_MAX && !text.contains('\0')
+}
+
+/// Reads the URI of a server: its address, and whether it has TLS.
+fn server(uri: &str) -> Result<(Address, bool), String> {
+    let refused = |reason| invalid(SERVERS, if uri.contains('@') { HIDDEN } else { uri }, reason);
+    let (address, usual_port, is_encrypted) = match uri.split_once("://") {
+        Some(("tcp" | "mqtt", address)) => (address, 1883, false),
+        Some(("ssl" | "mqtts", address)) => (address, 8883, true),
+        _ => return Err(refused("tcp:// and ssl:// are served, WebSockets are not")),
+    };
+    match Address::parse(address.trim_end_matches('/'), usual_port) {
+        Some(address) => Ok((address, is_encrypted)),
+        None => {
+            Err(refused("Expected HOST:PORT; a login goes into mqtt.username and mqtt.password"))
+        }
+    }
+}
+
+/// Settings of a connection.
+#[derive(Debug)]
+pub struct ClientConfig {
+    pub servers: Vec<(Address, Option<ClientTls>)>,
+    pub client_id: String,
+    pub user: String,
+    pub password: Secret,
+    pub is_clean: bool,
+    pub qos: u8,
+    pub timeout: Duration,
+    pub keep_alive_seconds: u16,
+    pub retry_time_max: Option<Duration>,
+}
+
+impl ClientConfig {
+    /// Reads the settings and the stores. `lasting` is the name of a connector whose session the server is to keep.
+    ///
+    /// # Errors
+    /// A store can't be read or would not be used, or a text is too long.
+    pub fn new(settings: &Settings, lasting: Option<&str>) -> Result<ClientConfig, ConnectError> {
+        let given = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
+        let number = |key: &str| settings.number(key).unwrap_or_default().unsigned_abs();
+        let client_id = given(CLIENT_ID).unwrap_or_else(|| match lasting {
+            Some(name) => format!("ottla-{name}"),
+            // A server ends the connection of a client when another one comes with its id.
+            None => format!("ottla{:016x}", RandomState::new().hash_one(0)),
+        });
+        let config = ClientConfig {
+            servers: servers(settings)?,
+            client_id,
+            user: settings.string("mqtt.username"),
+            password: settings.secret("mqtt.password"),
+            is_clean: lasting.is_none(),
+            qos: number("mqtt.qos") as u8,
+            timeout: Duration::from_secs(number("mqtt.connect.timeout.seconds")),
+            keep_alive_seconds: number("mqtt.keepalive.interval.seconds") as u16,
+            retry_time_max: settings
+                .number("max.retry.time.ms")
+                .map(|ms| Duration::from_millis(ms.max(0).unsigned_abs())),
+        };
+        if ![config.client_id.as_str(), &config.user, config.password.reveal()]
+            .into_iter()
+            .all(is_text)
+        {
+            return Err(ConnectError::config(
+                "mqtt.client.id, mqtt.username and mqtt.password may have 65535 bytes, and no null character",
+            ));
+        }
+        Ok(config)
+    }
+
+    /// Time between two pings.
+    pub fn ping_pause(&self) -> Duration {
+        Duration::from_secs(self.keep_alive_seconds.into()) / 2
+    }
+}
+
+fn servers(settings: &Settings) -> Result<Vec<(Address, Option<ClientTls>)>, ConnectError> {
+    let value_of = |key: &str| {
+        let (own, ..) = STORES.iter().find(|(_, kafkas, _)| *kafkas == key)?;
+        Some(settings.string(own)).filter(|value| !value.is_empty())
+    };
+    let has_store = ["ssl.truststore.location", "ssl.keystore.location"]
+        .into_iter()
+        .any(|key| value_of(key).is_some());
+    let with_tls = |uri: &String| match server(uri).map_err(ConnectError::config)? {
+        (address, true) => Ok((address, Some(client_tls("mqtt.ssl.", &value_of, true)?))),
+        (_, false) if has_store => {
+            let reason = "With a store in mqtt.ssl.* it must be ssl://: the connection would be in clear text";
+            Err(ConnectError::config(invalid(SERVERS, uri, reason)))
+        }
+        (address, false) => Ok((address, None)),
+    };
+    settings.list(SERVERS).iter().map(with_tls).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_that_a_server_would_not_take_are_refused_with_the_reason() {
+        let refusal = |key: &str, value: &str| {
+            let pairs =
+                [(SERVERS, "tcp://a,mqtt://[::1]:1/"), ("mqtt.topics", "#,+/a/#,/+"), (key, value)];
+            let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            let settings = source_definition().parse(&pairs.collect());
+            settings.and_then(|settings| ClientConfig::new(&settings, None)).err()
+        };
+        assert_eq!(refusal("mqtt.qos", "2"), None);
+        let long = "xyzzy".repeat(20_000);
+        for (key, value, reason) in [
+            ("mqtt.qos", "3", "from 0 to 2"),
+            ("mqtt.topics", "a/#/b", "whole last one"),
+            ("mqtt.topics", "a+", "whole level"),
+            (SERVERS, "ws://a", "WebSockets"),
+            (SERVERS, "tcp://ann:xyzzy@a", "mqtt.username"),
+            ("mqtt.ssl.trust.store.path", "store", "clear text"),
+            ("mqtt.password", long.as_str(), "65535"),
+        ] {
+            let message = refusal(key, value).expect(key).message;
+            assert!(message.contains(reason) && !message.contains("xyzzy"), "{message}");
+        }
+    }
+}

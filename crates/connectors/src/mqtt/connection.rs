@@ -1,0 +1,152 @@
+//! A connection to an MQTT server. After any error it is dropped.
+
+use std::io;
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_tls::ClientTls;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{Instant, timeout_at};
+
+use super::config::ClientConfig;
+use super::packet::{self, Decoder, Packet};
+use crate::outbound::{Address, Socket, connection_failure};
+
+/// Room for one read.
+const READ_BYTES: usize = 16 * 1024;
+
+/// A connection that the server has accepted.
+pub struct Connection {
+    /// The server, as messages name it.
+    pub name: String,
+    /// True if the server has kept a session from an earlier connection.
+    pub has_session: bool,
+    /// True once the server has ended the connection, which is its only way to refuse a message.
+    pub is_closed: bool,
+    socket: Box<dyn Socket>,
+    decoder: Decoder,
+    /// Longest silence of the server, and the end of the present one.
+    patience: Duration,
+    deadline: Instant,
+}
+
+impl Connection {
+    /// Connects to the first server that answers, and logs in.
+    ///
+    /// # Errors
+    /// All servers are away, or one refuses the client.
+    pub async fn open(config: &ClientConfig) -> Result<Connection, ConnectError> {
+        let mut failures = Vec::new();
+        for (address, tls) in &config.servers {
+            match Connection::open_at(config, address, tls.as_ref()).await {
+                Err(error) if error.is_retriable() => failures.push(error.message),
+                outcome => return outcome,
+            }
+        }
+        Err(ConnectError::retriable(failures.join("; ")))
+    }
+
+    async fn open_at(
+        config: &ClientConfig,
+        address: &Address,
+        tls: Option<&ClientTls>,
+    ) -> Result<Connection, ConnectError> {
+        let (name, patience) = (format!("MQTT server {address}"), config.timeout);
+        let deadline = Instant::now() + patience;
+        let socket = until(deadline, address.connect(tls)).await;
+        let socket = socket.map_err(|error| connection_failure(&name, &error))?;
+        let (has_session, is_closed, decoder) = (false, false, Decoder::default());
+        let mut connection =
+            Connection { name, has_session, is_closed, socket, decoder, patience, deadline };
+        let (mut out, login) = (Vec::new(), (config.user.as_str(), config.password.reveal()));
+        packet::connect(
+            &mut out,
+            &config.client_id,
+            login,
+            config.is_clean,
+            config.keep_alive_seconds,
+        );
+        connection.ask(&out).await?;
+        let Packet::Connected { has_session, code } = connection.receive().await? else {
+            return Err(connection.malformed());
+        };
+        let refused =
+            |reason: &str| format!("{} refused the connection: {reason}", connection.name);
+        match code {
+            // An idle server is heard only after each ping.
+            0 => Ok(Connection {
+                has_session,
+                patience: patience + config.ping_pause(),
+                deadline: Instant::now() + patience,
+                ..connection
+            }),
+            1 => Err(ConnectError::connect(refused("it does not speak MQTT 3.1.1"))),
+            2 => Err(ConnectError::connect(refused(
+                "it does not take the id; hint: set mqtt.client.id",
+            ))),
+            4 | 5 => Err(ConnectError::connect(refused(
+                "not authorized; hint: check mqtt.username and mqtt.password",
+            ))),
+            _ => Err(ConnectError::retriable(refused("it is unavailable"))),
+        }
+    }
+
+    /// Sends packets.
+    ///
+    /// # Errors
+    /// The connection is lost.
+    pub async fn send(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
+        let (socket, deadline) = (&mut self.socket, Instant::now() + self.patience);
+        let sending = async {
+            socket.write_all(packets).await?;
+            socket.flush().await
+        };
+        let sent = until(deadline, sending).await;
+        sent.map_err(|error| self.failed(&error))
+    }
+
+    /// Sends packets, and counts the server's silence from then on.
+    ///
+    /// # Errors
+    /// The connection is lost.
+    pub async fn ask(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
+        self.send(packets).await?;
+        self.deadline = Instant::now() + self.patience;
+        Ok(())
+    }
+
+    /// Waits for the next packet. May be dropped while it waits.
+    ///
+    /// # Errors
+    /// The connection is lost or silent, or the server does not speak MQTT.
+    pub async fn receive(&mut self) -> Result<Packet, ConnectError> {
+        loop {
+            if let Some(packet) = self.decoder.decode().map_err(|_| self.malformed())? {
+                return Ok(packet);
+            }
+            self.decoder.buffer.reserve(READ_BYTES);
+            let read = until(self.deadline, self.socket.read_buf(&mut self.decoder.buffer)).await;
+            match read {
+                Ok(0) => return Err(self.failed(&io::ErrorKind::UnexpectedEof.into())),
+                Ok(_) => self.deadline = Instant::now() + self.patience,
+                Err(error) => return Err(self.failed(&error)),
+            }
+        }
+    }
+
+    /// The error for a packet that a server would not send.
+    pub fn malformed(&self) -> ConnectError {
+        let hint = "hint: the port may be one with TLS, or that of another program";
+        ConnectError::connect(format!("{} sent an invalid packet; {hint}", self.name))
+    }
+
+    fn failed(&mut self, error: &io::Error) -> ConnectError {
+        let failure = connection_failure(&self.name, error);
+        self.is_closed = failure.is_retriable() && error.kind() != io::ErrorKind::TimedOut;
+        failure
+    }
+}
+
+async fn until<T>(deadline: Instant, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout_at(deadline, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+}

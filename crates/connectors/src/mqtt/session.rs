@@ -1,0 +1,180 @@
+//! The source's connections. They live beside the task, so pings go on while it is paused or waits for brokers.
+
+use std::convert::Infallible;
+
+use ottla_connect_api::ConnectError;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::config::ClientConfig;
+use super::connection::Connection;
+use super::packet::{self, Message, PACKET_BYTES_MAX, PINGREQ, Packet, Step};
+use super::retries::Retries;
+use super::unanswered::Unanswered;
+
+/// News for the task.
+pub enum Event {
+    /// With the number of its record, counted from 1.
+    Message(i64, Message),
+    /// The server has the subscriptions; sent once.
+    Subscribed,
+    /// The session has ended.
+    Failed(ConnectError),
+}
+
+/// A client that subscribes, and connects again after each failure that may pass.
+pub struct Session {
+    /// Name of the connector, for the log.
+    pub connector: String,
+    pub config: ClientConfig,
+    pub filters: Vec<String>,
+    /// Filters of an earlier configuration, which a lasting session still has.
+    pub stale_filters: Vec<String>,
+    /// True once the server should have a lasting session.
+    pub expects_session: bool,
+    pub has_subscribed: bool,
+    /// `errors.tolerance=all`
+    pub tolerates: bool,
+    pub retries: Retries,
+    /// Bound of `events` too: each message in there is held here.
+    pub unanswered: Unanswered,
+    pub events: mpsc::UnboundedSender<Event>,
+    /// Records that the brokers have, and those of them whose messages are answered.
+    pub written: watch::Receiver<i64>,
+    pub answered: watch::Sender<i64>,
+}
+
+impl Session {
+    /// Runs until a failure that does not pass, or until it is aborted.
+    pub async fn run(mut self) {
+        loop {
+            self.retries.backoff.wait().await;
+            let Err(error) = self.serve().await;
+            self.unanswered.disconnected();
+            let error = self.retries.failed(error);
+            if !error.is_retriable() {
+                return self.tell(Event::Failed(error));
+            }
+            tracing::warn!(connector = self.connector, %error, "no connection to the MQTT server, will retry");
+        }
+    }
+
+    async fn serve(&mut self) -> Result<Infallible, ConnectError> {
+        let mut connection = self.subscribe().await?;
+        let mut pings = interval(self.config.ping_pause());
+        pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut out = Vec::new();
+        loop {
+            let has_room = self.unanswered.has_room();
+            tokio::select! {
+                packet = connection.receive(), if has_room => self.take(&connection, packet?, &mut out)?,
+                changed = self.written.changed() => {
+                    changed.map_err(|_| ConnectError::connect("the task has ended"))?;
+                }
+                _ = pings.tick() => out.extend(PINGREQ),
+            }
+            let written = *self.written.borrow_and_update();
+            self.unanswered.answer(written, &mut out);
+            if !has_room {
+                // Time in which nothing is read is no silence of the server.
+                connection.ask(&out).await?;
+            } else if !out.is_empty() {
+                connection.send(&out).await?;
+            }
+            out.clear();
+            self.answered
+                .send_if_modified(|answered| std::mem::replace(answered, written) != written);
+        }
+    }
+
+    async fn subscribe(&mut self) -> Result<Connection, ConnectError> {
+        let mut connection = Connection::open(&self.config).await?;
+        if self.expects_session && !connection.has_session {
+            tracing::warn!(
+                connector = self.connector,
+                client_id = self.config.client_id,
+                "the MQTT server has no session of this client: messages since its last connection are lost"
+            );
+        }
+        self.expects_session = !self.config.is_clean;
+        let mut out = Vec::new();
+        if connection.has_session && !self.stale_filters.is_empty() {
+            packet::unsubscribe(&mut out, &self.stale_filters);
+        }
+        packet::subscribe(&mut out, &self.filters, self.config.qos);
+        connection.ask(&out).await?;
+        Ok(connection)
+    }
+
+    /// Handles a packet, and appends the answer if that is due at once.
+    fn take(
+        &mut self,
+        connection: &Connection,
+        packet: Packet,
+        out: &mut Vec<u8>,
+    ) -> Result<(), ConnectError> {
+        match packet {
+            Packet::Publish(message) | Packet::Oversized(message)
+                if self.unanswered.is_repeated(&message) => {}
+            Packet::Publish(message) => {
+                let number = self.unanswered.hold(&message, true);
+                self.tell(Event::Message(number, message));
+            }
+            Packet::Oversized(message) => {
+                let reason = format!(
+                    "a message of {} has more than {PACKET_BYTES_MAX} bytes",
+                    message.topic
+                );
+                if !self.tolerates {
+                    return Err(ConnectError::data(format!(
+                        "{reason}; hint: errors.tolerance=all skips it"
+                    )));
+                }
+                tracing::warn!(connector = self.connector, reason, "MQTT message skipped");
+                self.unanswered.hold(&message, false);
+            }
+            // PUBREC went out behind the record, perhaps before a restart.
+            Packet::Step(Step::Released, id) => packet::step(out, Step::Completed, id),
+            Packet::Subscribed(granted) if granted.len() == self.filters.len() => {
+                self.subscribed(&connection.name, &granted)?
+            }
+            Packet::Unsubscribed | Packet::Pong => {}
+            _ => return Err(connection.malformed()),
+        }
+        Ok(())
+    }
+
+    fn subscribed(&mut self, server: &str, granted: &[u8]) -> Result<(), ConnectError> {
+        for (filter, &qos) in self.filters.iter().zip(granted) {
+            if qos > 2 {
+                return Err(ConnectError::connect(format!(
+                    "{server} refused the subscription to {filter}"
+                )));
+            }
+            if qos < self.config.qos {
+                tracing::warn!(
+                    connector = self.connector,
+                    filter,
+                    qos,
+                    "the MQTT server grants less than mqtt.qos"
+                );
+            }
+        }
+        tracing::info!(
+            connector = self.connector,
+            server,
+            client_id = self.config.client_id,
+            "subscribed"
+        );
+        self.retries.succeeded();
+        if !std::mem::replace(&mut self.has_subscribed, true) {
+            self.tell(Event::Subscribed);
+        }
+        Ok(())
+    }
+
+    fn tell(&self, event: Event) {
+        // A task that has ended aborts its session.
+        let _ = self.events.send(event);
+    }
+}

@@ -1,0 +1,225 @@
+//! The sink: a message for each record, on the topic of the same name.
+//!
+//! Its session is always clean. Offsets say which records are sent again, and a server that remembered packet ids of QoS 2
+//! would take new messages for repeated ones.
+
+use bytes::Bytes;
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::data::Value;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use tokio::time::Instant;
+
+use super::config::{CLIENT_ID, ClientConfig, is_text, sink_definition};
+use super::connection::Connection;
+use super::packet::{self, Message, PAYLOAD_BYTES_MAX, PINGREQ, Packet, Step};
+use super::retries::Retries;
+
+/// Messages that are sent before their answers are read, by QoS. Servers keep few of QoS 2: Mosquitto 20.
+const IN_FLIGHT_MAX: [usize; 3] = [500, 100, 10];
+/// Connections that the server must end at one message for it to count as refused.
+const ATTEMPTS_ALONE: usize = 3;
+
+/// Confluent's `MqttSinkConnector`.
+pub struct MqttSink;
+
+impl Connector for MqttSink {
+    fn class(&self) -> &'static str {
+        "io.confluent.connect.mqtt.MqttSinkConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "io.confluent.connect.mqtt.MqttSinkTask"
+    }
+
+    fn version(&self) -> &'static str {
+        crate::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        sink_definition()
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        let mut tasks = vec![config.clone(); tasks_max.max(1)];
+        for (number, task) in tasks.iter_mut().enumerate().skip(1) {
+            if let Some(id) = task.get_mut(CLIENT_ID).filter(|id| !id.trim().is_empty()) {
+                *id = format!("{}-{number}", id.trim());
+            }
+        }
+        Ok(tasks)
+    }
+}
+
+impl SinkConnector for MqttSink {
+    fn start<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move {
+            let settings = sink_definition().parse(properties)?;
+            let config = ClientConfig::new(&settings, None)?;
+            let task = MqttTask {
+                retries: Retries::new(config.retry_time_max),
+                config,
+                retains: settings.flag("mqtt.retained.enabled"),
+                connection: None,
+                sent_at: Instant::now(),
+                refused: Vec::new(),
+            };
+            Ok(Box::new(task) as Box<dyn SinkTask>)
+        })
+    }
+}
+
+struct MqttTask {
+    config: ClientConfig,
+    retains: bool,
+    retries: Retries,
+    connection: Option<Connection>,
+    sent_at: Instant,
+    refused: Vec<(usize, ConnectError)>,
+}
+
+impl SinkTask for MqttTask {
+    fn put<'a>(
+        &'a mut self,
+        records: &'a [ConnectRecord],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        Box::pin(async move {
+            self.retries.backoff.ready().await?;
+            self.write(records).await.map_err(|error| self.retries.failed(error))?;
+            self.retries.succeeded();
+            Ok(())
+        })
+    }
+
+    fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
+        std::mem::take(&mut self.refused)
+    }
+
+    fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
+        Box::pin(async move {
+            if self.connection.is_some() && self.sent_at.elapsed() >= self.config.ping_pause() {
+                self.publish(&[]).await?;
+            }
+            Ok(())
+        })
+    }
+}
+
+impl MqttTask {
+    async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
+        self.refused.clear();
+        let in_flight_max = IN_FLIGHT_MAX[usize::from(self.config.qos)];
+        let mut messages = Vec::new();
+        for (index, record) in records.iter().enumerate() {
+            let id = (messages.len() % in_flight_max + 1) as u16;
+            match self.message(record, id) {
+                Ok(message) => messages.push((index, message)),
+                Err(error) => self.refused.push((index, error)),
+            }
+        }
+        for part in messages.chunks(in_flight_max) {
+            if !self.publish(part).await? {
+                for message in part {
+                    self.publish_alone(message).await?;
+                }
+            }
+        }
+        self.refused.sort_by_key(|(index, _)| *index);
+        Ok(())
+    }
+
+    fn message(&self, record: &ConnectRecord, id: u16) -> Result<Message, ConnectError> {
+        let topic = record.topic.clone();
+        if topic.is_empty() || topic.contains(['+', '#']) || !is_text(&topic) {
+            return Err(ConnectError::data(
+                "An MQTT topic must have 1 to 65535 bytes, and no +, # or null character",
+            ));
+        }
+        let payload = match &record.value.value {
+            Value::Null => Bytes::new(),
+            Value::Bytes(bytes) => bytes.clone(),
+            Value::String(text) => Bytes::copy_from_slice(text.as_bytes()),
+            _ => {
+                return Err(ConnectError::data(
+                    "The value of a record must be a text or bytes, as StringConverter and ByteArrayConverter give",
+                ));
+            }
+        };
+        if payload.len() > PAYLOAD_BYTES_MAX {
+            return Err(ConnectError::data("The value is larger than an MQTT message may be"));
+        }
+        Ok(Message {
+            topic,
+            payload,
+            qos: self.config.qos,
+            id,
+            is_retained: self.retains,
+            is_duplicate: false,
+        })
+    }
+
+    /// Publishes one message, and refuses its record if the server ends each connection at it and no other.
+    async fn publish_alone(&mut self, message: &(usize, Message)) -> Result<(), ConnectError> {
+        for _ in 0..ATTEMPTS_ALONE {
+            if self.publish(std::slice::from_ref(message)).await? {
+                return Ok(());
+            }
+        }
+        if !self.publish(&[]).await? {
+            return Err(ConnectError::retriable("the MQTT server ends each connection"));
+        }
+        let reason = "The MQTT server ends the connection at this message; hint: it may be too large, or its topic, \
+                      mqtt.qos or mqtt.retained.enabled may not be allowed";
+        self.refused.push((message.0, ConnectError::data(reason)));
+        Ok(())
+    }
+
+    /// Publishes messages and waits for their answers. False: the server has ended the connection meanwhile.
+    async fn publish(&mut self, messages: &[(usize, Message)]) -> Result<bool, ConnectError> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => Connection::open(&self.config).await?,
+        };
+        self.sent_at = Instant::now();
+        match exchange(&mut connection, messages).await {
+            Ok(()) => self.connection = Some(connection),
+            Err(_) if connection.is_closed => return Ok(false),
+            Err(error) => return Err(error),
+        }
+        Ok(true)
+    }
+}
+
+async fn exchange(
+    connection: &mut Connection,
+    messages: &[(usize, Message)],
+) -> Result<(), ConnectError> {
+    let mut out = Vec::new();
+    messages.iter().for_each(|(_, message)| packet::publish(&mut out, message));
+    // QoS 0 has no answers. That to a ping shows that the server has read everything before it.
+    out.extend(PINGREQ);
+    connection.ask(&out).await?;
+    let answered = messages.iter().filter(|(_, message)| message.qos > 0);
+    let mut open: Vec<u16> = answered.map(|(_, message)| message.id).collect();
+    let mut has_pong = false;
+    while !has_pong || !open.is_empty() {
+        match connection.receive().await? {
+            Packet::Step(Step::Received, id) => {
+                out.clear();
+                packet::step(&mut out, Step::Released, id);
+                connection.send(&out).await?;
+            }
+            Packet::Step(Step::Acknowledged | Step::Completed, id) => open.retain(|one| *one != id),
+            Packet::Pong => has_pong = true,
+            _ => return Err(connection.malformed()),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,225 @@
+//! From the bytes of events to events.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::{Buf as _, Bytes};
+
+use super::compression::{Payload, inflated};
+use super::transaction::{mariadb_gtid, mariadb_gtid_list, mysql_gtid, tagged_gtid, xa_prepare};
+use super::{Body, Change, Event, GtidSet, Header, Query, Rows, TableMap};
+use crate::mysql::client::cursor::{Cursor, Malformed, text};
+use crate::mysql::client::{Flavor, MySqlError};
+
+pub(super) const HEADER_BYTES: usize = 19;
+
+/// Table maps that are kept between statements, to be recognised when they come again.
+const KEPT_TABLES_MAX: usize = 1024;
+/// Table maps that are kept at all, which bounds those of one statement.
+const TABLES_MAX: usize = 16 * KEPT_TABLES_MAX;
+
+/// Flag of an event that a reader need not know.
+const IGNORABLE: u16 = 0x80;
+/// Flag of the last rows of a statement.
+const ENDS_STATEMENT: u16 = 1;
+
+/// Types of events; MariaDB's own begin at 160.
+const QUERY: u8 = 2;
+const ROTATE: u8 = 4;
+const FORMAT_DESCRIPTION: u8 = 15;
+const XID: u8 = 16;
+const LOAD_QUERY: u8 = 18;
+const TABLE_MAP: u8 = 19;
+const INCIDENT: u8 = 26;
+const HEARTBEAT: u8 = 27;
+const ROWS_QUERY: u8 = 29;
+const GTID: u8 = 33;
+const ANONYMOUS_GTID: u8 = 34;
+const PREVIOUS_GTIDS: u8 = 35;
+const XA_PREPARE: u8 = 38;
+const PARTIAL_UPDATE: u8 = 39;
+const TRANSACTION_PAYLOAD: u8 = 40;
+const TAGGED_GTID: u8 = 42;
+const ANNOTATE_ROWS: u8 = 160;
+const MARIADB_GTID: u8 = 162;
+const MARIADB_GTID_LIST: u8 = 163;
+const COMPRESSED_QUERY: u8 = 165;
+/// Stop, values and files for statements, group replication, a second form of heartbeats, checkpoints, and encryption.
+const WITHOUT_MEANING: [u8; 13] = [3, 5, 9, 11, 13, 14, 17, 28, 36, 37, 41, 161, 164];
+
+/// Reader of a log's events in their order. It remembers the format of the file, and table maps.
+pub struct Decoder {
+    flavor: Flavor,
+    has_checksums: bool,
+    /// Maps with their bytes, by their numbers.
+    tables: HashMap<u64, (Vec<u8>, Arc<TableMap>)>,
+    /// The compressed transaction that is being read, with its header.
+    payload: Option<(Header, Payload)>,
+}
+
+impl Decoder {
+    /// A reader that expects checksums until a format description says otherwise.
+    pub fn new(flavor: Flavor) -> Decoder {
+        Decoder { flavor, has_checksums: true, tables: HashMap::new(), payload: None }
+    }
+
+    /// Decodes an event. Of a compressed transaction it returns the first event, and [`unpack`](Self::unpack) the others.
+    ///
+    /// # Errors
+    /// The event is damaged, or of an unknown type that may not be skipped.
+    pub fn decode(&mut self, mut event: Bytes) -> Result<Event, MySqlError> {
+        let (kind, header) = read_header(&event)?;
+        if kind == FORMAT_DESCRIPTION {
+            // Its own checksum is there in any case, behind the algorithm.
+            self.has_checksums = event.iter().nth_back(4) == Some(&1);
+        } else if self.has_checksums {
+            let (checked, checksum) = event.split_last_chunk::<4>().ok_or(Malformed)?;
+            if crc_fast::crc32_iso_hdlc(checked) != u32::from_le_bytes(*checksum) {
+                return Err(unreadable(kind, header, "its checksum is wrong"));
+            }
+            event.truncate(event.len() - 4);
+        }
+        let body = body_of(event)?;
+        if kind == TRANSACTION_PAYLOAD {
+            self.payload = Some((header, Payload::open(&body)?));
+            return Ok(self.unpack()?.ok_or(Malformed)?);
+        }
+        self.event(kind, header, &body)
+    }
+
+    /// The next event of a compressed transaction, while one is being read.
+    ///
+    /// # Errors
+    /// As [`decode`](Self::decode).
+    pub fn unpack(&mut self) -> Result<Option<Event>, MySqlError> {
+        let Some((whole, payload)) = &mut self.payload else { return Ok(None) };
+        let Some(event) = payload.event()? else {
+            self.payload = None;
+            return Ok(None);
+        };
+        let (kind, header) = read_header(&event)?;
+        let header = Header { size: whole.size, next_position: whole.next_position, ..header };
+        self.event(kind, header, &body_of(event)?).map(Some)
+    }
+
+    fn event(&mut self, kind: u8, header: Header, bytes: &Bytes) -> Result<Event, MySqlError> {
+        match self.body(kind, header, bytes) {
+            Ok(Some(body)) => Ok(Event { header, body }),
+            Ok(None) => Err(unreadable(kind, header, "its type is unknown")),
+            Err(Malformed) => {
+                Err(unreadable(kind, header, "it is malformed, or lacks its table map"))
+            }
+        }
+    }
+
+    fn body(&mut self, kind: u8, header: Header, bytes: &Bytes) -> Result<Option<Body>, Malformed> {
+        let mut cursor = Cursor(bytes);
+        Ok(Some(match kind {
+            TABLE_MAP => Body::TableMap(self.table_map(bytes)?),
+            // Rows in their first and second version, plain and compressed.
+            23 | 30 | 166 | 169 => self.rows(kind, Change::Insert, bytes)?,
+            24 | 31 | 167 | 170 | PARTIAL_UPDATE => self.rows(kind, Change::Update, bytes)?,
+            25 | 32 | 168 | 171 => self.rows(kind, Change::Delete, bytes)?,
+            QUERY => Body::Query(Query::read(bytes, 0)?),
+            LOAD_QUERY => Body::Query(Query::read(bytes, 13)?),
+            COMPRESSED_QUERY => {
+                let query = Query::read(bytes, 0)?;
+                Body::Query(Query { statement: inflated(&query.statement)?, ..query })
+            }
+            // The length in the first byte is cut off at 255.
+            ROWS_QUERY => Body::Statement(bytes.slice_ref(bytes.get(1..).ok_or(Malformed)?)),
+            ANNOTATE_ROWS => Body::Statement(bytes.clone()),
+            XID => Body::Xid(cursor.u64()?),
+            XA_PREPARE => xa_prepare(cursor)?,
+            GTID | ANONYMOUS_GTID => Body::Gtid(mysql_gtid(cursor, kind == ANONYMOUS_GTID)?),
+            TAGGED_GTID => Body::Gtid(tagged_gtid(cursor)?),
+            MARIADB_GTID => Body::Gtid(mariadb_gtid(cursor, header.server_id)?),
+            PREVIOUS_GTIDS => Body::PreviousGtids(GtidSet::read(cursor)?),
+            MARIADB_GTID_LIST => Body::PreviousGtids(mariadb_gtid_list(cursor)?),
+            ROTATE => Body::Rotate { position: cursor.u64()?, file: text(cursor.0) },
+            FORMAT_DESCRIPTION => Body::FormatDescription,
+            HEARTBEAT => {
+                Body::Heartbeat { file: text(bytes), position: header.next_position.into() }
+            }
+            INCIDENT => {
+                let _number = cursor.u16()?;
+                Body::Incident(text(cursor.counted(1).unwrap_or_default()))
+            }
+            _ if WITHOUT_MEANING.contains(&kind) || header.flags & IGNORABLE != 0 => {
+                Body::Other(kind)
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    fn table_map(&mut self, bytes: &[u8]) -> Result<Arc<TableMap>, Malformed> {
+        let id = Cursor(bytes).number(6)?;
+        match self.tables.get(&id) {
+            Some((known, map)) if known == bytes => return Ok(Arc::clone(map)),
+            None if self.tables.len() >= TABLES_MAX => return Err(Malformed),
+            _ => {}
+        }
+        let map = Arc::new(TableMap::read(bytes, self.flavor)?);
+        self.tables.insert(id, (bytes.to_vec(), Arc::clone(&map)));
+        Ok(map)
+    }
+
+    fn rows(&mut self, kind: u8, change: Change, bytes: &Bytes) -> Result<Body, Malformed> {
+        let mut cursor = Cursor(bytes);
+        let (id, ends_statement) = (cursor.number(6)?, cursor.u16()? & ENDS_STATEMENT != 0);
+        if matches!(kind, 30..=32 | PARTIAL_UPDATE | 169..=171) {
+            // The second version has data on partitions here, whose length counts itself.
+            let length = cursor.u16()?.checked_sub(2).ok_or(Malformed)?;
+            cursor.take(length.into())?;
+        }
+        let column_count = usize::from(cursor.packed_as::<u16>()?);
+        let bitmaps = if change == Change::Update { 2 } else { 1 };
+        let present = bytes.slice_ref(cursor.take(bitmaps * column_count.div_ceil(8))?);
+        let is_compressed = kind > COMPRESSED_QUERY;
+        let images = if is_compressed { inflated(cursor.0)? } else { bytes.slice_ref(cursor.0) };
+        let table = self.tables.get(&id).map(|(_, map)| Arc::clone(map));
+        if ends_statement && self.tables.len() > KEPT_TABLES_MAX {
+            self.tables.clear();
+        }
+        match table {
+            Some(table) if table.columns.len() == column_count => {
+                let is_partial = kind == PARTIAL_UPDATE;
+                Ok(Body::Rows(Rows { table, change, ends_statement, is_partial, present, images }))
+            }
+            // Such an event only marks the end of a statement.
+            None if images.is_empty() => Ok(Body::Other(kind)),
+            _ => Err(Malformed),
+        }
+    }
+}
+
+impl fmt::Debug for Decoder {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Decoder({:?})", self.flavor)
+    }
+}
+
+/// Type and header of an event.
+fn read_header(event: &[u8]) -> Result<(u8, Header), Malformed> {
+    let mut cursor = Cursor(event);
+    let (timestamp, kind, server_id) = (cursor.u32()?, cursor.u8()?, cursor.u32()?);
+    let (size, next_position, flags) = (cursor.u32()?, cursor.u32()?, cursor.u16()?);
+    Ok((kind, Header { timestamp, server_id, size, next_position, flags }))
+}
+
+fn body_of(mut event: Bytes) -> Result<Bytes, Malformed> {
+    if event.len() < HEADER_BYTES {
+        return Err(Malformed);
+    }
+    event.advance(HEADER_BYTES);
+    Ok(event)
+}
+
+#[cold]
+fn unreadable(kind: u8, header: Header, reason: &str) -> MySqlError {
+    let end = header.next_position;
+    MySqlError::protocol(format!(
+        "cannot read the event of type {kind} that ends at position {end} of the binary log: {reason}"
+    ))
+}

@@ -1,0 +1,195 @@
+//! MySQL's binary JSON, as the text that Debezium gives for it: without spaces, keys in the server's order.
+
+use std::fmt::{self, Write as _};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ottla_java::json::Json;
+use ottla_java::number::double_text;
+
+use super::time::{SECOND_US, binary_clock_us};
+use super::{Charset, Date, DateTime, Decimal};
+use crate::mysql::client::cursor::{Cursor, Malformed};
+use crate::mysql::client::{ColumnType, MySqlError};
+
+/// Deepest nesting; the server's is 100.
+const DEPTH_MAX: usize = 128;
+/// Most characters for a byte, which the digits of tiny doubles come near. Offsets that overlap would give more.
+const GROWTH_MAX: usize = 128;
+
+/// Types of values.
+const SMALL_OBJECT: u8 = 0;
+const LARGE_OBJECT: u8 = 1;
+const SMALL_ARRAY: u8 = 2;
+const LARGE_ARRAY: u8 = 3;
+const LITERAL: u8 = 4;
+const INT16: u8 = 5;
+const UINT16: u8 = 6;
+const INT32: u8 = 7;
+const UINT32: u8 = 8;
+const INT64: u8 = 9;
+const UINT64: u8 = 10;
+const DOUBLE: u8 = 11;
+const STRING: u8 = 12;
+const OPAQUE: u8 = 15;
+
+/// Text of a value of a `JSON` column.
+///
+/// # Errors
+/// The bytes are no such value.
+pub fn json_text(bytes: &[u8]) -> Result<String, MySqlError> {
+    // Rows that were there before a column NOT NULL was added have no bytes.
+    let Some((kind, rest)) = bytes.split_first() else { return Ok("null".to_owned()) };
+    let bytes_max = bytes.len().saturating_mul(GROWTH_MAX);
+    let mut printer = Printer { text: String::with_capacity(bytes.len()), bytes_max };
+    printer.value(*kind, Cursor(rest), 0)?;
+    Ok(printer.text)
+}
+
+struct Printer {
+    text: String,
+    bytes_max: usize,
+}
+
+impl Printer {
+    fn value(&mut self, kind: u8, mut cursor: Cursor<'_>, depth: usize) -> Result<(), Malformed> {
+        if depth > DEPTH_MAX || self.text.len() > self.bytes_max {
+            return Err(Malformed);
+        }
+        match kind {
+            SMALL_OBJECT | LARGE_OBJECT | SMALL_ARRAY | LARGE_ARRAY => {
+                self.container(kind, cursor.0, depth)?;
+            }
+            LITERAL => {
+                let word = ["null", "true", "false"].get(usize::from(cursor.u8()?));
+                self.text.push_str(word.ok_or(Malformed)?);
+            }
+            INT16 => self.put(cursor.u16()? as i16),
+            UINT16 => self.put(cursor.u16()?),
+            INT32 => self.put(cursor.u32()? as i32),
+            UINT32 => self.put(cursor.u32()?),
+            INT64 => self.put(cursor.u64()? as i64),
+            UINT64 => self.put(cursor.u64()?),
+            DOUBLE => self.double(f64::from_bits(cursor.u64()?)),
+            STRING => self.string(counted(&mut cursor)?),
+            OPAQUE => self.opaque(ColumnType::of(cursor.u8()?), counted(&mut cursor)?)?,
+            _ => return Err(Malformed),
+        }
+        Ok(())
+    }
+
+    /// Prints an object or array: count, size, entries of keys, entries of values, and what their offsets point to.
+    fn container(&mut self, kind: u8, bytes: &[u8], depth: usize) -> Result<(), Malformed> {
+        let is_object = matches!(kind, SMALL_OBJECT | LARGE_OBJECT);
+        let width = if matches!(kind, SMALL_OBJECT | SMALL_ARRAY) { 2 } else { 4 };
+        let at = |offset: u64| bytes.get(offset as usize..).map(Cursor).ok_or(Malformed);
+        let mut entries = Cursor(bytes);
+        let (count, _size) = (entries.number(width)? as usize, entries.number(width)?);
+        let key_bytes = if is_object { count.saturating_mul(width + 2) } else { 0 };
+        let mut keys = Cursor(entries.take(key_bytes)?);
+        self.text.push(if is_object { '{' } else { '[' });
+        for index in 0..count {
+            if index > 0 {
+                self.text.push(',');
+            }
+            if is_object {
+                let (offset, length) = (keys.number(width)?, keys.u16()?);
+                self.string(at(offset)?.take(length.into())?);
+                self.text.push(':');
+            }
+            let (kind, mut entry) = (entries.u8()?, Cursor(entries.take(width)?));
+            let place = match kind {
+                LITERAL | INT16 | UINT16 => entry,
+                INT32 | UINT32 if width == 4 => entry,
+                _ => at(entry.number(width)?)?,
+            };
+            self.value(kind, place, depth + 1)?;
+        }
+        self.text.push(if is_object { '}' } else { ']' });
+        Ok(())
+    }
+
+    fn double(&mut self, number: f64) {
+        let text = double_text(number);
+        if text.contains('E') {
+            // In place of an exponent Debezium writes each digit of the binary number.
+            self.put(format!("{number:.1074}").trim_end_matches('0').trim_end_matches('.'));
+        } else {
+            self.put(text);
+        }
+    }
+
+    fn string(&mut self, bytes: &[u8]) {
+        let text = Charset::Utf8.decode(bytes);
+        if bytes.iter().any(|byte| matches!(byte, ..0x20 | b'"' | b'\\')) {
+            self.put(format_args!("{:#}", Json::String(text.into_owned())));
+        } else {
+            self.text.extend(["\"", &text, "\""]);
+        }
+    }
+
+    /// Prints a value of one of SQL's types.
+    fn opaque(&mut self, kind: ColumnType, bytes: &[u8]) -> Result<(), Malformed> {
+        let mut cursor = Cursor(bytes);
+        if kind == ColumnType::Decimal {
+            let (precision, scale) = (cursor.u8()?, cursor.u8()?);
+            self.put(Decimal::read(&mut cursor, precision, scale)?.text());
+            return Ok(());
+        }
+        self.text.push('"');
+        match kind {
+            ColumnType::Date | ColumnType::Time | ColumnType::DateTime | ColumnType::Timestamp => {
+                self.temporal(kind, cursor.u64()? as i64);
+            }
+            _ => self.put(STANDARD.encode(bytes)),
+        }
+        self.text.push('"');
+        Ok(())
+    }
+
+    fn temporal(&mut self, kind: ColumnType, number: i64) {
+        let (bits, fraction_us) = (number.unsigned_abs() >> 24, number.unsigned_abs() & 0xff_ffff);
+        if kind == ColumnType::Time {
+            self.text.push_str(if number < 0 { "-" } else { "" });
+            return self.clock(binary_clock_us(bits) + fraction_us as i64);
+        }
+        let DateTime { date: Date { year, month, day }, time_us } =
+            DateTime::of_bits(bits, fraction_us as i64);
+        self.put(format_args!("{year:04}-{month:02}-{day:02}"));
+        if kind != ColumnType::Date {
+            self.text.push(' ');
+            self.clock(time_us);
+        }
+    }
+
+    fn clock(&mut self, time_us: i64) {
+        let (seconds, fraction_us) = (time_us / SECOND_US, time_us % SECOND_US);
+        self.put(format_args!(
+            "{:02}:{:02}:{:02}",
+            seconds / 3600,
+            seconds / 60 % 60,
+            seconds % 60
+        ));
+        if fraction_us > 0 {
+            self.put(format!(".{fraction_us:06}").trim_end_matches('0'));
+        }
+    }
+
+    fn put(&mut self, value: impl fmt::Display) {
+        // A string takes all that is written.
+        let _ = write!(self.text, "{value}");
+    }
+}
+
+/// Bytes behind their length, which has seven bits in a byte.
+fn counted<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], Malformed> {
+    let mut length = 0;
+    for shift in [0, 7, 14, 21, 28] {
+        let byte = cursor.u8()?;
+        length |= usize::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return cursor.take(length);
+        }
+    }
+    Err(Malformed)
+}

@@ -1,0 +1,83 @@
+//! Statements in the binary log.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+
+use super::Charset;
+use crate::mysql::client::cursor::{Cursor, Malformed, text};
+
+/// Bits of `sql_mode`.
+const ANSI_QUOTES: u64 = 1 << 2;
+const NO_BACKSLASH_ESCAPES: u64 = 1 << 20;
+
+/// Variables of the session, in the order in which they come. Others follow them.
+const FLAGS: u8 = 0;
+const SQL_MODE: u8 = 1;
+const CATALOG: u8 = 6;
+const AUTO_INCREMENT: u8 = 3;
+const COLLATIONS: u8 = 4;
+
+/// A statement with the session in which it ran.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Query {
+    /// Number of the connection.
+    pub thread: u32,
+    /// Error with which the statement ended, after it had changed something; else zero.
+    pub error_code: u16,
+    /// Database of names without one; may be empty.
+    pub database: String,
+    pub sql_mode: u64,
+    /// A collation of the character set of `statement`.
+    pub collation: Option<u16>,
+    /// Collation of a new database that names none.
+    pub server_collation: Option<u16>,
+    pub statement: Bytes,
+}
+
+impl Query {
+    /// Reads an event that has `extra_bytes` more in its fixed part than a plain query.
+    pub(super) fn read(body: &Bytes, extra_bytes: usize) -> Result<Query, Malformed> {
+        let mut cursor = Cursor(body);
+        let (thread, _seconds, database_bytes) = (cursor.u32()?, cursor.u32()?, cursor.u8()?);
+        let (error_code, variables_bytes) = (cursor.u16()?, cursor.u16()?);
+        cursor.take(extra_bytes)?;
+        let mut variables = Cursor(cursor.take(variables_bytes.into())?);
+        let (database, _zero) = (text(cursor.take(database_bytes.into())?), cursor.u8()?);
+        let statement = body.slice_ref(cursor.0);
+        let mut query = Query { thread, error_code, database, statement, ..Query::default() };
+        while let Ok(variable) = variables.u8() {
+            match variable {
+                FLAGS | AUTO_INCREMENT => _ = variables.u32()?,
+                SQL_MODE => query.sql_mode = variables.u64()?,
+                CATALOG => _ = variables.counted(1)?,
+                COLLATIONS => {
+                    query.collation = Some(variables.u16()?);
+                    let _of_connection = variables.u16()?;
+                    query.server_collation = Some(variables.u16()?);
+                }
+                _ => break,
+            }
+        }
+        Ok(query)
+    }
+
+    /// Text of the statement. One in a character set that is not served is read as UTF-8, which keeps its ASCII.
+    pub fn text(&self) -> Cow<'_, str> {
+        // No client can have a character set of two or four bytes.
+        match self.collation.map(Charset::of_collation) {
+            Some(Ok(Charset::Latin1)) => Charset::Latin1.decode(&self.statement),
+            _ => Charset::Utf8.decode(&self.statement),
+        }
+    }
+
+    /// True if double quotes stand around names, not around texts.
+    pub fn has_ansi_quotes(&self) -> bool {
+        self.sql_mode & ANSI_QUOTES != 0
+    }
+
+    /// True if a backslash in a text begins an escape.
+    pub fn has_backslash_escapes(&self) -> bool {
+        self.sql_mode & NO_BACKSLASH_ESCAPES == 0
+    }
+}

@@ -1,0 +1,131 @@
+//! Events with rows. Their values are decoded when they are asked for, so a table that is not wanted costs little and
+//! cannot fail.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::table::{COMPRESSED_BLOB, COMPRESSED_VARCHAR, has_bit};
+use super::{TableMap, Value};
+use crate::mysql::client::cursor::{Cursor, Malformed};
+use crate::mysql::client::{ColumnType, MySqlError};
+
+/// Kind of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Insert,
+    Update,
+    Delete,
+}
+
+/// Rows of one table that a statement has changed.
+#[derive(Clone, Debug)]
+pub struct Rows {
+    /// The same allocation as long as the server sends the same map.
+    pub table: Arc<TableMap>,
+    pub change: Change,
+    /// True for the last rows of a statement.
+    pub ends_statement: bool,
+    /// True for an update with differences in place of JSON values.
+    pub(super) is_partial: bool,
+    /// Bitmap of the columns in an image; an update has two.
+    pub(super) present: Bytes,
+    pub(super) images: Bytes,
+}
+
+/// Reader of the images of rows. An update has two for each row, before and after; the others have one.
+#[derive(Clone, Debug)]
+pub struct Images<'a> {
+    rows: &'a Rows,
+    cursor: Cursor<'a>,
+    /// Bitmap and number of the columns in the next image, and in the one behind it.
+    shapes: [(&'a [u8], usize); 2],
+    is_within_update: bool,
+}
+
+impl Rows {
+    pub fn images(&self) -> Images<'_> {
+        self.images_from(0)
+    }
+
+    /// Continues at an [`offset`](Images::offset) that was taken between two rows.
+    pub fn images_from(&self, offset: usize) -> Images<'_> {
+        let count = self.table.columns.len();
+        let (first, second) = match self.change {
+            Change::Update => self.present.split_at(self.present.len() / 2),
+            _ => (&self.present[..], &self.present[..]),
+        };
+        let shapes = [first, second]
+            .map(|bitmap| (bitmap, (0..count).filter(|index| has_bit(bitmap, *index)).count()));
+        let cursor = Cursor(self.images.get(offset..).unwrap_or_default());
+        Images { rows: self, cursor, shapes, is_within_update: false }
+    }
+
+    #[cold]
+    fn failure(&self) -> MySqlError {
+        let TableMap { database, table, columns, .. } = &*self.table;
+        let unknown = columns.iter().find_map(|column| match column.kind {
+            ColumnType::Other(code) => Some(code),
+            _ => None,
+        });
+        let reason = match unknown {
+            _ if self.is_partial => {
+                "they have parts of JSON values; hint: set binlog_row_value_options=''".to_owned()
+            }
+            Some(COMPRESSED_BLOB | COMPRESSED_VARCHAR) => {
+                "COMPRESSED columns are not served".to_owned()
+            }
+            Some(code) => format!("columns of type {code} are not served"),
+            None if columns.iter().any(|column| column.is_old) => {
+                "times have a form from before MySQL 5.6; hint: ALTER TABLE … FORCE renews it"
+                    .to_owned()
+            }
+            None => "they do not fit the columns".to_owned(),
+        };
+        MySqlError::protocol(format!(
+            "cannot read rows of {database}.{table} in the binary log: {reason}"
+        ))
+    }
+}
+
+impl<'a> Images<'a> {
+    /// Replaces `values` by those of the next image, one for each column of the table. False: there is none.
+    ///
+    /// # Errors
+    /// The rows are malformed, or have values that are not served.
+    pub fn read(&mut self, values: &mut Vec<Value<'a>>) -> Result<bool, MySqlError> {
+        values.clear();
+        if self.cursor.is_empty() && !self.is_within_update {
+            return Ok(false);
+        }
+        // Rows without any column would never end.
+        if self.rows.is_partial || self.shapes[0].1 + self.shapes[1].1 == 0 {
+            return Err(self.rows.failure());
+        }
+        self.read_image(values).map_err(|_| self.rows.failure())?;
+        self.shapes.swap(0, 1);
+        self.is_within_update = self.rows.change == Change::Update && !self.is_within_update;
+        Ok(true)
+    }
+
+    /// Bytes that are read.
+    pub fn offset(&self) -> usize {
+        self.rows.images.len() - self.cursor.0.len()
+    }
+
+    fn read_image(&mut self, values: &mut Vec<Value<'a>>) -> Result<(), Malformed> {
+        let (present, count) = self.shapes[0];
+        let nulls = self.cursor.take(count.div_ceil(8))?;
+        let mut place = 0;
+        for (index, column) in self.rows.table.columns.iter().enumerate() {
+            if !has_bit(present, index) {
+                values.push(Value::Absent);
+                continue;
+            }
+            let is_null = has_bit(nulls, place);
+            values.push(if is_null { Value::Null } else { Value::read(&mut self.cursor, column)? });
+            place += 1;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,151 @@
+//! Dates and times as the servers store them.
+
+use ottla_java::calendar;
+
+use crate::mysql::client::cursor::{Cursor, Malformed};
+
+pub(super) const SECOND_US: i64 = 1_000_000;
+const DAY_US: i64 = 86_400 * SECOND_US;
+
+/// A `DATE`. Each part may be zero, and the day may be one that its month lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Date {
+    pub year: u16,
+    pub month: u8,
+    pub day: u8,
+}
+
+/// A `DATETIME`, which has no zone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DateTime {
+    pub date: Date,
+    /// Microseconds since midnight.
+    pub time_us: i64,
+}
+
+impl Date {
+    /// Reads `2026-12-31`, as it is in a result.
+    pub fn parse(text: &[u8]) -> Option<Date> {
+        let [_, _, _, _, b'-', _, _, b'-', _, _] = text else { return None };
+        let (year, month, day) = (digits(&text[..4])?, digits(&text[5..7])?, digits(&text[8..])?);
+        Some(Date { year: year as u16, month: month as u8, day: day as u8 })
+    }
+
+    /// Days since 1970; `None` if a part is zero. Days beyond the end of a month count on.
+    pub fn days(self) -> Option<i32> {
+        let is_whole = self.year != 0 && self.month != 0 && self.day != 0;
+        is_whole
+            .then(|| calendar::days(self.year.into(), self.month.into(), self.day.into()) as i32)
+    }
+
+    pub(super) fn read(cursor: &mut Cursor<'_>) -> Result<Date, Malformed> {
+        let bits = cursor.number(3)?;
+        Ok(Date {
+            year: (bits >> 9) as u16,
+            month: ((bits >> 5) & 15) as u8,
+            day: (bits & 31) as u8,
+        })
+    }
+}
+
+impl DateTime {
+    /// Reads `2026-12-31 23:59:59.123`, as it is in a result.
+    pub fn parse(text: &[u8]) -> Option<DateTime> {
+        let (date, time) = text.split_at_checked(10)?;
+        let [b' ', _, _, b':', _, _, b':', _, _, fraction @ ..] = time else { return None };
+        let fraction_us = match fraction {
+            [] => 0,
+            [b'.', rest @ ..] if rest.len() <= 6 => {
+                digits(rest)? * 10u64.pow(6 - rest.len() as u32)
+            }
+            _ => return None,
+        };
+        let whole_us = clock_us(digits(&time[1..3])?, digits(&time[4..6])?, digits(&time[7..9])?);
+        Some(DateTime { date: Date::parse(date)?, time_us: whole_us + fraction_us as i64 })
+    }
+
+    /// Microseconds since 1970, as if in UTC; `None` if a part of the date is zero.
+    pub fn epoch_us(self) -> Option<i64> {
+        Some(i64::from(self.date.days()?) * DAY_US + self.time_us)
+    }
+
+    pub(super) fn read(cursor: &mut Cursor<'_>, scale: u8) -> Result<DateTime, Malformed> {
+        let bits = cursor.big_endian(5)? & 0x7f_ffff_ffff;
+        Ok(DateTime::of_bits(bits, read_fraction(cursor, scale)?))
+    }
+
+    /// Reads the form from before MySQL 5.6: the digits as one number.
+    pub(super) fn read_old(cursor: &mut Cursor<'_>) -> Result<DateTime, Malformed> {
+        let number = cursor.u64()?;
+        let days = number / 1_000_000;
+        let (year, month, day) = (days / 10_000, days / 100 % 100, days % 100);
+        if year > 9999 || month > 12 || day > 31 {
+            return Err(Malformed);
+        }
+        let date = Date { year: year as u16, month: month as u8, day: day as u8 };
+        Ok(DateTime { date, time_us: decimal_clock_us(number % 1_000_000) })
+    }
+
+    /// From 17 bits of year and month, five of the day, and 17 of the clock.
+    pub(super) fn of_bits(bits: u64, fraction_us: i64) -> DateTime {
+        let (months, day) = (bits >> 22, (bits >> 17) & 31);
+        let date = Date { year: (months / 13) as u16, month: (months % 13) as u8, day: day as u8 };
+        DateTime { date, time_us: binary_clock_us(bits & 0x1_ffff) + fraction_us }
+    }
+}
+
+/// Microseconds of a `TIME`, from -838 to 838 hours.
+pub(super) fn read_time(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malformed> {
+    let (size, unit_us) = fraction_form(scale)?;
+    // Seconds and fraction are one signed number, raised by half its range.
+    let number = cursor.big_endian(3 + size)? as i64 - (0x80_0000 << (8 * size));
+    let (whole, fraction) = (number.abs() >> (8 * size), number.abs() & ((1 << (8 * size)) - 1));
+    Ok(number.signum() * (binary_clock_us(whole as u64) + fraction * unit_us))
+}
+
+/// Microseconds of a `TIME` from before MySQL 5.6: the digits as one signed number.
+pub(super) fn read_old_time(cursor: &mut Cursor<'_>) -> Result<i64, Malformed> {
+    let number = ((cursor.number(3)? << 40) as i64) >> 40;
+    Ok(number.signum() * decimal_clock_us(number.unsigned_abs()))
+}
+
+/// Microseconds since 1970 of a `TIMESTAMP`.
+pub(super) fn read_timestamp(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malformed> {
+    Ok(cursor.big_endian(4)? as i64 * SECOND_US + read_fraction(cursor, scale)?)
+}
+
+fn read_fraction(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malformed> {
+    let (size, unit_us) = fraction_form(scale)?;
+    Ok(cursor.big_endian(size)? as i64 * unit_us)
+}
+
+/// Bytes and unit of a fraction of so many digits.
+fn fraction_form(scale: u8) -> Result<(usize, i64), Malformed> {
+    match scale {
+        0 => Ok((0, 0)),
+        1 | 2 => Ok((1, 10_000)),
+        3 | 4 => Ok((2, 100)),
+        5 | 6 => Ok((3, 1)),
+        _ => Err(Malformed),
+    }
+}
+
+/// From ten bits of hours, and six each of minutes and seconds.
+pub(super) fn binary_clock_us(bits: u64) -> i64 {
+    clock_us((bits >> 12) & 0x3ff, (bits >> 6) & 63, bits & 63)
+}
+
+fn decimal_clock_us(number: u64) -> i64 {
+    clock_us(number / 10_000, number / 100 % 100, number % 100)
+}
+
+fn clock_us(hours: u64, minutes: u64, seconds: u64) -> i64 {
+    (hours * 3600 + minutes * 60 + seconds) as i64 * SECOND_US
+}
+
+/// Number of up to six digits.
+fn digits(text: &[u8]) -> Option<u64> {
+    text.iter().try_fold(0, |number: u64, digit| {
+        digit.is_ascii_digit().then(|| number * 10 + u64::from(digit - b'0'))
+    })
+}

@@ -1,0 +1,92 @@
+//! Events that begin and prepare transactions, and that list earlier ones.
+
+use super::{Body, Gtid, GtidSet, Transaction};
+use crate::mysql::client::cursor::{Cursor, Malformed, text};
+use crate::mysql::client::push_bytes;
+
+/// MariaDB's flag of a single statement without a commit.
+const STANDALONE: u8 = 1;
+/// Bit of MySQL's time of a commit that says that the time on the first server follows.
+const HAS_ORIGINAL_TIME: u64 = 1 << 55;
+
+/// MySQL's GTID, or the event that stands in its place.
+pub fn mysql_gtid(mut cursor: Cursor<'_>, is_anonymous: bool) -> Result<Transaction, Malformed> {
+    let (_flags, source, number) = (cursor.u8()?, cursor.array()?, cursor.u64()?);
+    let gtid = (!is_anonymous).then(|| Gtid::MySql { source, tag: String::new(), number });
+    // Older servers end before the logical clock, or behind it.
+    let commit_time_us = match cursor.take(17).and_then(|_| cursor.number(7)) {
+        Ok(time_us) if time_us & HAS_ORIGINAL_TIME != 0 => Some(cursor.number(7)?),
+        time_us => time_us.ok(),
+    };
+    Ok(Transaction { gtid, is_begin: false, commit_time_us })
+}
+
+/// MySQL's GTID with a tag: a version, a size, a number of fields, and fields behind their numbers.
+pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
+    let cursor = &mut cursor;
+    let _head = (variable(cursor)?, variable(cursor)?, variable(cursor)?);
+    let (mut source, mut tag, mut number, mut commit_time_us) = ([0; 16], String::new(), 0, None);
+    while !cursor.is_empty() {
+        match variable(cursor)? {
+            // Flags and the logical clock.
+            0 | 4 | 5 => _ = variable(cursor)?,
+            1 => {
+                for byte in &mut source {
+                    *byte = variable(cursor)? as u8;
+                }
+            }
+            // The lowest bit is the sign.
+            2 => number = variable(cursor)? >> 1,
+            3 => {
+                let length = variable(cursor)?;
+                tag = text(cursor.take(length as usize)?);
+            }
+            // The time on this server, and on the first if that is another.
+            6 | 7 => commit_time_us = Some(variable(cursor)?),
+            _ => break,
+        }
+    }
+    if number == 0 {
+        return Err(Malformed);
+    }
+    Ok(Transaction {
+        gtid: Some(Gtid::MySql { source, tag, number }),
+        is_begin: false,
+        commit_time_us,
+    })
+}
+
+/// A number whose first byte has a low bit set for each byte that follows.
+fn variable(cursor: &mut Cursor<'_>) -> Result<u64, Malformed> {
+    match cursor.0.first().ok_or(Malformed)?.trailing_ones() as usize + 1 {
+        9 => cursor.u8().and_then(|_| cursor.u64()),
+        size => Ok(cursor.number(size)? >> size),
+    }
+}
+
+pub fn mariadb_gtid(mut cursor: Cursor<'_>, server: u32) -> Result<Transaction, Malformed> {
+    let (sequence, domain, flags) = (cursor.u64()?, cursor.u32()?, cursor.u8()?);
+    let gtid = Some(Gtid::MariaDb { domain, server, sequence });
+    Ok(Transaction { gtid, is_begin: flags & STANDALONE == 0, commit_time_us: None })
+}
+
+/// MariaDB's last transactions by domain and server; the newest of a domain comes last.
+pub fn mariadb_gtid_list(mut cursor: Cursor<'_>) -> Result<GtidSet, Malformed> {
+    let mut set = GtidSet::default();
+    // The highest bits are flags.
+    for _ in 0..cursor.u32()? & 0x0fff_ffff {
+        let (domain, server, sequence) = (cursor.u32()?, cursor.u32()?, cursor.u64()?);
+        set.add(&Gtid::MariaDb { domain, server, sequence });
+    }
+    Ok(set)
+}
+
+pub fn xa_prepare(mut cursor: Cursor<'_>) -> Result<Body, Malformed> {
+    let (is_one_phase, format) = (cursor.u8()? != 0, cursor.u32()? as i32);
+    let mut xid = String::new();
+    for length in [cursor.u32()?, cursor.u32()?] {
+        push_bytes(&mut xid, cursor.take(length as usize)?);
+        xid.push(',');
+    }
+    Ok(Body::XaPrepare { is_one_phase, xid: format!("{xid}{format}") })
+}

@@ -1,0 +1,258 @@
+//! A connection: one statement at a time, with its answer as text.
+
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use socket2::{SockRef, TcpKeepalive};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::cursor::{Cursor, Malformed, text};
+use super::login::{Greeting, log_in};
+use super::packets::{ERROR, OK, Packets, closed, is_end, silent};
+use super::{Column, Flavor, MySqlError, RawRow, Row, Server};
+
+/// Commands.
+const QUIT: u8 = 1;
+const QUERY: u8 = 3;
+/// First byte of a server's request for a file of this machine.
+const WANTS_FILE: u8 = 0xfb;
+/// Flag of a result that another follows.
+const MORE_RESULTS: u16 = 8;
+
+/// Time after which a quiet connection is tried.
+const KEEPALIVE: Duration = Duration::from_secs(30);
+/// Time after which a server that acknowledges nothing is given up.
+#[cfg(target_os = "linux")]
+const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
+
+/// Settings of each session. The server waits an hour for a reader that is held up, not a minute.
+const SESSION: &str =
+    "SET NAMES utf8mb4, time_zone = '+00:00', autocommit = 1, net_write_timeout = 3600";
+
+/// An open connection. After an error of the network it is of no more use.
+///
+/// Each future may be dropped. Its statement may run all the same; the next one first reads what is left of the answer,
+/// and does not tell how it ended.
+pub struct Connection {
+    packets: Packets,
+    greeting: Greeting,
+    statement_bytes_max: usize,
+    expected: Expected,
+    column_count: usize,
+    /// Packet of the row that is lent out.
+    row: Bytes,
+}
+
+/// The packet that comes next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Expected {
+    Nothing,
+    Result,
+    Column,
+    Row,
+    /// The server has broken the protocol.
+    Unknown,
+}
+
+/// A part of an answer.
+enum Part {
+    Column(Bytes),
+    Row(Bytes),
+    /// End of a statement without rows, with the number of rows that it has found.
+    Count(u64),
+    /// Beginning or end of columns or rows.
+    Border,
+}
+
+impl Connection {
+    /// Connects and logs in. From then on texts are in UTF-8, times in UTC, and each statement commits.
+    pub async fn open(server: &Server) -> Result<Connection, MySqlError> {
+        let limit = server.connect_timeout;
+        timeout(limit, Connection::connect(server)).await.map_err(|_| silent(limit))?
+    }
+
+    async fn connect(server: &Server) -> Result<Connection, MySqlError> {
+        let stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
+        stream.set_nodelay(true)?;
+        if server.keeps_alive {
+            // A firewall may forget a quiet connection, and a server may vanish without a word.
+            let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
+            SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
+            #[cfg(target_os = "linux")]
+            SockRef::from(&stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))?;
+        }
+        let (mut packets, greeting) = log_in(Packets::new(Box::new(stream)), server).await?;
+        packets.silence_max = server.socket_timeout;
+        let mut connection = Connection {
+            packets,
+            greeting,
+            statement_bytes_max: usize::MAX,
+            expected: Expected::Nothing,
+            column_count: 0,
+            row: Bytes::new(),
+        };
+        if !server.session_variables.is_empty() {
+            connection.execute(&format!("SET {}", server.session_variables)).await?;
+        }
+        connection.execute(SESSION).await?;
+        let rows = connection.query("SELECT @@max_allowed_packet").await?;
+        let size = rows.into_iter().flatten().flatten().find_map(|size| size.parse::<usize>().ok());
+        connection.statement_bytes_max = size.ok_or(Malformed)?.saturating_sub(2);
+        Ok(connection)
+    }
+
+    pub fn flavor(&self) -> Flavor {
+        self.greeting.flavor
+    }
+
+    /// Version of the server: major, minor, patch.
+    pub fn version(&self) -> (u32, u32, u32) {
+        self.greeting.version
+    }
+
+    /// Number of the connection on the server.
+    pub fn id(&self) -> u32 {
+        self.greeting.connection_id
+    }
+
+    /// Size of the largest statement that the server takes.
+    pub fn statement_bytes_max(&self) -> usize {
+        self.statement_bytes_max
+    }
+
+    /// Runs one statement, and returns how many rows it has found to change.
+    pub async fn execute(&mut self, statement: &str) -> Result<u64, MySqlError> {
+        self.send(statement).await?;
+        self.finish().await
+    }
+
+    /// Runs one statement, and returns all its rows.
+    pub async fn query(&mut self, statement: &str) -> Result<Vec<Row>, MySqlError> {
+        self.select(statement).await?;
+        let mut rows = Vec::new();
+        while let Some(row) = self.next_row().await? {
+            rows.push(row.map(|value| value.map(text)).collect());
+        }
+        self.finish().await?;
+        Ok(rows)
+    }
+
+    /// Runs one statement, and returns the columns of the rows that [`next_row`](Self::next_row) gives.
+    pub async fn select(&mut self, statement: &str) -> Result<Vec<Column>, MySqlError> {
+        self.send(statement).await?;
+        self.part().await?;
+        let mut columns = Vec::new();
+        while self.expected == Expected::Column {
+            if let Part::Column(packet) = self.part().await? {
+                if columns.len() == self.column_count {
+                    return Err(Malformed.into());
+                }
+                columns.push(Column::read(&packet)?);
+            }
+        }
+        Ok(columns)
+    }
+
+    /// The next row of the last statement; `None` behind the last. A future that is dropped loses no row.
+    pub async fn next_row(&mut self) -> Result<Option<RawRow<'_>>, MySqlError> {
+        if self.expected != Expected::Row {
+            return Ok(None);
+        }
+        let Part::Row(packet) = self.part().await? else { return Ok(None) };
+        self.row = packet;
+        Ok(Some(RawRow::read(&self.row, self.column_count)?))
+    }
+
+    /// True if [`next_row`](Self::next_row) will not wait.
+    pub fn has_buffered_row(&self) -> bool {
+        self.expected != Expected::Row || self.packets.has_buffered()
+    }
+
+    /// Ends the connection in order. The server rolls back what is not committed.
+    pub async fn close(mut self) {
+        if self.expected == Expected::Nothing {
+            self.packets.command(QUIT, &[]);
+            // It may be gone already.
+            let _ = self.packets.flush().await;
+        }
+    }
+
+    /// Gives the stream up, for a command whose answer has no end.
+    pub(in crate::mysql) fn into_packets(self) -> Packets {
+        self.packets
+    }
+
+    async fn send(&mut self, statement: &str) -> Result<(), MySqlError> {
+        match self.finish().await {
+            Ok(_) | Err(MySqlError::Server { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        if statement.len() > self.statement_bytes_max {
+            // The server would close the connection, which looks like a failure that passes.
+            let size = statement.len();
+            let message =
+                format!("A statement of {size} bytes is bigger than 'max_allowed_packet'");
+            return Err(MySqlError::Server { code: 1153, state: "08S01".to_owned(), message });
+        }
+        self.row = Bytes::new();
+        self.packets.command(QUERY, statement.as_bytes());
+        self.expected = Expected::Result;
+        Ok(())
+    }
+
+    /// Reads the rest of an answer.
+    async fn finish(&mut self) -> Result<u64, MySqlError> {
+        let mut found = 0;
+        while self.expected != Expected::Nothing {
+            if let Part::Count(count) = self.part().await? {
+                found = count;
+            }
+        }
+        Ok(found)
+    }
+
+    async fn part(&mut self) -> Result<Part, MySqlError> {
+        if self.expected == Expected::Unknown {
+            return Err(closed().into());
+        }
+        let packet = self.packets.read().await?;
+        let expected = std::mem::replace(&mut self.expected, Expected::Unknown);
+        let mut cursor = Cursor(&packet);
+        let behind = |status: u16| match status & MORE_RESULTS {
+            0 => Expected::Nothing,
+            _ => Expected::Result,
+        };
+        let (part, next) = match (expected, cursor.u8()?) {
+            (_, ERROR) => {
+                self.expected = Expected::Nothing;
+                return Err(MySqlError::of_packet(&packet));
+            }
+            (Expected::Row, _) if is_end(&packet) => {
+                let (_warnings, status) = (cursor.u16()?, cursor.u16()?);
+                (Part::Border, behind(status))
+            }
+            (Expected::Row, _) => (Part::Row(packet), Expected::Row),
+            (Expected::Column, _) if is_end(&packet) => (Part::Border, Expected::Row),
+            (Expected::Column, _) => (Part::Column(packet), Expected::Column),
+            (_, OK) => {
+                let (count, _last_id, status) = (cursor.packed()?, cursor.packed()?, cursor.u16()?);
+                (Part::Count(count), behind(status))
+            }
+            (_, WANTS_FILE) => return Err(MySqlError::protocol("LOAD DATA LOCAL is not served")),
+            _ => {
+                self.column_count = usize::from(Cursor(&packet).packed_as::<u16>()?);
+                (Part::Border, Expected::Column)
+            }
+        };
+        self.expected = next;
+        Ok(part)
+    }
+}
+
+impl fmt::Debug for Connection {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Connection({})", self.id())
+    }
+}

@@ -1,0 +1,197 @@
+//! The handshake: the server's greeting, TLS, and the exchange about a password.
+
+use bytes::BufMut as _;
+
+use super::cursor::{Cursor, Malformed, text};
+use super::packets::{END, ERROR, OK, Packets};
+use super::password::{PublicKey, native_proof, sha2_proof};
+use super::{MySqlError, Server, SslMode};
+
+/// Capabilities. Those for several statements in one text and for local files are never set.
+const IS_MYSQL: u32 = 1;
+const FOUND_ROWS: u32 = 2;
+const LONG_FLAG: u32 = 4;
+const WITH_DATABASE: u32 = 8;
+const PROTOCOL_41: u32 = 0x200;
+const TLS: u32 = 0x800;
+const TRANSACTIONS: u32 = 0x2000;
+const SECURE_CONNECTION: u32 = 0x8000;
+const MULTI_RESULTS: u32 = 0x2_0000;
+const PLUGINS: u32 = 0x8_0000;
+const NEEDED: u32 = PROTOCOL_41 | SECURE_CONNECTION | PLUGINS;
+
+const UTF8MB4: u8 = 45;
+
+const NATIVE: &str = "mysql_native_password";
+const CACHING_SHA2: &str = "caching_sha2_password";
+
+/// Packets of `caching_sha2_password`.
+const IS_CACHED: &[u8] = &[1, 3];
+const WANTS_PASSWORD: &[u8] = &[1, 4];
+const SEND_KEY: &[u8] = &[2];
+
+/// Kind of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flavor {
+    MySql,
+    MariaDb,
+}
+
+/// First packet of a server.
+#[derive(Debug)]
+pub struct Greeting {
+    pub flavor: Flavor,
+    pub version: (u32, u32, u32),
+    pub connection_id: u32,
+    capabilities: u32,
+    nonce: Vec<u8>,
+    plugin: &'static str,
+}
+
+impl Greeting {
+    fn read(packet: &[u8]) -> Result<Greeting, MySqlError> {
+        let mut cursor = Cursor(packet);
+        match cursor.u8()? {
+            10 => {}
+            ERROR => return Err(MySqlError::of_packet(packet)),
+            _ => return Err(MySqlError::protocol("the server is neither MySQL nor MariaDB")),
+        }
+        let (name, connection_id) = (text(cursor.terminated()), cursor.u32()?);
+        let (first, _filler, low) = (cursor.take(8)?, cursor.u8()?, cursor.u16()?);
+        let (_collation, _status, high) = (cursor.u8()?, cursor.u16()?, cursor.u16()?);
+        let (nonce_size, _reserved) = (usize::from(cursor.u8()?), cursor.take(10)?);
+        let second = cursor.take(nonce_size.saturating_sub(8).max(13))?;
+        let capabilities = (u32::from(high) << 16) | u32::from(low);
+        if capabilities & NEEDED != NEEDED {
+            return Err(MySqlError::protocol(format!("version {name} of the server is too old")));
+        }
+        let is_mariadb = name.contains("MariaDB") || capabilities & IS_MYSQL == 0;
+        // MariaDB 10 puts this before its version, for the sake of old replicas.
+        let parts = name.strip_prefix("5.5.5-").unwrap_or(&name).split(['.', '-']);
+        let mut numbers = parts.map(|part| part.parse::<u32>().unwrap_or(0));
+        let mut number = || numbers.next().unwrap_or(0);
+        Ok(Greeting {
+            flavor: if is_mariadb { Flavor::MariaDb } else { Flavor::MySql },
+            version: (number(), number(), number()),
+            connection_id,
+            capabilities,
+            nonce: [first, &second[..12]].concat(),
+            plugin: plugin(cursor.terminated()).unwrap_or(NATIVE),
+        })
+    }
+}
+
+/// Logs in on a new stream.
+pub async fn log_in(
+    mut packets: Packets,
+    server: &Server,
+) -> Result<(Packets, Greeting), MySqlError> {
+    let greeting = Greeting::read(&packets.read().await?)?;
+    let encrypts = match (server.encryption.mode(), greeting.capabilities & TLS != 0) {
+        (SslMode::Disabled, _) | (SslMode::Preferred, false) => false,
+        (_, true) => true,
+        (_, false) => {
+            let message = "the settings require an encrypted connection, and the server has no TLS";
+            return Err(MySqlError::protocol(message));
+        }
+    };
+    if server.user.contains('\0') || server.database.contains('\0') {
+        return Err(MySqlError::protocol("the name of the user or database has a zero byte"));
+    }
+    let mut capabilities =
+        NEEDED | IS_MYSQL | FOUND_ROWS | LONG_FLAG | TRANSACTIONS | MULTI_RESULTS;
+    capabilities |= if encrypts { TLS } else { 0 };
+    capabilities |= if server.database.is_empty() { 0 } else { WITH_DATABASE };
+    let mut answer: Vec<u8> = Vec::new();
+    answer.put_u32_le(capabilities);
+    answer.put_u32_le(1 << 30);
+    answer.put_u8(UTF8MB4);
+    answer.put_bytes(0, 23);
+    if encrypts {
+        let tls = server.encryption.tls().map_err(|error| MySqlError::Protocol(error.message))?;
+        packets.reply(&answer);
+        packets = packets.encrypted(&tls, &server.host).await?;
+    }
+    let proof = proof(greeting.plugin, server, &greeting.nonce);
+    answer.extend([server.user.as_bytes(), &[0, proof.len() as u8], &proof].concat());
+    if !server.database.is_empty() {
+        answer.extend(server.database.bytes().chain([0]));
+    }
+    answer.extend(greeting.plugin.bytes().chain([0]));
+    packets.reply(&answer);
+    authenticate(&mut packets, server, &greeting, encrypts).await?;
+    Ok((packets, greeting))
+}
+
+/// Answers the server until it accepts or refuses the login. The caller limits the time.
+async fn authenticate(
+    packets: &mut Packets,
+    server: &Server,
+    greeting: &Greeting,
+    is_encrypted: bool,
+) -> Result<(), MySqlError> {
+    let (mut current, mut nonce) = (greeting.plugin, greeting.nonce.clone());
+    loop {
+        let packet = packets.read().await?;
+        let mut cursor = Cursor(&packet);
+        match cursor.u8()? {
+            OK => return Ok(()),
+            ERROR => return Err(MySqlError::of_packet(&packet)),
+            // The user has another plugin than the server's usual one.
+            END => {
+                current = plugin(cursor.terminated())?;
+                nonce = cursor.take(20)?.to_vec();
+                packets.reply(&proof(current, server, &nonce));
+            }
+            _ if current == CACHING_SHA2 && packet == IS_CACHED => {}
+            _ if current == CACHING_SHA2 && packet == WANTS_PASSWORD => {
+                let mut password = [server.password.reveal().as_bytes(), &[0]].concat();
+                if !is_encrypted {
+                    password = public_key(packets, server).await?.encrypt(&password, &nonce)?;
+                }
+                packets.reply(&password);
+            }
+            _ => return Err(Malformed.into()),
+        }
+    }
+}
+
+fn plugin(name: &[u8]) -> Result<&'static str, MySqlError> {
+    [NATIVE, CACHING_SHA2].into_iter().find(|known| known.as_bytes() == name).ok_or_else(|| {
+        let name = text(name);
+        MySqlError::protocol(format!(
+            "the user logs in by {name}; only {NATIVE} and {CACHING_SHA2} are served"
+        ))
+    })
+}
+
+fn proof(plugin: &str, server: &Server, nonce: &[u8]) -> Vec<u8> {
+    match server.password.reveal().as_bytes() {
+        [] => Vec::new(),
+        password if plugin == NATIVE => native_proof(password, nonce),
+        password => sha2_proof(password, nonce),
+    }
+}
+
+/// The key for a password on a connection without TLS.
+async fn public_key(packets: &mut Packets, server: &Server) -> Result<PublicKey, MySqlError> {
+    if let Some(path) = &server.public_key_file {
+        let pem = std::fs::read(path).map_err(|error| {
+            MySqlError::protocol(format!("cannot read serverRSAPublicKeyFile {path}: {error}"))
+        })?;
+        return PublicKey::read(&pem);
+    }
+    if !server.retrieves_public_key {
+        // Any host on the way could answer with a key of its own.
+        return Err(MySqlError::protocol(
+            "Public Key Retrieval is not allowed: the password is wrong, or new to the server since its start; \
+             hint: use TLS, or set serverRSAPublicKeyFile or allowPublicKeyRetrieval=true",
+        ));
+    }
+    packets.reply(SEND_KEY);
+    let packet = packets.read().await?;
+    match packet.split_first() {
+        Some((1, pem)) => PublicKey::read(pem),
+        _ => Err(MySqlError::of_packet(&packet)),
+    }
+}

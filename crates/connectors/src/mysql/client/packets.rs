@@ -1,0 +1,222 @@
+//! Packets on a stream. A future that is dropped loses nothing: all state is here.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::{Buf, BufMut as _, Bytes, BytesMut};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::time::{Instant, timeout_at};
+
+use super::MySqlError;
+
+/// First bytes of packets.
+pub const OK: u8 = 0;
+pub const END: u8 = 0xfe;
+pub const ERROR: u8 = 0xff;
+
+/// Largest packet and event: the most that `max_allowed_packet` can be, and room for headers.
+pub const PACKET_BYTES_MAX: usize = (1 << 30) + 1024;
+
+/// Size of a frame that the next one continues.
+const FULL_FRAME: usize = 0xff_ffff;
+/// Bytes that are asked of the stream at once.
+const READ_BYTES: usize = 64 * 1024;
+
+pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Socket for T {}
+
+/// A stream with its buffers.
+pub struct Packets {
+    socket: Box<dyn Socket>,
+    input: BytesMut,
+    /// Frames of a large packet that have arrived.
+    joined: BytesMut,
+    output: BytesMut,
+    needs_flush: bool,
+    /// Number of the next frame.
+    sequence: u8,
+    /// Longest wait for a byte.
+    pub silence_max: Option<Duration>,
+    waits_since: Option<Instant>,
+}
+
+impl Packets {
+    pub fn new(socket: Box<dyn Socket>) -> Packets {
+        Packets {
+            socket,
+            input: BytesMut::new(),
+            joined: BytesMut::new(),
+            output: BytesMut::new(),
+            needs_flush: false,
+            sequence: 0,
+            silence_max: None,
+            waits_since: None,
+        }
+    }
+
+    /// Sends what is queued, and continues with TLS. Bytes that have come before are dropped.
+    pub async fn encrypted(mut self, tls: &ottla_tls::ClientTls, host: &str) -> io::Result<Self> {
+        self.flush().await?;
+        let socket = tls.connect(host, self.socket).await?;
+        Ok(Packets { sequence: self.sequence, ..Packets::new(Box::new(socket)) })
+    }
+
+    /// Queues the packet that begins an exchange.
+    pub fn command(&mut self, code: u8, body: &[u8]) {
+        self.sequence = 0;
+        self.queue(&[code], body);
+    }
+
+    /// Queues a packet that answers the last one.
+    pub fn reply(&mut self, body: &[u8]) {
+        self.queue(&[], body);
+    }
+
+    fn queue(&mut self, head: &[u8], body: &[u8]) {
+        self.output.reserve(body.len() + 16);
+        let mut rest = Buf::chain(head, body);
+        loop {
+            let size = rest.remaining().min(FULL_FRAME);
+            self.output.put_uint_le(size as u64, 3);
+            self.output.put_u8(self.sequence);
+            self.output.put((&mut rest).take(size));
+            self.sequence = self.sequence.wrapping_add(1);
+            if size < FULL_FRAME {
+                break;
+            }
+        }
+        self.needs_flush = true;
+    }
+
+    /// Sends what is queued.
+    pub async fn flush(&mut self) -> io::Result<()> {
+        while !self.output.is_empty() {
+            if self.socket.write_buf(&mut self.output).await? == 0 {
+                return Err(closed());
+            }
+        }
+        // The memory of a large statement is given back.
+        self.output = BytesMut::new();
+        self.socket.flush().await?;
+        self.needs_flush = false;
+        Ok(())
+    }
+
+    /// Sends what is queued, and waits for the next packet.
+    pub async fn read(&mut self) -> Result<Bytes, MySqlError> {
+        if self.needs_flush {
+            self.flush().await?;
+        }
+        loop {
+            if let Some(packet) = self.buffered()? {
+                return Ok(packet);
+            }
+            self.fill().await?;
+        }
+    }
+
+    /// True if [`read`](Self::read) will not wait.
+    pub fn has_buffered(&self) -> bool {
+        self.whole_frame().is_some_and(|size| size < FULL_FRAME)
+    }
+
+    /// The next packet, if all of it has arrived.
+    pub fn buffered(&mut self) -> Result<Option<Bytes>, MySqlError> {
+        while let Some(size) = self.whole_frame() {
+            if self.joined.len() + size > PACKET_BYTES_MAX {
+                return Err(MySqlError::protocol("the server has sent a packet above 1 GiB"));
+            }
+            self.sequence = self.input[3].wrapping_add(1);
+            self.input.advance(4);
+            let frame = self.input.split_to(size);
+            if size > 16 * READ_BYTES {
+                // The memory of a large frame is given back with it.
+                self.input = BytesMut::from(&self.input[..]);
+            }
+            if size < FULL_FRAME && self.joined.is_empty() {
+                return Ok(Some(frame.freeze()));
+            }
+            self.joined.extend_from_slice(&frame);
+            if size < FULL_FRAME {
+                return Ok(Some(std::mem::take(&mut self.joined).freeze()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Size of the first frame, if all of it has arrived.
+    fn whole_frame(&self) -> Option<usize> {
+        let ([low, middle, high, _], rest) = self.input.split_first_chunk::<4>()?;
+        let size = u32::from_le_bytes([*low, *middle, *high, 0]) as usize;
+        (rest.len() >= size).then_some(size)
+    }
+
+    async fn fill(&mut self) -> io::Result<()> {
+        if self.input.capacity() - self.input.len() < READ_BYTES / 4 {
+            self.input.reserve(READ_BYTES);
+        }
+        let since = *self.waits_since.get_or_insert_with(Instant::now);
+        let reading = self.socket.read_buf(&mut self.input);
+        let count = match self.silence_max {
+            Some(limit) => timeout_at(since + limit, reading).await.map_err(|_| silent(limit))?,
+            None => reading.await,
+        };
+        self.waits_since = None;
+        if count? == 0 { Err(closed()) } else { Ok(()) }
+    }
+}
+
+/// True for the packet that ends columns, rows or a log. A row that begins with the same byte is longer.
+pub fn is_end(packet: &[u8]) -> bool {
+    packet.first() == Some(&END) && packet.len() < 9
+}
+
+/// Failure of a server that does not answer.
+pub fn silent(limit: Duration) -> io::Error {
+    let message = format!("the server has not answered for {} ms", limit.as_millis());
+    io::Error::new(io::ErrorKind::TimedOut, message)
+}
+
+/// Failure of a server that has gone.
+pub fn closed() -> io::Error {
+    io::Error::new(io::ErrorKind::UnexpectedEof, "the server has closed the connection")
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn packets_around_the_size_of_a_frame_arrive_whole() {
+        let (near, far) = tokio::io::duplex(1 << 20);
+        let (mut near, mut far) = (Packets::new(Box::new(near)), Packets::new(Box::new(far)));
+        for size in [0, FULL_FRAME - 2, FULL_FRAME - 1, FULL_FRAME, 7] {
+            let body = vec![size as u8; size];
+            near.command(3, &body);
+            // Both futures are dropped whenever they would wait.
+            let packet = loop {
+                near.flush().now_or_never();
+                match far.read().now_or_never() {
+                    Some(packet) => break packet.expect("a packet"),
+                    None => tokio::task::yield_now().await,
+                }
+            };
+            assert!(packet[0] == 3 && packet[1..] == body[..], "{size}");
+        }
+    }
+
+    #[tokio::test]
+    async fn silence_is_noticed_though_each_wait_is_shorter() {
+        let (near, _far) = tokio::io::duplex(16);
+        let mut packets = Packets::new(Box::new(near));
+        packets.silence_max = Some(Duration::from_millis(30));
+        let error = loop {
+            if let Ok(read) = tokio::time::timeout(Duration::from_millis(1), packets.read()).await {
+                break read.expect_err("nothing was sent");
+            }
+        };
+        assert!(error.is_transient(), "{error}");
+    }
+}

@@ -1,0 +1,57 @@
+//! A connection of the JDBC connectors to MySQL or MariaDB, and its failures.
+
+use ottla_connect_api::ConnectError;
+
+use crate::jdbc::{DatabaseError, Dialect};
+use crate::mysql::client::{Connection, MySqlError, Row, Server, failed};
+
+/// Codes for a table and a column that are there already.
+const MADE_ALREADY: [u16; 2] = [1050, 1060];
+/// Codes for a row that is too large, that a view's check refuses, or whose shape is in another system of coordinates.
+const OF_ROW: [u16; 3] = [1118, 1369, 3643];
+
+/// A connection to MySQL or MariaDB.
+pub struct MySql {
+    pub(super) connection: Connection,
+    /// The source's query has more rows.
+    pub(super) has_rows: bool,
+}
+
+impl Dialect for MySql {
+    type Server = Server;
+    type Error = MySqlError;
+    const QUOTE: char = '`';
+
+    async fn open(server: &Server) -> Result<MySql, ConnectError> {
+        let place = format!("cannot connect to database {} on {}", server.database, server.host);
+        let connection = Connection::open(server).await.map_err(failed(&place))?;
+        Ok(MySql { connection, has_rows: false })
+    }
+
+    async fn run(&mut self, sql: &str) -> Result<(), MySqlError> {
+        self.connection.execute(sql).await.map(drop)
+    }
+
+    async fn close(self) {
+        self.connection.close().await;
+    }
+}
+
+impl DatabaseError for MySqlError {
+    fn is_of_row(&self) -> bool {
+        self.is_about_row() || OF_ROW.contains(&self.code())
+    }
+
+    fn is_made_already(&self) -> bool {
+        MADE_ALREADY.contains(&self.code())
+    }
+
+    fn of_task(self, action: &str) -> ConnectError {
+        self.into_connect(action)
+    }
+}
+
+/// A value of a row; empty for null.
+pub(super) fn cell(row: &Row, index: usize) -> &str {
+    row.get(index).and_then(Option::as_deref).unwrap_or_default()
+}

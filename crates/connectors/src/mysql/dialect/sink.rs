@@ -1,0 +1,262 @@
+//! MySQL and MariaDB for the sink: statements with their values in them, and the columns and indexes that tables have.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, Value};
+
+use super::session::{MySql, cell};
+use super::{literals, types};
+use crate::jdbc::sink::{
+    Action, Existing, Failure, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect, statements,
+};
+use crate::jdbc::{Dialect as _, Quotes, TableName};
+use crate::mysql::client::{Flavor, MySqlError, Row};
+
+/// Code for a table that is not there.
+const NO_SUCH_TABLE: u16 = 1146;
+
+/// Places in the rows of `SHOW FULL COLUMNS`.
+const NAME: usize = 0;
+const TYPE: usize = 1;
+const COLLATION: usize = 2;
+const NULL: usize = 3;
+const KEY: usize = 4;
+const DEFAULT: usize = 5;
+const EXTRA: usize = 6;
+const COMMENT: usize = 8;
+
+/// Places in the rows of `SHOW INDEX`.
+const INDEX_NAME: usize = 2;
+const INDEX_COLUMN: usize = 4;
+
+impl SinkDialect for MySql {
+    const DEFINES_IN_TRANSACTIONS: bool = false;
+    const CHECK_CONSTRAINTS: Option<&'static str> = None;
+
+    fn table(full: &str) -> TableName {
+        match TableName::parse(full, Self::QUOTE) {
+            (table, ..=2) => table,
+            // Debezium's topics have the database of the source: a sink on the same server would write into its tables.
+            (table, _) => TableName { schema: None, ..table },
+        }
+    }
+
+    fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Option<String> {
+        // Keys that differ in case or in spaces at their end stay different.
+        let collation = match self.connection.flavor() {
+            Flavor::MariaDb => "utf8mb4_nopad_bin",
+            Flavor::MySql if self.connection.version() >= (8, 0, 17) => "utf8mb4_0900_bin",
+            Flavor::MySql => "utf8mb4_bin",
+        };
+        types::type_of(column, all, collation)
+    }
+
+    fn default_of(
+        value: &Value,
+        schema: &Schema,
+        kind: &str,
+    ) -> Result<Option<String>, ConnectError> {
+        // A default that MySQL does not have, such as infinity, must not keep all rows out.
+        let default = literals::literal(value, schema, kind).ok().flatten();
+        Ok(default.map(|sql| if types::is_large(kind) { format!("({sql})") } else { sql }))
+    }
+
+    fn parameter(
+        value: &Value,
+        schema: &Schema,
+        kind: &str,
+    ) -> Result<Option<String>, ConnectError> {
+        literals::literal(value, schema, kind)
+    }
+
+    async fn begin_session(&mut self, config: &SinkConfig) -> Result<(), MySqlError> {
+        // Without the strict mode the server cuts long texts. Without the other, a key of 0 would get the next number.
+        let has_key = matches!(config.key_mode, KeyMode::RecordKey | KeyMode::RecordValue);
+        let zero = if has_key { ",NO_AUTO_VALUE_ON_ZERO" } else { "" };
+        self.run(&format!("SET SESSION sql_mode = 'STRICT_ALL_TABLES{zero}'")).await
+    }
+
+    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, Existing>, MySqlError> {
+        let rows = match self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await {
+            Err(error) if error.code() == NO_SUCH_TABLE => Vec::new(),
+            rows => rows?,
+        };
+        let column = |row: &Row| {
+            let is_filled =
+                matches!(row.get(DEFAULT), Some(Some(_))) || !cell(row, EXTRA).is_empty();
+            // The primary key cannot be let be null.
+            let is_required = cell(row, NULL) == "NO" && !is_filled && cell(row, KEY) != "PRI";
+            (
+                cell(row, NAME).to_owned(),
+                Existing { kind: cell(row, TYPE).to_lowercase(), is_required },
+            )
+        };
+        Ok(rows.iter().map(column).collect())
+    }
+
+    async fn relaxation(
+        &mut self,
+        quotes: Quotes,
+        table: &str,
+        column: &str,
+    ) -> Result<String, MySqlError> {
+        // The statement takes the whole definition of the column.
+        let rows = self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
+        let found = rows.iter().find(|row| cell(row, NAME).eq_ignore_ascii_case(column));
+        // For a column that was dropped just now, the server's refusal has the writer look again.
+        let (kind, collation, comment) = found.map_or(("INT", "", ""), |row| {
+            (cell(row, TYPE), cell(row, COLLATION), cell(row, COMMENT))
+        });
+        let collate = if collation.is_empty() { "" } else { "COLLATE" };
+        let (column, comment) =
+            (quotes.name(column), comment.replace('\\', "\\\\").replace('\'', "''"));
+        Ok(format!(
+            "ALTER TABLE {table} MODIFY {column} {kind} {collate} {collation} NULL COMMENT '{comment}'"
+        ))
+    }
+
+    async fn upsert_flaw(
+        &mut self,
+        table: &str,
+        columns: &[SinkColumn],
+    ) -> Result<Option<String>, MySqlError> {
+        let rows =
+            self.connection.query(&format!("SHOW INDEX FROM {table} WHERE Non_unique = 0")).await?;
+        let mut indexes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for row in &rows {
+            indexes.entry(cell(row, INDEX_NAME)).or_default().push(cell(row, INDEX_COLUMN));
+        }
+        Ok(flaw(&indexes, columns))
+    }
+
+    async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+        // A statement has the values of rows, which do not belong in a status.
+        let refused = |error: MySqlError| {
+            Failure::refused(error, &format!("cannot write to {}", quotes.table(&run.table)))
+        };
+        let (mut rows, bytes_max) = (run.rows.as_slice(), self.connection.statement_bytes_max());
+        while let [row, ..] = rows {
+            let values = values(row);
+            let (sql, count) = match run.action {
+                Action::Update => (statements::update(quotes, run, &values), 1),
+                Action::Change if self.has_row(quotes, run, &values).await.map_err(refused)? => {
+                    (statements::update(quotes, run, &values), 1)
+                }
+                Action::Change => insert(quotes, run, &rows[..1], bytes_max),
+                // One by one, as a statement would choose its own order, against that of foreign keys.
+                Action::Delete => (statements::delete(quotes, run, &values), 1),
+                Action::Insert | Action::Upsert => insert(quotes, run, rows, bytes_max),
+            };
+            self.run(&sql).await.map_err(refused)?;
+            rows = &rows[count..];
+        }
+        Ok(())
+    }
+}
+
+impl MySql {
+    /// True if the row of a key is there. It stays until the end of the transaction.
+    async fn has_row(
+        &mut self,
+        quotes: Quotes,
+        run: &Run,
+        values: &[&str],
+    ) -> Result<bool, MySqlError> {
+        let (table, condition) =
+            (quotes.table(&run.table), statements::condition(quotes, run, values));
+        let sql = format!("SELECT 1 FROM {table}{condition} LIMIT 1 FOR UPDATE");
+        Ok(!self.connection.query(&sql).await?.is_empty())
+    }
+}
+
+fn values(row: &[Option<String>]) -> Vec<&str> {
+    row.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect()
+}
+
+/// Statement for as many rows as fit into so many bytes, one at least, and their count.
+fn insert(
+    quotes: Quotes,
+    run: &Run,
+    rows: &[Vec<Option<String>>],
+    bytes_max: usize,
+) -> (String, usize) {
+    let end = match run.action {
+        Action::Insert => String::new(),
+        _ => {
+            let (keys, others) = run.keys_and_others();
+            let set = |column: &SinkColumn| format!("{0}=VALUES({0})", quotes.name(&column.name));
+            let sets: Vec<String> =
+                if others.is_empty() { keys } else { others }.iter().map(set).collect();
+            format!(" ON DUPLICATE KEY UPDATE {}", sets.join(","))
+        }
+    };
+    let (mut sql, mut count) = (format!("{} VALUES ", statements::insert(quotes, run)), 0);
+    for row in rows {
+        let row = format!("{}({})", if count == 0 { "" } else { "," }, values(row).join(","));
+        if count > 0 && sql.len() + row.len() + end.len() > bytes_max {
+            break;
+        }
+        sql.push_str(&row);
+        count += 1;
+    }
+    sql.push_str(&end);
+    (sql, count)
+}
+
+/// An upsert does not name its key: it changes the first row that any unique index finds.
+fn flaw(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<String> {
+    let column = |name: &&str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
+    let is_key = |name: &&str| column(name).is_some_and(|column| column.is_key);
+    let keys = columns.iter().filter(|column| column.is_key).count();
+    let is_of_others = |names: &[&str]| {
+        names.iter().any(|name| column(name).is_some())
+            && names.iter().filter(|name| is_key(name)).count() < keys
+    };
+    if let Some((index, _)) = unique.iter().find(|(_, names)| is_of_others(names)) {
+        return Some(format!(
+            "an upsert overwrites the row of another key if that has the same values in the unique index {index}"
+        ));
+    }
+    let has_key = unique.values().any(|names| names.iter().all(is_key));
+    (!has_key)
+        .then(|| "no unique index has the columns of the key: each upsert adds a row".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_take_the_rows_that_fit_into_a_packet() {
+        let run = statements::example(
+            Action::Upsert,
+            &[["1", "2", "3"], ["4", "5", "6"], ["7", "8", "9"]],
+        );
+        let sql = |bytes_max| insert(Quotes(Some('`')), &run, &run.rows, bytes_max);
+        let two = "INSERT INTO `s`.`t` (`id`,`a`,`b`) VALUES (1,2,3),(4,5,6) \
+                   ON DUPLICATE KEY UPDATE `a`=VALUES(`a`),`b`=VALUES(`b`)";
+        assert_eq!(sql(two.len()), (two.to_owned(), 2));
+        assert_eq!([0, two.len() - 1, 1000].map(|bytes_max| sql(bytes_max).1), [1, 1, 3]);
+    }
+
+    #[test]
+    fn topics_of_debezium_name_no_database() {
+        let name = |full| MySql::table(full).full_name();
+        assert_eq!(
+            ["srv.shop.orders", "shop.orders", "`a.b.c`"].map(name),
+            ["orders", "shop.orders", "a.b.c"]
+        );
+    }
+
+    #[test]
+    fn indexes_that_mislead_an_upsert_are_named() {
+        let columns = statements::example(Action::Upsert, &[]).columns;
+        let flaw = |other: &[&'static str]| {
+            flaw(&BTreeMap::from([("PRIMARY", vec!["ID"]), ("other", other.to_vec())]), &columns)
+        };
+        assert!(flaw(&["a"]).is_some_and(|sentence| sentence.ends_with("index other")));
+        assert_eq!([flaw(&["id", "a"]), flaw(&["counted"])], [None, None]);
+        assert!(super::flaw(&BTreeMap::new(), &columns).is_some());
+    }
+}

@@ -1,0 +1,346 @@
+//! Signals and incremental snapshots, as far as they are MySQL's: rows of the signalling table, the queries of a chunk, and its
+//! events.
+//!
+//! A chunk is read by the definition that its table has at the reader's place. A later one is met in the log before the window
+//! closes, and has the chunk read again.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use ottla_connect_api::data::Value;
+use ottla_connect_api::{BoxFuture, ConnectError};
+
+use super::catalog::{Catalog, SchemaChange, in_sql};
+use super::config::SourceConfig;
+use super::ddl::{Dialect, Statement};
+use super::definition::{self, DataType, Definition, TableName};
+use super::events::{Source, Sources, Table};
+use super::reader::Reader;
+use super::server;
+use super::stream::Log;
+use crate::cdc::attempts::now_ns;
+use crate::cdc::envelope::Operation;
+use crate::cdc::incremental::{self, Column, Key, Layout, Order, Row};
+use crate::cdc::signals::{self, Database, Failure, Texts};
+use crate::mysql::binlog::{self, Change, Charset, Rows, json_text};
+use crate::mysql::client::{Connection, MySqlError, failed, quoted_name, quoted_text};
+
+/// Settings of the connection for chunks. Changes wait while a chunk does.
+const SESSION: [&str; 2] = [
+    "SET SESSION autocommit = 1, lock_wait_timeout = 1",
+    "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+];
+/// Codes of a column and of a table that do not exist.
+const NO_COLUMN: u16 = 1054;
+const NO_TABLE: u16 = 1146;
+
+/// `None` is a value that has no place in events.
+type Cell = Option<Value>;
+
+pub type Signals = signals::Signals<Cell, Table>;
+
+impl incremental::Cell for Cell {
+    fn identity(&self) -> Option<Cow<'_, str>> {
+        match self.as_ref()? {
+            Value::Null => None,
+            Value::String(text) => Some(Cow::Borrowed(text)),
+            other => Some(Cow::Owned(format!("{other:?}"))),
+        }
+    }
+
+    fn is_sent(&self) -> bool {
+        true
+    }
+}
+
+/// The connection for chunks, with the parts of a reader that they need.
+struct Queries<'a> {
+    connection: &'a mut Connection,
+    config: &'a SourceConfig,
+    sources: &'a Sources,
+    catalog: &'a Catalog,
+    dialect: Dialect,
+}
+
+impl Reader {
+    /// Carries out a signal or reads a chunk, and adds the rows that are ready.
+    pub(super) async fn serve_signals(&mut self, log: &mut Log) -> Result<(), ConnectError> {
+        let (signals, mut database) = self.signals_with(&mut log.queries).await?;
+        signals.work(&mut database).await?;
+        let source = Source {
+            time_us: now_ns() / 1000,
+            snapshot: "incremental",
+            server_id: 0,
+            gtid: None,
+            file: &log.file,
+            pos: self.position.pos,
+            row: 0,
+            thread: None,
+            query: None,
+        };
+        while let Some(Row { layout, cells }) = self.signals.next_row() {
+            let table = &layout.events;
+            if let Some(place) = cells.iter().position(Option::is_none) {
+                let reason = "the value has no place in events";
+                self.signals.leave_out(&table.unread(&table.columns[place], reason));
+                continue;
+            }
+            let (row, source) =
+                (cells.into_iter().collect(), self.sources.of_table(&source, table));
+            let event = table.events.event(Operation::Read, None, row, source, now_ns());
+            self.add(event, self.position.short());
+        }
+        Ok(())
+    }
+
+    /// Takes rows of the log if they are those of the signalling table.
+    pub(super) async fn take_signals(
+        &mut self,
+        log: &mut Log,
+        rows: &Rows,
+    ) -> Result<(), ConnectError> {
+        let Some((database, table)) = &self.config.cdc.signals.table else { return Ok(()) };
+        let is = |own: &str, logged: &str| {
+            own == logged || (self.catalog.folds_case && definition::is_same(own, logged))
+        };
+        if !is(table, &rows.table.table) || !is(database, &rows.table.database) {
+            return Ok(());
+        }
+        let known = self.catalog.table(&TableName::new(database, table));
+        let texts = signal_rows(rows, known.map(Arc::as_ref));
+        for row in texts.map_err(failed("cannot read rows of the signalling table"))? {
+            match rows.change {
+                Change::Insert => {
+                    let (signals, mut database) = self.signals_with(&mut log.queries).await?;
+                    signals.inserted(&mut database, &row).await?;
+                }
+                Change::Delete => self.signals.deleted(&row),
+                Change::Update => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells a chunk that waits of a change of a row.
+    pub(super) fn follow_row(
+        &mut self,
+        table: &Table,
+        operation: Operation,
+        (before, after): (&Option<Vec<Value>>, &Option<Vec<Value>>),
+    ) {
+        let (schema, name) = (table.events.schema.as_str(), table.events.name.as_str());
+        if !self.signals.holds(schema, name) {
+            return;
+        }
+        let cdc = &self.config.cdc;
+        let is_skipped = cdc.skips(operation) || (cdc.skips_unchanged && before == after);
+        let cells = |row: &Option<Vec<Value>>| -> Option<Vec<Cell>> {
+            Some(row.as_ref()?.iter().cloned().map(Some).collect())
+        };
+        let (old, new, names) = (cells(before), cells(after), names(table));
+        self.signals.follow(&incremental::Change {
+            schema,
+            table: name,
+            names: &names,
+            old: old.as_deref(),
+            new: new.as_deref(),
+            has_event: !is_skipped,
+        });
+    }
+
+    /// Has a chunk read again if its table was emptied, or has another definition.
+    pub(super) fn follow_table(&mut self, name: &TableName) {
+        if self.signals.holds(&name.database, &name.table) {
+            self.signals.interrupt();
+        }
+    }
+
+    /// The same for the tables of a statement.
+    pub(super) fn follow_statement(&mut self, changes: &[SchemaChange]) {
+        for table in changes.iter().filter_map(|change| change.table.as_ref()) {
+            table.previous.iter().chain([&table.name]).for_each(|name| self.follow_table(name));
+        }
+    }
+
+    /// The signals, and the database as they need it. Its connection is opened at the first signal.
+    async fn signals_with<'a>(
+        &'a mut self,
+        queries: &'a mut Option<Connection>,
+    ) -> Result<(&'a mut Signals, Queries<'a>), ConnectError> {
+        let connection = match queries.take() {
+            Some(connection) => connection,
+            None => {
+                let mut connection = self.connect().await?;
+                for sql in SESSION {
+                    connection.execute(sql).await.map_err(failed("cannot connect for signals"))?;
+                }
+                connection
+            }
+        };
+        let (connection, dialect) = (queries.insert(connection), self.dialect());
+        let Reader { signals, config, sources, catalog, .. } = self;
+        Ok((signals, Queries { connection, config, sources, catalog, dialect }))
+    }
+}
+
+impl Queries<'_> {
+    async fn layout(&mut self, name: TableName) -> Result<Layout<Table>, Failure> {
+        if !self.config.has_table(&name) {
+            return Err(Failure::Refused("the filters leave the table out".to_owned()));
+        }
+        self.connection.execute("START TRANSACTION READ ONLY").await.map_err(failure)?;
+        let definition = match self.catalog.table(&name) {
+            Some(definition) => Arc::clone(definition),
+            None => self.present_definition(&name).await?,
+        };
+        let table = Table::new((self.config, self.sources), &name, &definition, None);
+        let table = table.map_err(|error| Failure::Refused(error.message))?;
+        let (from, cells) = (in_sql(&name), table.expressions());
+        let probe = format!(
+            "SELECT {} FROM {from} LIMIT 0",
+            [&cells[..], &["1".to_owned()]].concat().join(", ")
+        );
+        match self.connection.query(&probe).await {
+            Ok(_) => {}
+            // The log will bring the statement that has changed it.
+            Err(error) if error.code() == NO_COLUMN => {
+                return Err(Failure::Later(error.to_string()));
+            }
+            Err(error) => return Err(failure(error)),
+        }
+        let names = names(&table);
+        let of_events = table.events.key_columns().into_iter().map(str::to_owned).collect();
+        let mut keys = [definition.key().to_vec(), of_events].into_iter();
+        let key = keys.find(|key| !key.is_empty() && key.iter().all(|name| names.contains(name)));
+        let columns = table.columns.iter().zip(cells).map(|(read, cell)| {
+            let column = &definition.columns[read.index];
+            Column { cell, is_required: !column.is_optional, order: order(column) }
+        });
+        let (columns, key) = (columns.collect(), key.unwrap_or_default());
+        Ok(Layout { from, names, columns, key, compares_rows: false, events: table })
+    }
+
+    /// Definition of a table that the history has left out, or that the log is still to bring.
+    async fn present_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, Failure> {
+        let sql = server::creation(self.connection, name).await.map_err(failure)?;
+        let mut catalog = Catalog::default();
+        catalog.folds_case = self.catalog.folds_case;
+        catalog.apply(Statement::parse(&sql, &name.database, self.dialect), &sql);
+        let unknown = || Failure::Refused("its definition is not understood".to_owned());
+        catalog.table(name).cloned().ok_or_else(unknown)
+    }
+}
+
+impl Database<Cell, Table> for Queries<'_> {
+    fn quoted(&self, name: &str) -> String {
+        quoted_name(name)
+    }
+
+    fn tables(&mut self) -> BoxFuture<'_, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let all = server::tables(self.connection).await;
+            let all = all.map_err(failed("cannot read the list of tables"))?;
+            let all = all.iter().map(|name| self.catalog.folded(name));
+            let read = all.filter(|name| self.config.has_table(name));
+            Ok(read.map(|name| (name.database, name.table)).collect())
+        })
+    }
+
+    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Texts>, Failure>> {
+        Box::pin(async move { self.connection.query(sql).await.map_err(failure) })
+    }
+
+    fn begin<'a>(
+        &'a mut self,
+        schema: &'a str,
+        table: &'a str,
+    ) -> BoxFuture<'a, Result<Layout<Table>, Failure>> {
+        Box::pin(self.layout(TableName::new(schema, table)))
+    }
+
+    fn rows<'a>(
+        &'a mut self,
+        sql: &'a str,
+        layout: &'a Layout<Table>,
+    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<Cell>)>, Failure>> {
+        Box::pin(async move {
+            self.connection.select(sql).await.map_err(failure)?;
+            let mut rows = Vec::new();
+            while let Some(mut texts) = self.connection.next_row().await.map_err(failure)? {
+                let cells = layout.events.columns.iter().zip(&mut texts).map(|(column, text)| {
+                    text.map_or(Some(Value::Null), |text| column.kind.of_text(text))
+                });
+                let cells: Vec<Cell> = cells.collect();
+                let key = texts.flatten().map(|text| String::from_utf8_lossy(text).into_owned());
+                rows.push((key.collect::<Key>(), cells));
+            }
+            Ok(rows)
+        })
+    }
+
+    fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>> {
+        let reason = "it needs a signalling table, and signal.data.collection names none";
+        Box::pin(std::future::ready(Err(Failure::Refused(reason.to_owned()))))
+    }
+}
+
+fn names(table: &Table) -> Vec<String> {
+    table.columns.iter().map(|column| column.name.clone()).collect()
+}
+
+/// Rows of the signalling table as texts. The filters may leave it out, and the history may lack it.
+fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<Cell>>, MySqlError> {
+    let text = |(place, cell): (usize, &binlog::Value<'_>)| {
+        let charset = definition.and_then(|known| known.columns.get(place)?.charset.as_deref());
+        let charset = charset.and_then(|name| Charset::named(name).ok()).unwrap_or(Charset::Utf8);
+        Some(Value::String(match *cell {
+            binlog::Value::Bytes(bytes) => charset.decode(bytes).into_owned(),
+            binlog::Value::Json(binary) => json_text(binary).ok()?,
+            _ => return None,
+        }))
+    };
+    let (mut images, mut cells, mut texts) = (rows.images(), Vec::new(), Vec::new());
+    while images.read(&mut cells)? {
+        texts.push(cells.iter().enumerate().map(text).collect());
+    }
+    Ok(texts)
+}
+
+/// A column as part of a key: comparisons have to agree with `ORDER BY`, and lose no digit.
+fn order(column: &definition::Column) -> Option<Order> {
+    use DataType::{
+        Binary, Bit, Blob, Boolean, Char, Date, DateTime, Decimal, Enum, Inet4, Inet6, Integer,
+        Set, Text, Time, Timestamp, Uuid, VarBinary, VarChar, Year,
+    };
+    let name = quoted_name(&column.name);
+    let (text, literal): (String, fn(&str) -> String) = match column.stored_type() {
+        Boolean | Integer(_) | Decimal | Year => (name.clone(), number),
+        Bit | Enum | Set => (format!("{name} + 0"), number),
+        Binary | VarBinary | Blob => (format!("HEX({name})"), bytes),
+        Char | VarChar | Text | Date | Time | DateTime | Timestamp | Uuid | Inet4 | Inet6 => {
+            (name.clone(), quoted_text)
+        }
+        _ => return None,
+    };
+    Some(Order { name, text, literal })
+}
+
+/// A number in SQL. Its text is from an offset, which users can set.
+fn number(text: &str) -> String {
+    if text.parse::<f64>().is_ok_and(f64::is_finite) { text.to_owned() } else { quoted_text(text) }
+}
+
+/// Bytes in SQL, from their hexadecimal digits.
+fn bytes(digits: &str) -> String {
+    format!("X'{}'", digits.replace(|digit: char| !digit.is_ascii_hexdigit(), ""))
+}
+
+fn failure(error: MySqlError) -> Failure {
+    match error.code() {
+        0 => Failure::Lost(error.into_connect("cannot read a chunk of an incremental snapshot")),
+        // Waiting for them would hold up the other tables.
+        NO_COLUMN | NO_TABLE => Failure::Refused(error.to_string()),
+        _ if error.is_transient() => Failure::Later(error.to_string()),
+        _ => Failure::Refused(error.to_string()),
+    }
+}

@@ -1,0 +1,246 @@
+//! Kinds of statements, and the tables that they name. Pure.
+
+use super::table::{self, Clause};
+use super::tokens::{Cursor, Dialect, tokens};
+use crate::mysql::source::definition::TableName;
+
+/// Columns of a sequence of MariaDB, which is a table with one row.
+const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIGINT NOT NULL, \
+    maximum_value BIGINT NOT NULL, start_value BIGINT NOT NULL, increment BIGINT NOT NULL, \
+    cache_size BIGINT UNSIGNED NOT NULL, cycle_option TINYINT(1) UNSIGNED NOT NULL, cycle_count BIGINT NOT NULL";
+
+/// Words between `CREATE` or `ALTER` and the kind of the object.
+const ADVERBS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
+
+/// A statement. Clauses that cannot be read have the reason in their place.
+#[derive(Debug)]
+pub enum Statement {
+    Begin,
+    /// `COMMIT`, or `ROLLBACK` behind changes that could not be taken back.
+    End,
+    /// `XA ROLLBACK`
+    Revocation,
+    /// A change of rows that the log has as a statement.
+    Rows,
+    Truncate(TableName),
+    /// `SET character_set_server`, with which a history begins.
+    ServerCharset(String),
+    CreateDatabase {
+        name: String,
+        charset: Option<String>,
+        keeps: bool,
+    },
+    AlterDatabase {
+        name: String,
+        charset: Option<String>,
+    },
+    DropDatabase(String),
+    /// `keeps` stands for `IF NOT EXISTS`.
+    CreateTable {
+        name: TableName,
+        keeps: bool,
+        body: Body,
+    },
+    AlterTable {
+        name: TableName,
+        to: Option<TableName>,
+        clauses: Result<Vec<Clause>, String>,
+    },
+    /// An index that is not unique.
+    CreateIndex(TableName),
+    RenameTables(Vec<(TableName, TableName)>),
+    DropTables(Vec<TableName>),
+    Other,
+}
+
+/// Origin of a new table's definition.
+#[derive(Debug)]
+pub enum Body {
+    Like(TableName),
+    Clauses(Result<Vec<Clause>, String>),
+}
+
+/// A statement, and the database in which it ran.
+struct Parser<'a> {
+    cursor: Cursor<'a>,
+    database: &'a str,
+}
+
+impl Statement {
+    /// Reads a statement that ran in this database.
+    pub fn parse(sql: &str, database: &str, dialect: Dialect) -> Statement {
+        match sql {
+            "BEGIN" => Statement::Begin,
+            _ => {
+                let tokens = tokens(sql, dialect);
+                let mut parser = Parser { cursor: Cursor(&tokens), database };
+                parser.statement().unwrap_or(Statement::Other)
+            }
+        }
+    }
+}
+
+impl Parser<'_> {
+    fn statement(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        if cursor.eat("SET STATEMENT") {
+            while !cursor.eat("FOR") {
+                cursor.take()?;
+            }
+        }
+        Some(if cursor.eat("CREATE") {
+            self.create()?
+        } else if cursor.eat("ALTER") {
+            self.alter()?
+        } else if cursor.eat("DROP") {
+            self.removal()?
+        } else if cursor.eat_any(&["RENAME TABLE", "RENAME TABLES"]) {
+            cursor.eat("IF EXISTS");
+            let pair = |mut part: Parser<'_>| {
+                let from = part.table()?;
+                part.cursor.eat("TO");
+                Some((from, part.table()?))
+            };
+            Statement::RenameTables(self.parts().map(pair).collect::<Option<_>>()?)
+        } else if cursor.eat_any(&["TRUNCATE TABLE", "TRUNCATE"]) {
+            Statement::Truncate(self.table()?)
+        } else if cursor.eat("SET character_set_server") {
+            cursor.symbol('=');
+            Statement::ServerCharset(cursor.name()?.to_owned())
+        } else if cursor.eat_any(&["BEGIN", "XA START"]) {
+            Statement::Begin
+        } else if cursor.eat_any(&["COMMIT", "ROLLBACK"]) && cursor.0.is_empty() {
+            Statement::End
+        } else if cursor.eat("XA ROLLBACK") {
+            Statement::Revocation
+        } else if cursor.eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD"]) {
+            Statement::Rows
+        } else {
+            Statement::Other
+        })
+    }
+
+    fn create(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        while cursor.eat_any(&ADVERBS) {}
+        if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+            let keeps = cursor.eat("IF NOT EXISTS");
+            let name = cursor.name()?.to_owned();
+            return Some(Statement::CreateDatabase {
+                name,
+                charset: cursor.charset_option(),
+                keeps,
+            });
+        }
+        let (index, is_unique) = (*cursor, cursor.eat("UNIQUE"));
+        if cursor.eat_any(&["INDEX", "FULLTEXT INDEX", "SPATIAL INDEX"]) {
+            let name = self.indexed()?;
+            if !is_unique {
+                return Some(Statement::CreateIndex(name));
+            }
+            let clauses = Ok(vec![Clause::AddKey(table::key(Cursor(&index.0[2..]), None))]);
+            return Some(Statement::AlterTable { name, to: None, clauses });
+        }
+        let is_sequence = cursor.eat("SEQUENCE");
+        if !is_sequence && !cursor.eat("TABLE") {
+            return None;
+        }
+        let keeps = cursor.eat("IF NOT EXISTS");
+        let name = self.table()?;
+        let body = match is_sequence {
+            true => {
+                Body::Clauses(table::parts(Cursor(&tokens(SEQUENCE, Dialect::default())), false))
+            }
+            false => self.body()?,
+        };
+        Some(Statement::CreateTable { name, keeps, body })
+    }
+
+    fn body(&mut self) -> Option<Body> {
+        let group = self.cursor.group();
+        let mut inner = Parser { cursor: group.unwrap_or(self.cursor), database: self.database };
+        if inner.cursor.eat("LIKE") {
+            return inner.table().map(Body::Like);
+        }
+        let Some(group) = group else {
+            return Some(Body::Clauses(Err("the statement does not list the columns".to_owned())));
+        };
+        let charset = self.cursor.charset_option();
+        Some(Body::Clauses(table::parts(group, false).map(|mut clauses| {
+            clauses.extend(charset.map(|name| Clause::Charset { name, converts: false }));
+            clauses
+        })))
+    }
+
+    fn alter(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        while cursor.eat_any(&ADVERBS) {}
+        if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+            let is_named = !cursor.is_at(&["DEFAULT", "CHARACTER", "CHARSET", "COLLATE"]);
+            let name = if is_named { cursor.name()? } else { self.database }.to_owned();
+            return Some(Statement::AlterDatabase { name, charset: cursor.charset_option() });
+        }
+        if !cursor.eat("TABLE") {
+            return None;
+        }
+        cursor.eat("IF EXISTS");
+        let name = self.table()?;
+        let (mut to, mut clauses) = (None, Vec::new());
+        for mut part in self.parts() {
+            if !part.cursor.is_at(&["RENAME COLUMN", "RENAME INDEX", "RENAME KEY"])
+                && part.cursor.eat_any(&["RENAME TO", "RENAME AS", "RENAME"])
+            {
+                part.cursor.symbol('=');
+                to = part.table();
+            } else {
+                clauses.push(table::clause(part.cursor));
+            }
+        }
+        let clauses = clauses.into_iter().collect::<Result<Vec<_>, _>>().map(|all| all.concat());
+        Some(Statement::AlterTable { name, to, clauses })
+    }
+
+    fn removal(&mut self) -> Option<Statement> {
+        let cursor = &mut self.cursor;
+        if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+            cursor.eat("IF EXISTS");
+            return Some(Statement::DropDatabase(cursor.name()?.to_owned()));
+        }
+        if cursor.eat("INDEX") {
+            cursor.eat("IF EXISTS");
+            let clauses = Ok(vec![Clause::DropKey(cursor.name()?.to_owned())]);
+            return Some(Statement::AlterTable { name: self.indexed()?, to: None, clauses });
+        }
+        if !cursor.eat_any(&["TABLE", "TABLES", "SEQUENCE"]) {
+            return None;
+        }
+        cursor.eat("IF EXISTS");
+        Some(Statement::DropTables(self.parts().filter_map(|mut part| part.table()).collect()))
+    }
+
+    /// Table behind `ON`.
+    fn indexed(&mut self) -> Option<TableName> {
+        while !self.cursor.eat("ON") {
+            self.cursor.take()?;
+        }
+        self.table()
+    }
+
+    /// Name of a table, and MariaDB's time to wait for it.
+    fn table(&mut self) -> Option<TableName> {
+        let cursor = &mut self.cursor;
+        let first = cursor.name()?;
+        let name = match cursor.symbol('.') {
+            true => TableName::new(first, cursor.name()?),
+            false => TableName::new(self.database, first),
+        };
+        if !cursor.eat("NOWAIT") && cursor.eat("WAIT") {
+            cursor.take();
+        }
+        Some(name)
+    }
+
+    fn parts(&self) -> impl Iterator<Item = Parser<'_>> {
+        self.cursor.parts().map(|cursor| Parser { cursor, database: self.database })
+    }
+}

@@ -1,0 +1,221 @@
+//! Words, names, texts and parentheses of a statement. Pure.
+
+use std::iter::Peekable;
+use std::str::Chars;
+
+/// Deeper parentheses are plain symbols.
+const DEPTH_MAX: usize = 64;
+
+/// Way in which a server has read a statement.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Dialect {
+    pub is_mariadb: bool,
+    /// `ANSI_QUOTES`: double quotes enclose names.
+    pub has_ansi_quotes: bool,
+    /// `NO_BACKSLASH_ESCAPES`
+    pub has_plain_backslashes: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Token {
+    /// A keyword, a number, or a name without quotes.
+    Word(String),
+    /// A name in quotes.
+    Name(String),
+    Text(String),
+    Symbol(char),
+    /// Tokens in parentheses.
+    Group(Vec<Token>),
+}
+
+type Letters<'a> = Peekable<Chars<'a>>;
+
+/// Tokens of a statement. Comments that the server runs, as `/*!50100 … */`, are part of it.
+pub fn tokens(sql: &str, dialect: Dialect) -> Vec<Token> {
+    let mut letters = sql.chars().peekable();
+    let (mut tokens, mut outer, mut too_deep) = (Vec::new(), Vec::<Vec<Token>>::new(), 0_usize);
+    let mut is_in_code_comment = false;
+    while let Some(letter) = letters.next() {
+        match letter {
+            _ if letter.is_ascii_whitespace() => {}
+            '#' => skip_line(&mut letters),
+            '-' if is_dash_comment(letters.clone()) => skip_line(&mut letters),
+            '/' if letters.next_if_eq(&'*').is_some() => {
+                is_in_code_comment |= begin_comment(&mut letters, dialect);
+            }
+            '*' if is_in_code_comment && letters.next_if_eq(&'/').is_some() => {
+                is_in_code_comment = false;
+            }
+            '`' => tokens.push(Token::Name(quoted(&mut letters, letter, false))),
+            '"' if dialect.has_ansi_quotes => {
+                tokens.push(Token::Name(quoted(&mut letters, letter, false)));
+            }
+            '\'' | '"' => {
+                let text = quoted(&mut letters, letter, !dialect.has_plain_backslashes);
+                tokens.push(Token::Text(text));
+            }
+            '(' if outer.len() == DEPTH_MAX => too_deep += 1,
+            '(' => outer.push(std::mem::take(&mut tokens)),
+            ')' if too_deep > 0 => too_deep -= 1,
+            ')' => {
+                if let Some(before) = outer.pop() {
+                    let group = std::mem::replace(&mut tokens, before);
+                    tokens.push(Token::Group(group));
+                }
+            }
+            _ if is_of_word(letter) => tokens.push(Token::Word(word(letter, &mut letters))),
+            _ => tokens.push(Token::Symbol(letter)),
+        }
+    }
+    outer.into_iter().next().unwrap_or(tokens)
+}
+
+fn is_of_word(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '_' | '$') || !letter.is_ascii()
+}
+
+/// A word, or a number with its point and exponent.
+fn word(first: char, letters: &mut Letters<'_>) -> String {
+    let mut word = String::from(first);
+    let is_number = |text: &str| text.chars().all(|digit| digit.is_ascii_digit() || digit == '.');
+    while let Some(letter) = letters.next_if(|letter| match letter {
+        '.' => is_number(&word),
+        '+' | '-' => word.len() > 1 && word.strip_suffix(['e', 'E']).is_some_and(is_number),
+        _ => is_of_word(*letter),
+    }) {
+        word.push(letter);
+    }
+    word
+}
+
+fn is_dash_comment(mut letters: Letters<'_>) -> bool {
+    letters.next() == Some('-') && letters.next().is_none_or(|letter| letter <= ' ')
+}
+
+fn skip_line(letters: &mut Letters<'_>) {
+    while letters.next_if(|letter| *letter != '\n').is_some() {}
+}
+
+/// Passes over a comment, or returns true at the beginning of its code. In the log, code for later versions has lost its mark.
+fn begin_comment(letters: &mut Letters<'_>, dialect: Dialect) -> bool {
+    letters.next_if(|letter| dialect.is_mariadb && *letter == 'M');
+    if letters.next_if_eq(&'!').is_some() {
+        while letters.next_if(char::is_ascii_digit).is_some() {}
+        return true;
+    }
+    while let Some(letter) = letters.next() {
+        if letter == '*' && letters.next_if_eq(&'/').is_some() {
+            break;
+        }
+    }
+    false
+}
+
+/// Text up to the closing quote; two quotes are one.
+fn quoted(letters: &mut Letters<'_>, quote: char, has_escapes: bool) -> String {
+    let mut text = String::new();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' if has_escapes => match letters.next() {
+                Some('0') => text.push('\0'),
+                Some('b') => text.push('\u{8}'),
+                Some('n') => text.push('\n'),
+                Some('r') => text.push('\r'),
+                Some('t') => text.push('\t'),
+                Some('Z') => text.push('\u{1a}'),
+                Some(wildcard @ ('%' | '_')) => text.extend(['\\', wildcard]),
+                other => text.extend(other),
+            },
+            _ if letter == quote && letters.next_if_eq(&quote).is_none() => break,
+            _ => text.push(letter),
+        }
+    }
+    text
+}
+
+/// Tokens that are still to be read.
+#[derive(Clone, Copy, Debug)]
+pub struct Cursor<'a>(pub &'a [Token]);
+
+impl<'a> Cursor<'a> {
+    /// Takes any token.
+    pub fn take(&mut self) -> Option<&'a Token> {
+        let (first, rest) = self.0.split_first()?;
+        self.0 = rest;
+        Some(first)
+    }
+
+    /// Takes these keywords, if all of them follow.
+    pub fn eat(&mut self, keywords: &str) -> bool {
+        let mut ahead = *self;
+        let follow = keywords.split(' ').all(|keyword| {
+            matches!(ahead.take(), Some(Token::Word(word)) if word.eq_ignore_ascii_case(keyword))
+        });
+        if follow {
+            *self = ahead;
+        }
+        follow
+    }
+
+    /// Takes the first of these that follows.
+    pub fn eat_any(&mut self, choices: &[&str]) -> bool {
+        choices.iter().any(|keywords| self.eat(keywords))
+    }
+
+    /// True if one of these follows.
+    pub fn is_at(mut self, choices: &[&str]) -> bool {
+        self.eat_any(choices)
+    }
+
+    /// Takes this symbol, if it follows.
+    pub fn symbol(&mut self, symbol: char) -> bool {
+        self.0.first() == Some(&Token::Symbol(symbol)) && self.take().is_some()
+    }
+
+    /// Takes a name or a text, if one follows.
+    pub fn name(&mut self) -> Option<&'a str> {
+        let (Token::Word(name) | Token::Name(name) | Token::Text(name)) = self.0.first()? else {
+            return None;
+        };
+        self.take();
+        Some(name)
+    }
+
+    /// Takes parentheses, if they follow.
+    pub fn group(&mut self) -> Option<Cursor<'a>> {
+        let Token::Group(tokens) = self.0.first()? else { return None };
+        self.take();
+        Some(Cursor(tokens))
+    }
+
+    /// Parts between commas.
+    pub fn parts(self) -> impl Iterator<Item = Cursor<'a>> {
+        self.0.split(|token| *token == Token::Symbol(',')).map(Cursor)
+    }
+
+    /// Takes `CHARACTER SET x` or `COLLATE x_y`, if one follows. Gives the character set, if it names one.
+    pub fn charset(&mut self) -> Option<Option<String>> {
+        let is_collation = self.eat("COLLATE");
+        if !is_collation && !self.eat_any(&["CHARACTER SET", "CHAR SET", "CHARSET"]) {
+            return None;
+        }
+        self.symbol('=');
+        let name = self.name().unwrap_or_default().to_ascii_lowercase();
+        let charset = name.split('_').next().unwrap_or_default();
+        // MariaDB's newer collations are of any character set.
+        let is_named = !is_collation || !["uca1400", "default"].contains(&charset);
+        Some(is_named.then(|| charset.to_owned()))
+    }
+
+    /// Character set that options of a table or database name, which may be `default`.
+    pub fn charset_option(mut self) -> Option<String> {
+        while !self.0.is_empty() {
+            match self.charset() {
+                Some(Some(charset)) => return Some(charset),
+                Some(None) => {}
+                None => _ = self.take(),
+            }
+        }
+        None
+    }
+}

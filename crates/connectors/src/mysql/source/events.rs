@@ -1,0 +1,247 @@
+//! Rows as Debezium's events, and their field `source`. Pure.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, SchemaType, Value};
+
+use super::config::SourceConfig;
+use super::definition::{Column, DataType, Definition, TableName};
+use super::types::Kind;
+use crate::cdc::envelope::{Origin, source_schema};
+use crate::cdc::events::{EventColumn, TableEvents};
+use crate::cdc::forms::{optional, required};
+use crate::mysql::binlog::{TableMap, Value as Cell};
+use crate::mysql::client::quoted_name;
+
+/// Place of an event in a copy or in the log.
+#[derive(Clone, Copy)]
+pub struct Source<'a> {
+    pub time_us: i64,
+    /// Place in a copy, or `false`.
+    pub snapshot: &'static str,
+    pub server_id: u32,
+    pub gtid: Option<&'a str>,
+    pub file: &'a str,
+    pub pos: u64,
+    /// Index of the row in its event of the log.
+    pub row: u64,
+    pub thread: Option<u32>,
+    pub query: Option<&'a str>,
+}
+
+/// Maker of the field `source`.
+pub struct Sources {
+    connector: &'static str,
+    server: String,
+    pub schema: Arc<Schema>,
+}
+
+impl Sources {
+    pub fn new(config: &SourceConfig) -> Sources {
+        let own = vec![
+            optional("table", SchemaType::String),
+            required("server_id", SchemaType::Int64),
+            optional("gtid", SchemaType::String),
+            required("file", SchemaType::String),
+            required("pos", SchemaType::Int64),
+            required("row", SchemaType::Int32),
+            optional("thread", SchemaType::Int64),
+            optional("query", SchemaType::String),
+        ];
+        let schema = Arc::new(source_schema(config.connector, own));
+        Sources { connector: config.connector, server: config.cdc.name.clone(), schema }
+    }
+
+    /// The field of an event of a table.
+    pub fn of_table(&self, source: &Source<'_>, table: &Table) -> Value {
+        self.value(source, &table.events.schema, Some(&table.events.name))
+    }
+
+    /// The field of any event.
+    pub fn value(&self, source: &Source<'_>, database: &str, table: Option<&str>) -> Value {
+        let text = |text: Option<&str>| text.map_or(Value::Null, |text| Value::String(text.into()));
+        let origin = Origin {
+            connector: self.connector,
+            server: &self.server,
+            time_us: source.time_us,
+            snapshot: source.snapshot,
+            database,
+            sequence: Value::Null,
+        };
+        let own = [
+            text(table),
+            Value::Int64(source.server_id.into()),
+            text(source.gtid),
+            text(Some(source.file)),
+            Value::Int64(source.pos.cast_signed()),
+            Value::Int32(source.row as i32),
+            source.thread.map_or(Value::Null, |thread| Value::Int64(thread.into())),
+            text(source.query),
+        ];
+        origin.source(&self.schema, own)
+    }
+}
+
+/// A column that events have.
+pub struct ReadColumn {
+    pub name: String,
+    /// Index among all columns of the table.
+    pub index: usize,
+    pub kind: Kind,
+}
+
+/// A table with its events, and the way from its cells to their values.
+pub struct Table {
+    pub events: TableEvents,
+    /// In the order of a row's values.
+    pub columns: Vec<ReadColumn>,
+}
+
+impl Table {
+    /// Events of a table. `map` is the one that precedes its rows, if they are from the log.
+    ///
+    /// # Errors
+    /// A column that has to be masked cannot be, or has a character set that is not served.
+    pub fn new(
+        (config, sources): (&SourceConfig, &Sources),
+        name: &TableName,
+        definition: &Definition,
+        map: Option<&TableMap>,
+    ) -> Result<Table, ConnectError> {
+        let TableName { database, table } = name;
+        let names = definition.columns.iter().map(|column| column.name.as_str());
+        let key = config.cdc.keys.of(database, table, names);
+        let key = key.unwrap_or_else(|| definition.key().to_vec());
+        let is_shown =
+            |column: &Column| config.cdc.filter.has_column(database, table, &column.name);
+        let all = definition.columns.iter().enumerate();
+        let (shown, hidden): (Vec<_>, Vec<_>) = all.partition(|(_, column)| is_shown(column));
+        let in_key = hidden.into_iter().filter(|(_, column)| key.contains(&column.name));
+        let (mut columns, mut described) = (Vec::new(), Vec::new());
+        for (index, column) in shown.into_iter().chain(in_key) {
+            let collation = map.and_then(|map| map.columns.get(index)?.collation);
+            let kind = Kind::new(column, collation, config.modes).map_err(|reason| {
+                let hint = "convert it to utf8mb4, or name it in column.exclude.list";
+                ConnectError::connect(format!(
+                    "column {name}.{}: {reason}; hint: {hint}",
+                    column.name
+                ))
+            })?;
+            let has_length = matches!(column.data_type, DataType::Char | DataType::VarChar);
+            described.push(EventColumn {
+                name: column.name.clone(),
+                schema: Arc::clone(&kind.schema),
+                length: column.length.filter(|_| has_length).map(|length| length as usize),
+                unsent: None,
+            });
+            columns.push(ReadColumn { name: column.name.clone(), index, kind });
+        }
+        let source = Arc::clone(&sources.schema);
+        let events = TableEvents::new(&config.cdc, (database, table), described, &key, source)?;
+        Ok(Table { events, columns })
+    }
+
+    /// Expressions whose texts [`of_texts`](Self::of_texts) reads.
+    pub fn expressions(&self) -> Vec<String> {
+        self.columns
+            .iter()
+            .map(|column| column.kind.expression(&quoted_name(&column.name)))
+            .collect()
+    }
+
+    /// Values of a row of a query. Texts behind those of the columns are not taken.
+    ///
+    /// # Errors
+    /// A value has no place in events.
+    pub fn of_texts<'a>(
+        &self,
+        texts: impl Iterator<Item = Option<&'a [u8]>>,
+    ) -> Result<Vec<Value>, ConnectError> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        for (column, text) in self.columns.iter().zip(texts) {
+            let value = text.map_or(Some(Value::Null), |text| column.kind.of_text(text));
+            values.push(value.ok_or_else(|| self.unread(column, "the value is not of its type"))?);
+        }
+        match self.columns.get(values.len()) {
+            Some(column) => Err(self.unread(column, "the row ends before it")),
+            None => Ok(values),
+        }
+    }
+
+    /// Values of a row of the log, which has a cell for each column of the table.
+    ///
+    /// # Errors
+    /// A value is missing, or has no place in events.
+    pub fn of_log(&self, cells: &[Cell<'_>]) -> Result<Vec<Value>, ConnectError> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        for column in &self.columns {
+            let cell = cells.get(column.index).copied().unwrap_or(Cell::Absent);
+            let reason = || match cell {
+                Cell::Absent => {
+                    "the log lacks its value: a session had another binlog_row_image than FULL"
+                }
+                _ => {
+                    "the value does not fit its definition; hint: snapshot.mode=recovery with a new \
+                      schema.history.internal.kafka.topic reads definitions anew"
+                }
+            };
+            values.push(column.kind.of_log(cell).ok_or_else(|| self.unread(column, reason()))?);
+        }
+        Ok(values)
+    }
+
+    /// Failure of a value.
+    pub fn unread(&self, column: &ReadColumn, reason: &str) -> ConnectError {
+        let TableEvents { schema, name, .. } = &self.events;
+        ConnectError::data(format!("column {schema}.{name}.{}: {reason}", column.name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::catalog::Catalog;
+    use super::super::config::config;
+    use super::super::ddl::{Dialect, Statement};
+    use super::*;
+    use crate::cdc::envelope::Operation;
+
+    /// Key and row of an event, as Java prints them.
+    fn event(settings: &[(&str, &str)], columns: &str, texts: &[&str]) -> String {
+        let (config, sql) =
+            (config(settings).expect("valid"), format!("CREATE TABLE t ({columns})"));
+        let (mut catalog, name) = (Catalog::default(), TableName::new("d", "t"));
+        catalog.apply(Statement::parse(&sql, "d", Dialect::default()), &sql);
+        let definition = catalog.table(&name).expect("a table");
+        let table = Table::new((&config, &Sources::new(&config)), &name, definition, None);
+        let table = table.expect("served");
+        let row = table.of_texts(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
+        let event = table.events.event(Operation::Read, None, Some(row), Value::Null, 0);
+        let Value::Struct(value) = &event.value.value else { panic!("no envelope") };
+        format!("{} {}", event.key.value, value.values[1])
+    }
+
+    #[test]
+    fn columns_that_are_left_out_stay_in_the_key() {
+        let settings = [("column.exclude.list", "d.t.a"), ("column.mask.with.2.chars", "d.t.c")];
+        let columns = "a INT, b INT, c TEXT, PRIMARY KEY (a, b)";
+        assert_eq!(event(&settings, columns, &["2", "x", "1"]), "Struct{a=1,b=2} Struct{b=2,c=**}");
+    }
+
+    #[test]
+    fn settings_choose_the_forms_of_values() {
+        let columns =
+            "a BIGINT UNSIGNED, b DECIMAL(6,2) ZEROFILL, c BINARY(2), d TIME(1), e TIMESTAMP(2)";
+        let texts =
+            ["18446744073709551615", "0001.50", "a", "-00:00:01.5", "2024-02-29 01:02:03.4"];
+        let settings = [
+            ("bigint.unsigned.handling.mode", "precise"),
+            ("decimal.handling.mode", "string"),
+            ("binary.handling.mode", "hex"),
+        ];
+        assert_eq!(
+            event(&settings, columns, &texts),
+            "null Struct{a=18446744073709551615,b=1.50,c=6100,d=-1500000,e=2024-02-29T01:02:03.40Z}"
+        );
+    }
+}

@@ -1,0 +1,184 @@
+//! `BinlogSource`: tables of MySQL and MariaDB and their changes from the binary log, as Debezium's events.
+//!
+//! The log has rows without names of columns. So the source keeps the definitions of all tables, follows the statements that
+//! change them, and has a topic with their history for its next start.
+//!
+//! # Layout
+//! - `keys`, `config`: pure: settings; the rest of them is in `cdc`
+//! - `reader`: connections, batches, and the choice between copy and changes
+//! - `server`: settings, place and tables of the server; `snapshot`: first copy of all tables
+//! - `catch_up`: changes between a copy that was broken off and the next one
+//! - `stream`: the binary log and its transactions; `changes`: their rows and statements
+//! - `chunks`: signals, and tables that they have read again
+//! - `history`: the topic of the schema history; `recorded`: pure: its records
+//! - `ddl`, `definition`, `catalog`: pure: statements, and the definitions that they leave
+//! - `table_map`: pure: a definition beside what the log says of its table
+//! - `position`, `events`, `schema_events`, `types`: pure: offsets, events and their values
+
+mod catalog;
+mod catch_up;
+mod changes;
+mod chunks;
+mod config;
+mod ddl;
+mod definition;
+mod events;
+mod history;
+mod keys;
+mod position;
+mod reader;
+mod recorded;
+mod schema_events;
+mod server;
+mod snapshot;
+mod stream;
+mod table_map;
+mod types;
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::json::Json;
+use ottla_connect_api::{
+    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    SourceTask,
+};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use self::chunks::Signals;
+use self::config::SourceConfig;
+use self::position::Position;
+use self::reader::{Batch, Reader};
+use crate::cdc::signals::Lists;
+
+/// Batches that wait for the worker.
+const BATCHES_MAX: usize = 1;
+
+/// One of Debezium's two connectors. They differ in their names alone: each reads both servers.
+#[derive(Clone, Copy, Debug)]
+pub struct BinlogSource {
+    class: &'static str,
+    task_class: &'static str,
+    /// Name in events.
+    name: &'static str,
+}
+
+impl BinlogSource {
+    /// Debezium's `MySqlConnector`.
+    pub const MYSQL: BinlogSource = BinlogSource {
+        class: "io.debezium.connector.mysql.MySqlConnector",
+        task_class: "io.debezium.connector.mysql.MySqlConnectorTask",
+        name: "mysql",
+    };
+
+    /// Debezium's `MariaDbConnector`.
+    pub const MARIADB: BinlogSource = BinlogSource {
+        class: "io.debezium.connector.mariadb.MariaDbConnector",
+        task_class: "io.debezium.connector.mariadb.MariaDbConnectorTask",
+        name: "mariadb",
+    };
+}
+
+impl Connector for BinlogSource {
+    fn class(&self) -> &'static str {
+        self.class
+    }
+
+    fn task_class(&self) -> &'static str {
+        self.task_class
+    }
+
+    fn version(&self) -> &'static str {
+        crate::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        keys::definition()
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        keys::is_open_key(name)
+    }
+
+    fn makes_clients(&self) -> bool {
+        true
+    }
+
+    fn task_configs(
+        &self,
+        config: &Properties,
+        _tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        // A log has one order.
+        Ok(vec![config.clone()])
+    }
+}
+
+impl SourceConnector for BinlogSource {
+    fn start<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
+        Box::pin(async move {
+            let config = SourceConfig::new(config, self.name)?;
+            let partition = config.cdc.partition();
+            let offset = offsets.offset(&partition).filter(|offset| !offset.is_null());
+            let position = offset.as_ref().map(read_offset).transpose()?;
+            let signals = Signals::start(&config.cdc, offset.as_ref())?;
+            let lists = signals.lists();
+            let (sender, batches) = mpsc::channel(BATCHES_MAX);
+            let mut background = JoinSet::new();
+            background.spawn(Reader::new(config, position, signals, sender).run());
+            let task =
+                BinlogTask { partition, batches, passed: None, lists, _background: background };
+            Ok(Box::new(task) as Box<dyn SourceTask>)
+        })
+    }
+
+    fn exactly_once(&self, config: &Properties) -> Option<bool> {
+        // A first copy that was broken off begins anew, as Debezium's does. Without locks it may have later changes already.
+        Some(config.get(keys::LOCKING).is_none_or(|mode| mode.trim() != "none"))
+    }
+
+    fn check_offset(&self, _partition: &Json, offset: &Json) -> Result<(), ConnectError> {
+        if offset.is_null() { Ok(()) } else { read_offset(offset).map(drop) }
+    }
+}
+
+fn read_offset(offset: &Json) -> Result<Position, ConnectError> {
+    let refusal = "Offset objects should either be null or contain the keys 'file' and 'pos', and valid 'gtids' if any";
+    Position::from_json(offset).ok_or_else(|| ConnectError::connect(refusal))
+}
+
+struct BinlogTask {
+    partition: Json,
+    batches: mpsc::Receiver<Result<Batch, ConnectError>>,
+    /// Offset after the records that were handed over last.
+    passed: Option<Json>,
+    lists: Lists,
+    /// Ends with the task.
+    _background: JoinSet<()>,
+}
+
+impl SourceTask for BinlogTask {
+    fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
+        Box::pin(async move {
+            let ended = || ConnectError::connect("reading the database ended unexpectedly");
+            let Batch { records, passed } = self.batches.recv().await.ok_or_else(ended)??;
+            self.passed = passed;
+            Ok(records)
+        })
+    }
+
+    fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
+        self.passed.take().map(|offset| (Json::Null, offset)).into_iter().collect()
+    }
+
+    fn written_out(&self, _partition: Json, offset: Json) -> (Json, Json) {
+        (self.partition.clone(), position::written_out(self.lists.written_out(offset)))
+    }
+
+    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _place: Option<&RecordPlace>) {
+        self.lists.acknowledged(offset);
+    }
+}

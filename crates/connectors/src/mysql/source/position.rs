@@ -1,0 +1,183 @@
+//! Places in the binary log, as Debezium's offsets. Pure.
+
+use std::fmt::Write as _;
+
+use ottla_connect_api::json::Json;
+
+use crate::mysql::binlog::GtidSet;
+
+/// Member of a short offset that has the others as text.
+const SHORT: &str = "";
+
+/// The beginning of a transaction, and how much of it was read: a reader that began inside would lack its table maps.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    pub file: String,
+    pub pos: u64,
+    /// Transactions before this one; `None` where they are not counted.
+    pub gtids: Option<GtidSet>,
+    /// Events to pass over, from `BEGIN` on.
+    pub event: u64,
+    /// Rows to pass over in the next event.
+    pub row: u64,
+    pub seconds: i64,
+    /// Zero in a copy.
+    pub server_id: u32,
+    /// The copy of all tables has not ended.
+    pub is_copying: bool,
+}
+
+impl Position {
+    /// Reads an offset; `None` if it is none of this source.
+    pub fn from_json(offset: &Json) -> Option<Position> {
+        let number = |name: &str| match offset.get(name) {
+            None | Some(Json::Null) => Some(0),
+            Some(Json::String(digits)) => digits.parse::<u64>().ok(),
+            Some(number) => u64::try_from(number.as_i64()?).ok(),
+        };
+        let gtids = offset.get("gtids").and_then(Json::as_str).filter(|text| !text.is_empty());
+        let is_set = |name: &str| match offset.get(name) {
+            Some(Json::Boolean(flag)) => *flag,
+            Some(Json::String(kind)) => !["false", "BLOCKING", "INCREMENTAL"].contains(&&**kind),
+            _ => false,
+        };
+        Some(Position {
+            file: offset.get("file")?.as_str()?.to_owned(),
+            pos: offset.get("pos").and(number("pos"))?,
+            gtids: gtids.map(GtidSet::parse).transpose().ok()?,
+            event: number("event")?,
+            row: number("row")?,
+            seconds: i64::try_from(number("ts_sec")?).ok()?,
+            server_id: u32::try_from(number("server_id")?).ok()?,
+            is_copying: is_set("snapshot") && !is_set("snapshot_completed"),
+        })
+    }
+
+    /// The offset.
+    pub fn to_json(&self) -> Json {
+        written_out(self.short())
+    }
+
+    /// The offset in a form that costs a record little: see [`written_out`].
+    pub fn short(&self) -> Json {
+        short(&self.head(), self.event, self.row)
+    }
+
+    /// Text of the members that all offsets of a transaction share.
+    pub fn head(&self) -> String {
+        let (seconds, file, pos) = (self.seconds, Json::from(self.file.as_str()), self.pos);
+        let mut head = format!(r#"{{"ts_sec":{seconds},"file":{file},"pos":{pos}"#);
+        // Writing to a text does not fail.
+        if let Some(gtids) = self.known_gtids() {
+            let _ = write!(head, r#","gtids":"{gtids}""#);
+        }
+        if self.server_id != 0 {
+            let _ = write!(head, r#","server_id":{}"#, self.server_id);
+        }
+        if self.is_copying {
+            head.push_str(r#","snapshot":"INITIAL""#);
+        }
+        head
+    }
+
+    /// Transactions before this place, if a reader can begin behind them.
+    pub fn known_gtids(&self) -> Option<&GtidSet> {
+        self.gtids.as_ref().filter(|gtids| !gtids.is_empty())
+    }
+
+    /// True if this file and position lie behind the own ones, in the same series of files.
+    pub fn is_before(&self, file: &str, pos: u64) -> bool {
+        let ((series, own), (other_series, other)) = (numbered(&self.file), numbered(file));
+        series == other_series && (own, self.pos) < (other, pos)
+    }
+
+    /// True if a reader that begins here will not meet the change that the history has at `recorded`.
+    ///
+    /// A change in the log is recorded with the position behind it and the transactions before it.
+    pub fn has_passed(&self, recorded: &Position) -> bool {
+        match (self.known_gtids(), recorded.known_gtids()) {
+            (Some(own), Some(before)) => {
+                own.contains_all(before) && (recorded.is_copying || !before.contains_all(own))
+            }
+            (Some(_), None) => true,
+            (None, _) => !self.is_before(&recorded.file, recorded.pos),
+        }
+    }
+}
+
+/// Series and number of a file.
+fn numbered(file: &str) -> (&str, u64) {
+    let (series, number) = file.rsplit_once('.').unwrap_or((file, ""));
+    (series, number.parse().unwrap_or(0))
+}
+
+/// Short offset behind so many events and rows of the transaction with this [head](Position::head).
+pub fn short(head: &str, event: u64, row: u64) -> Json {
+    let mut text = String::with_capacity(head.len() + 32);
+    text.push_str(head);
+    for (name, count) in [(r#","event":"#, event), (r#","row":"#, row)] {
+        if count > 0 {
+            text.push_str(name);
+            // Writing to a text does not fail.
+            let _ = write!(text, "{count}");
+        }
+    }
+    text.push('}');
+    Json::Object(vec![(SHORT.to_owned(), Json::String(text))])
+}
+
+/// An offset as it is committed. Members that were added to a short one stay.
+pub fn written_out(offset: Json) -> Json {
+    let Json::Object(members) = offset else { return offset };
+    let expanded = |(name, value): (String, Json)| match value {
+        Json::String(text) if name == SHORT => {
+            Json::parse(text.as_bytes()).map(|all| all.members().to_vec()).unwrap_or_default()
+        }
+        value => vec![(name, value)],
+    };
+    Json::Object(members.into_iter().flat_map(expanded).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn position(members: &str) -> Option<Position> {
+        Position::from_json(&Json::parse(format!("{{{members}}}").as_bytes()).expect("JSON"))
+    }
+
+    #[test]
+    fn offsets_are_read_and_written_as_those_of_debezium() {
+        let members = r#""ts_sec":7,"file":"b.000002","pos":90,"gtids":"0-1-5","server_id":1,"event":4,"row":2"#;
+        let read = position(members).expect("an offset");
+        assert_eq!(read.to_json().to_string(), format!("{{{members}}}"));
+        for (mark, is_copying) in [(r#""INITIAL""#, true), ("true", true), ("false", false)] {
+            let read = position(&format!(r#""file":"b","pos":4,"snapshot":{mark}"#));
+            assert_eq!(read.map(|read| read.is_copying), Some(is_copying));
+        }
+        for broken in [r#""file":"b""#, r#""pos":4"#, r#""file":"b","pos":4,"gtids":"x""#] {
+            assert_eq!(position(broken), None, "{broken}");
+        }
+    }
+
+    #[test]
+    fn history_counts_up_to_the_changes_that_are_read_again() {
+        for (offset, recorded, has_passed) in [
+            (r#""b.9","pos":50"#, r#""b.9","pos":50"#, true),
+            (r#""b.9","pos":50"#, r#""b.10","pos":4"#, false),
+            (r#""b.9","pos":50"#, r#""old.10","pos":4"#, true),
+            // Debezium's offset behind a change lacks that change's own transaction.
+            (r#""b.9","pos":50,"gtids":"0-1-5""#, r#""b.9","pos":50,"gtids":"0-1-5""#, false),
+            (r#""b.1","pos":4,"gtids":"0-2-6""#, r#""b.9","pos":50,"gtids":"0-1-5""#, true),
+            (
+                r#""b.9","pos":4,"gtids":"0-1-5""#,
+                r#""b.9","pos":4,"gtids":"0-1-5","snapshot":true"#,
+                true,
+            ),
+            (r#""b.9","pos":4,"gtids":"0-1-5""#, r#""b.9","pos":4,"gtids":"0-1-5,1-1-1""#, false),
+        ] {
+            let read = |text: &str| position(&format!(r#""file":{text}"#)).expect("an offset");
+            assert_eq!(read(offset).has_passed(&read(recorded)), has_passed, "{offset} {recorded}");
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! First copy of all tables, at one moment: the changes that follow begin exactly there.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::Value;
+
+use super::catalog::{SchemaChange, in_sql};
+use super::config::{Locking, SnapshotMode};
+use super::ddl::Statement;
+use super::definition::TableName;
+use super::events::{Source, Table};
+use super::position::{self, Position};
+use super::reader::Reader;
+use super::server;
+use crate::cdc::attempts::now_ns;
+use crate::cdc::envelope::{Operation, copy_marker};
+use crate::mysql::client::{Connection, MySqlError, failed, quoted_name};
+
+/// Codes of a right that the user lacks.
+const DENIED: [u16; 4] = [1044, 1045, 1142, 1227];
+
+/// A row on its way: the marker of an event depends on the next one.
+struct Waiting {
+    table: Arc<Table>,
+    row: Vec<Value>,
+    /// In its table, and of all rows.
+    is_first: (bool, bool),
+}
+
+impl Reader {
+    /// Reads the definitions of all tables and, unless the mode says otherwise, their rows.
+    pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
+        let unbegun = || failed("cannot begin a consistent copy");
+        // A transaction would end the locks of its own connection.
+        let mut locks = self.lock(queries).await?;
+        let mut position = server::begin_copy(queries, &self.facts).await.map_err(unbegun())?;
+        let (tables, statements) = self.definitions(queries).await?;
+        if let Some(locks) = locks.take_if(|_| self.config.locking == Locking::Minimal) {
+            locks.close().await;
+        }
+        if self.facts.is_mariadb {
+            position.gtids = server::gtids_at(queries, &position).await.map_err(unbegun())?;
+        }
+        if self.config.snapshot_mode != SnapshotMode::InitialOnly {
+            self.catch_up(&position).await?;
+            self.forget_definitions();
+        }
+        let Position { file, pos, .. } = &position;
+        tracing::info!(connector = self.config.cdc.name, file, pos, "copy of all tables begins");
+        let changes = self.follow(statements);
+        self.record(&changes, &position).await?;
+        self.position = position.clone();
+        let source = source(&position);
+        for change in &changes {
+            self.announce(change, &source);
+            if self.is_full() {
+                self.hand_over().await;
+            }
+        }
+        if self.config.snapshot_mode != SnapshotMode::NoData {
+            self.copy(queries, &tables, &position).await?;
+        }
+        self.position.is_copying = false;
+        drop(locks);
+        self.hand_over_all().await;
+        tracing::info!(connector = self.config.cdc.name, "copy of all tables is complete");
+        queries.execute("COMMIT").await.map(drop).map_err(failed("cannot end the copy"))
+    }
+
+    /// Takes today's definitions for those at the offset, whose history is lost.
+    pub(super) async fn recover(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
+        let (_, statements) = self.definitions(queries).await?;
+        let changes = self.follow(statements);
+        self.record_recovered(&changes).await?;
+        tracing::info!(
+            connector = self.config.cdc.name,
+            "schema history recovered from the server's tables"
+        );
+        Ok(())
+    }
+
+    /// Writes definitions to the history that count from the present place on.
+    pub(super) async fn record_recovered(
+        &mut self,
+        changes: &[SchemaChange],
+    ) -> Result<(), ConnectError> {
+        let position = Position { is_copying: true, event: 0, row: 0, ..self.position.clone() };
+        self.record(changes, &position).await
+    }
+
+    /// A connection that keeps writers away from all tables or, where the server forbids that, from those that are read.
+    async fn lock(&self, queries: &mut Connection) -> Result<Option<Connection>, ConnectError> {
+        if self.config.locking == Locking::None {
+            return Ok(None);
+        }
+        let action = "cannot lock the tables, which snapshot.locking.mode=none does without";
+        let mut locks = self.connect().await?;
+        let patience = self.config.cdc.lock_patience.as_secs().max(1);
+        let sql = format!("SET SESSION lock_wait_timeout = {patience}");
+        locks.execute(&sql).await.map_err(failed(action))?;
+        match locks.execute("FLUSH TABLES WITH READ LOCK").await {
+            Err(error) if DENIED.contains(&error.code()) => {}
+            locked => return locked.map(|_| Some(locks)).map_err(failed(action)),
+        }
+        let tables = server::tables(queries).await.map_err(failed(action))?;
+        let tables = tables.iter().filter(|name| self.config.has_table(name));
+        let tables: Vec<String> = tables.map(|name| format!("{} READ", in_sql(name))).collect();
+        if !tables.is_empty() {
+            let sql = format!("LOCK TABLES {}", tables.join(", "));
+            locks.execute(&sql).await.map_err(failed(action))?;
+        }
+        Ok(Some(locks))
+    }
+
+    /// Tables that are read, and statements with their databases that make all definitions anew, as Debezium writes them.
+    async fn definitions(
+        &self,
+        queries: &mut Connection,
+    ) -> Result<(Vec<TableName>, Vec<(String, String)>), ConnectError> {
+        let unlisted = || failed("cannot list the tables");
+        let databases = server::databases(queries).await.map_err(unlisted())?;
+        let mut tables = server::tables(queries).await.map_err(unlisted())?;
+        let idle =
+            self.config.cdc.filter.idle(tables.iter().map(|name| (&*name.database, &*name.table)));
+        if !idle.is_empty() {
+            tracing::warn!(
+                connector = self.config.cdc.name,
+                "the server has no table for {}: nothing is copied by it, unless one is created",
+                idle.join(" and ")
+            );
+        }
+        tables.retain(|name| self.config.keeps_table(name));
+        let server::Facts { charset, collation, .. } = &self.facts;
+        let first = format!("SET character_set_server={charset}, collation_server={collation}");
+        let mut statements = vec![(String::new(), first)];
+        let removal = |name: &TableName| format!("DROP TABLE IF EXISTS {}", in_sql(name));
+        statements.extend(tables.iter().map(|name| (name.database.clone(), removal(name))));
+        for (database, [charset, collation]) in databases {
+            let name = quoted_name(&database);
+            let mut own = vec![
+                format!("DROP DATABASE IF EXISTS {name}"),
+                format!("CREATE DATABASE {name} CHARSET {charset} COLLATE {collation}"),
+                format!("USE {name}"),
+            ];
+            for table in tables.iter().filter(|table| table.database == database) {
+                match server::creation(queries, table).await {
+                    Ok(creation) => own.push(creation),
+                    Err(MySqlError::Server { .. }) if !self.config.has_table(table) => {}
+                    Err(error) => {
+                        return Err(error.into_connect(&format!("cannot read table {table}")));
+                    }
+                }
+            }
+            statements.extend(own.into_iter().map(|sql| (database.clone(), sql)));
+        }
+        tables.retain(|name| self.config.has_table(name));
+        self.config.cdc.check_count(tables.len())?;
+        Ok((tables, statements))
+    }
+
+    /// Applies statements of this reader's own making.
+    pub(super) fn follow(&mut self, statements: Vec<(String, String)>) -> Vec<SchemaChange> {
+        let dialect = self.dialect();
+        let changes =
+            |(database, sql): (String, String)| match Statement::parse(&sql, &database, dialect) {
+                Statement::Other => vec![SchemaChange::of_database(&database, &sql)],
+                statement => self.catalog.apply(statement, &sql),
+            };
+        statements.into_iter().flat_map(changes).collect()
+    }
+
+    async fn copy(
+        &mut self,
+        queries: &mut Connection,
+        tables: &[TableName],
+        position: &Position,
+    ) -> Result<(), ConnectError> {
+        let (head, source) = (position.head(), source(position));
+        let mut waiting: Option<Waiting> = None;
+        for name in tables {
+            let Some(table) = self.select(queries, name).await? else { continue };
+            let mut is_first = true;
+            let unread =
+                |error: MySqlError| error.into_connect(&format!("cannot read table {name}"));
+            while let Some(texts) = queries.next_row().await.map_err(unread)? {
+                let texts = texts.inspect(|text| self.batch_bytes += text.map_or(0, <[u8]>::len));
+                let (table, row) = (Arc::clone(&table), table.of_texts(texts)?);
+                let next = Waiting { table, row, is_first: (is_first, waiting.is_none()) };
+                if let Some(ready) = waiting.replace(next) {
+                    self.add_copied(ready, (is_first, false), (&head, source));
+                }
+                is_first = false;
+                if self.is_full() {
+                    self.hand_over().await;
+                }
+            }
+        }
+        if let Some(last) = waiting {
+            self.add_copied(last, (true, true), (&head, source));
+        }
+        Ok(())
+    }
+
+    /// Asks for the rows of a table; `None` for one that the copy leaves out.
+    async fn select(
+        &self,
+        queries: &mut Connection,
+        name: &TableName,
+    ) -> Result<Option<Arc<Table>>, ConnectError> {
+        let (cdc, full) = (&self.config.cdc, name.to_string());
+        if !cdc.first_copy.is_empty() && !cdc.first_copy.has(&full) {
+            return Ok(None);
+        }
+        let action = format!("cannot read table {name}");
+        let unknown = || {
+            ConnectError::connect(format!(
+                "{action}: its definition is not understood, as the log says"
+            ))
+        };
+        let definition = self.catalog.table(name).ok_or_else(unknown)?;
+        let folded = self.catalog.folded(name);
+        let table = Table::new((&self.config, &self.sources), &folded, definition, None)?;
+        let own = cdc.selects.get(&full);
+        let rows = own.map_or_else(|| in_sql(name), |select| format!("({select}\n) AS selected"));
+        let mut expressions = table.expressions();
+        expressions.extend(expressions.is_empty().then(|| "1".to_owned()));
+        match queries.select(&format!("SELECT {} FROM {rows}", expressions.join(", "))).await {
+            Ok(_) => Ok(Some(Arc::new(table))),
+            // A column or table that the user's statement lacks will not come.
+            Err(error) if own.is_some() && error.state().starts_with("42") => {
+                Err(ConnectError::config(format!("{action} by its own SELECT: {error}")))
+            }
+            Err(error) => Err(error.into_connect(&action)),
+        }
+    }
+
+    fn add_copied(&mut self, waiting: Waiting, is_last: (bool, bool), place: (&str, Source<'_>)) {
+        let (Waiting { table, row, is_first }, (head, source)) = (waiting, place);
+        let source = Source { snapshot: copy_marker(is_first, is_last), ..source };
+        let source = self.sources.of_table(&source, &table);
+        let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());
+        self.add(event, position::short(head, 0, 0));
+    }
+}
+
+/// Origin of what a copy has read.
+fn source(position: &Position) -> Source<'_> {
+    Source {
+        time_us: position.seconds * 1_000_000,
+        snapshot: "true",
+        server_id: 0,
+        gtid: None,
+        file: &position.file,
+        pos: position.pos,
+        row: 0,
+        thread: None,
+        query: None,
+    }
+}

@@ -1,0 +1,185 @@
+//! Indices, data streams and their mappings, made when they are missing.
+//!
+//! The first schema that comes gives the mapping. Fields of later ones are left to the server, as in the originals: it knows
+//! whether its owner wants new fields.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::Schema;
+use ottla_connect_api::json::Json;
+use ottla_http_client::{Method, Response, StatusCode, escaped};
+
+use super::answer::error_in;
+use super::cluster::Cluster;
+use super::config::SinkConfig;
+use super::document::{Documents, TIMESTAMP};
+use super::keys::Vendor;
+use super::mapping::properties;
+use crate::outbound::Failure;
+
+/// Targets that are remembered. A router by time makes new ones without end.
+const KNOWN_TARGETS_MAX: usize = 1000;
+/// Priority of the templates that Aiven's sink makes.
+const TEMPLATE_PRIORITY: i64 = 200;
+
+/// Targets that are known to exist.
+#[derive(Debug, Default)]
+pub struct Indices {
+    /// By name: true if its mapping was looked after, too.
+    known: BTreeMap<String, bool>,
+}
+
+impl Indices {
+    /// Makes a target ready for documents with this schema.
+    ///
+    /// # Errors
+    /// The server is away or refuses, or a target that must exist does not.
+    pub async fn prepare(
+        &mut self,
+        cluster: &mut Cluster,
+        config: &SinkConfig,
+        name: &str,
+        schema: Option<&Schema>,
+    ) -> Result<(), Failure> {
+        if self.known.get(name).is_some_and(|is_mapped| *is_mapped || schema.is_none()) {
+            return Ok(());
+        }
+        let path = format!("/{}/_mapping", escaped(name));
+        let mut found = cluster.ask(Method::GET, &path, String::new()).await?;
+        let mut is_new = false;
+        if found.status() == StatusCode::NOT_FOUND && config.targets.are_created() {
+            is_new = create(cluster, config, name).await?;
+            // A template may have given it fields.
+            found = cluster.ask(Method::GET, &path, String::new()).await?;
+        }
+        if found.status() == StatusCode::NOT_FOUND {
+            // A server that is starting knows no index yet.
+            let message = format!("the server has no index, data stream or alias '{name}'");
+            return Err(ConnectError::retriable(message).into());
+        }
+        if !found.status().is_success() {
+            return Err(cluster.failure(&found));
+        }
+        let adds_fields = config.targets.is_stream || (is_new && config.vendor == Vendor::Aiven);
+        if let Some(schema) = schema.filter(|_| adds_fields || !has_mapping(&found)) {
+            put_mapping(cluster, config, &path, schema).await?;
+        }
+        if self.known.len() >= KNOWN_TARGETS_MAX {
+            self.known.clear();
+        }
+        self.known.insert(name.to_owned(), schema.is_some());
+        Ok(())
+    }
+
+    /// Has a target looked at again, as it may be gone.
+    pub fn forget(&mut self, name: &str) {
+        self.known.remove(name);
+    }
+}
+
+/// JSON of an answer; null if it has none.
+pub fn json_of(answer: &Response<Bytes>) -> Json {
+    Json::parse(answer.body()).unwrap_or(Json::Null)
+}
+
+/// True if one of the indices in an answer has a mapping.
+fn has_mapping(answer: &Response<Bytes>) -> bool {
+    let indices = json_of(answer);
+    let mut mappings = indices.members().iter().filter_map(|(_, index)| index.get("mappings"));
+    mappings.any(|mapping| !mapping.members().is_empty())
+}
+
+/// Makes an index or a data stream. False if it is there already.
+async fn create(cluster: &mut Cluster, config: &SinkConfig, name: &str) -> Result<bool, Failure> {
+    if config.targets.is_stream && config.vendor == Vendor::Aiven {
+        create_template(cluster, config, name).await?;
+    }
+    let kind = if config.targets.is_stream { "/_data_stream" } else { "" };
+    let path = format!("{kind}/{}", escaped(name));
+    let answer = cluster.ask(Method::PUT, &path, String::new()).await?;
+    if answer.status().is_success() {
+        tracing::info!(connector = config.connector, name, "index or data stream created");
+        return Ok(true);
+    }
+    match error_in(&json_of(&answer)) {
+        // Another task was faster.
+        Some(("resource_already_exists_exception", _)) => Ok(false),
+        _ => Err(refusal(cluster, &answer)),
+    }
+}
+
+async fn create_template(
+    cluster: &mut Cluster,
+    config: &SinkConfig,
+    stream: &str,
+) -> Result<(), Failure> {
+    let given = config.settings.text("data.streams.existing.index.template.name");
+    let given = given.filter(|name| !name.is_empty());
+    let name =
+        given.map_or_else(|| format!("{stream}-connector-data-stream-template"), str::to_owned);
+    let path = format!("/_index_template/{}", escaped(&name));
+    let mut answer = cluster.ask(Method::GET, &path, String::new()).await?;
+    if answer.status() == StatusCode::NOT_FOUND {
+        let field = Json::object([("name", timestamp_field(config).into())]);
+        let template = Json::object([
+            ("index_patterns", Json::Array(vec![stream.into()])),
+            ("priority", TEMPLATE_PRIORITY.into()),
+            ("data_stream", Json::object([("timestamp_field", field)])),
+        ]);
+        // A server that is starting denies a template that it has, which must not be replaced.
+        let path = format!("{path}?create=true");
+        answer = cluster.ask(Method::PUT, &path, template.to_string()).await?;
+    }
+    match error_in(&json_of(&answer)) {
+        _ if answer.status().is_success() => Ok(()),
+        Some((_, reason)) if reason.ends_with("already exists") => Ok(()),
+        _ => Err(refusal(cluster, &answer)),
+    }
+}
+
+async fn put_mapping(
+    cluster: &mut Cluster,
+    config: &SinkConfig,
+    path: &str,
+    schema: &Schema,
+) -> Result<(), Failure> {
+    let mut fields = properties(&Documents::new(config), schema);
+    // The time of a data stream is a date, whatever type the schema gives it.
+    fields.retain(|(name, _)| !config.targets.is_stream || name != timestamp_field(config));
+    if fields.is_empty() {
+        return Ok(());
+    }
+    let mapping = Json::object([("properties", Json::Object(fields))]).to_string();
+    let answer = cluster.ask(Method::PUT, path, mapping).await?;
+    match error_in(&json_of(&answer)) {
+        _ if answer.status().is_success() => Ok(()),
+        // The schema may be that of one bad record, so its documents are judged one by one.
+        Some((_, reason)) if answer.status() == StatusCode::BAD_REQUEST => {
+            tracing::warn!(
+                connector = config.connector,
+                path,
+                reason,
+                "mapping of a schema refused: the server's own is used"
+            );
+            Ok(())
+        }
+        _ => Err(refusal(cluster, &answer)),
+    }
+}
+
+fn timestamp_field(config: &SinkConfig) -> &str {
+    // Confluent's key of this name is a list of other fields.
+    config.settings.text("data.stream.timestamp.field").unwrap_or(TIMESTAMP)
+}
+
+/// Failure for an answer that is no success. It passes if the cluster is read-only for now.
+pub fn refusal(cluster: &Cluster, answer: &Response<Bytes>) -> Failure {
+    match error_in(&json_of(answer)) {
+        Some(("cluster_block_exception" | "index_create_block_exception", reason)) => {
+            ConnectError::retriable(reason).into()
+        }
+        _ => cluster.failure(answer),
+    }
+}

@@ -1,0 +1,128 @@
+//! Pauses between attempts, and their end.
+//!
+//! The worker repeats a call that fails with a retriable error, and keeps the task in its group meanwhile. So a task has no
+//! loop of its own:
+//!
+//! ```text
+//! self.backoff.ready().await?;
+//! self.write(records).await.map_err(|failure| self.backoff.failed(failure))?;
+//! self.backoff.succeeded();
+//! ```
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use tokio::time::{Instant, sleep_until};
+
+use super::Failure;
+
+/// Length at which pauses stop doubling, unless the first one is longer.
+const DOUBLED_MAX: Duration = Duration::from_secs(30);
+/// Longest pause, whatever a server or a setting asks for.
+const PAUSE_MAX: Duration = Duration::from_secs(3600);
+/// Largest part of a pause that is added at random, so that tasks do not return all at once.
+const JITTER_MAX: f64 = 0.2;
+/// Longest wait within a call of a sink, which can't be stopped meanwhile.
+const BLOCKING_MAX: Duration = Duration::from_secs(2);
+
+/// Failures of a task since its last success, and the time of its next attempt.
+#[derive(Debug)]
+pub struct Backoff {
+    first_pause: Duration,
+    retries_max: Option<u64>,
+    failures: u64,
+    /// End of the pause, and the failure before it.
+    paused: Option<(Instant, ConnectError)>,
+}
+
+impl Backoff {
+    /// Pauses that double from `first_pause` on, for `retries_max` attempts after the first; `None` is without end.
+    pub fn new(first_pause: Duration, retries_max: Option<u64>) -> Backoff {
+        Backoff { first_pause, retries_max, failures: 0, paused: None }
+    }
+
+    /// Waits for the end of the pause, for a source. May be dropped while it waits.
+    pub async fn wait(&mut self) {
+        if let Some((end, _)) = &self.paused {
+            sleep_until(*end).await;
+        }
+        self.paused = None;
+    }
+
+    /// Waits for the end of the pause if it is near, for a sink.
+    ///
+    /// # Errors
+    /// The pause lasts: the last failure again, which is retriable and counts as no attempt.
+    pub async fn ready(&mut self) -> Result<(), ConnectError> {
+        if let Some((end, error)) = &self.paused
+            && *end > Instant::now() + BLOCKING_MAX
+        {
+            return Err(error.clone());
+        }
+        self.wait().await;
+        Ok(())
+    }
+
+    /// Counts a failure and begins a pause. Returns the error for the worker, which is retriable if the failure may pass
+    /// and attempts are left.
+    pub fn failed(&mut self, failure: impl Into<Failure>) -> ConnectError {
+        let Failure { error, retry_after } = failure.into();
+        if !error.is_retriable() {
+            return error;
+        }
+        self.failures += 1;
+        if self.retries_max.is_some_and(|max| self.failures > max) {
+            let attempts = std::mem::take(&mut self.failures);
+            let message = format!("attempt {attempts} was the last one: {}", error.message);
+            return ConnectError { cause: error.cause, ..ConnectError::connect(message) };
+        }
+        let random = RandomState::new().hash_one(self.failures) as f64 / u64::MAX as f64;
+        self.paused = Some((Instant::now() + self.pause(retry_after, random), error.clone()));
+        error
+    }
+
+    /// Forgets the failures.
+    pub fn succeeded(&mut self) {
+        (self.failures, self.paused) = (0, None);
+    }
+
+    /// Pause after the last failure. `random` is from 0 to 1.
+    fn pause(&self, retry_after: Option<Duration>, random: f64) -> Duration {
+        let doubled = self.first_pause.saturating_mul(1 << self.failures.saturating_sub(1).min(20));
+        let own = doubled.min(DOUBLED_MAX).max(self.first_pause);
+        own.max(retry_after.unwrap_or_default()).min(PAUSE_MAX).mul_f64(1.0 + JITTER_MAX * random)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_double_up_to_a_bound_and_follow_the_server() {
+        let seconds = |failures, asked: Option<u64>, random| {
+            let backoff = Backoff { failures, ..Backoff::new(Duration::from_secs(10), None) };
+            backoff.pause(asked.map(Duration::from_secs), random).as_secs_f64().round() as u64
+        };
+        assert_eq!([1, 2, 3, 1000].map(|failures| seconds(failures, None, 0.0)), [10, 20, 30, 30]);
+        assert_eq!([1, 99, u64::MAX].map(|asked| seconds(1, Some(asked), 0.0)), [10, 99, 3600]);
+        assert_eq!(seconds(1, None, 1.0), 12);
+    }
+
+    #[tokio::test]
+    async fn attempts_end_and_calls_within_a_pause_are_none() {
+        let mut backoff = Backoff::new(Duration::from_secs(600), Some(1));
+        let away = || ConnectError::retriable("away");
+        for _ in 0..2 {
+            assert_eq!(backoff.ready().await, Ok(()));
+            assert_eq!(backoff.failed(away()), away());
+            assert_eq!(backoff.ready().await, Err(away()));
+            backoff.succeeded();
+        }
+        assert_eq!(backoff.failed(ConnectError::data("bad")), ConnectError::data("bad"));
+        assert!(backoff.failed(away()).is_retriable());
+        let last = backoff.failed(away());
+        assert_eq!(last, ConnectError::connect("attempt 2 was the last one: away"));
+    }
+}

@@ -1,0 +1,85 @@
+//! Connections over TCP, with or without TLS, for clients of protocols other than HTTP.
+
+use std::time::Duration;
+use std::{fmt, io};
+
+use ottla_connect_api::ConnectError;
+use ottla_tls::{ClientTls, TlsFailure};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// Bytes to and from a server.
+pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
+
+/// Host and port of a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    /// A name, or an IP address without brackets.
+    pub host: String,
+    pub port: u16,
+}
+
+impl Address {
+    /// Reads `HOST`, `HOST:PORT` or `[IPV6]:PORT`.
+    pub fn parse(text: &str, usual_port: u16) -> Option<Address> {
+        let (host, port) = match text.strip_prefix('[') {
+            Some(bracketed) => bracketed.split_once(']')?,
+            None => text.split_at(text.find(':').unwrap_or(text.len())),
+        };
+        let port =
+            if port.is_empty() { usual_port } else { port.strip_prefix(':')?.parse().ok()? };
+        let is_of_host = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte);
+        let is_valid = !host.is_empty() && host.bytes().all(is_of_host) && port != 0;
+        is_valid.then(|| Address { host: host.to_owned(), port })
+    }
+
+    /// Opens a connection. The caller sets the time limit.
+    ///
+    /// # Errors
+    /// The server does not answer, or TLS refuses the connection.
+    pub async fn connect(&self, tls: Option<&ClientTls>) -> io::Result<Box<dyn Socket>> {
+        let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
+        stream.set_nodelay(true)?;
+        match tls {
+            Some(tls) => Ok(Box::new(tls.connect(&self.host, stream).await?)),
+            None => Ok(Box::new(stream)),
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.host.contains(':') {
+            true => write!(out, "[{}]:{}", self.host, self.port),
+            false => write!(out, "{}:{}", self.host, self.port),
+        }
+    }
+}
+
+/// The failure of a connection to `server`. It is retriable unless TLS has refused the connection.
+pub fn connection_failure(server: &str, error: &io::Error) -> ConnectError {
+    match TlsFailure::of(error) {
+        Some(failure) => ConnectError::connect(format!("TLS with {server} failed: {failure}")),
+        None if error.kind() == io::ErrorKind::UnexpectedEof => {
+            ConnectError::retriable(format!("{server} has closed the connection"))
+        }
+        None => ConnectError::retriable(format!("connection to {server} failed: {error}")),
+    }
+}
+
+/// Waits for a step on a connection to `server`.
+///
+/// # Errors
+/// As [`connection_failure`], also when `patience` is over.
+pub async fn within<T>(
+    server: &str,
+    patience: Duration,
+    step: impl Future<Output = io::Result<T>>,
+) -> Result<T, ConnectError> {
+    let outcome =
+        timeout(patience, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+    outcome.map_err(|error| connection_failure(server, &error))
+}

@@ -1,0 +1,52 @@
+//! A connection of the JDBC connectors to PostgreSQL, and its failures.
+
+use ottla_connect_api::ConnectError;
+
+use crate::jdbc::{DatabaseError, Dialect};
+use crate::postgres::connection::{Connection, Purpose};
+use crate::postgres::error::{PgError, failed};
+use crate::postgres::settings::Server;
+use crate::postgres::source::types::PgTypes;
+
+/// A connection to PostgreSQL.
+pub struct Postgres {
+    pub(super) connection: Connection,
+    /// Empty until the source needs them.
+    pub(super) types: PgTypes,
+}
+
+impl Dialect for Postgres {
+    type Server = Server;
+    type Error = PgError;
+    const QUOTE: char = '"';
+
+    async fn open(server: &Server) -> Result<Postgres, ConnectError> {
+        let place = format!("cannot connect to database {} on {}", server.database, server.host);
+        let connection =
+            Connection::open(server, Purpose::Queries).await.map_err(failed(&place))?;
+        Ok(Postgres { connection, types: PgTypes::new() })
+    }
+
+    async fn run(&mut self, sql: &str) -> Result<(), PgError> {
+        self.connection.query(sql).await.map(drop)
+    }
+
+    async fn close(self) {
+        self.connection.close().await;
+    }
+}
+
+impl DatabaseError for PgError {
+    fn is_of_row(&self) -> bool {
+        // Values that do not fit, constraints, checks of views, and what triggers raise.
+        ["22", "23", "44", "P0"].iter().any(|class| self.code().starts_with(class))
+    }
+
+    fn is_made_already(&self) -> bool {
+        ["42P07", "42701", "42710", "23505"].contains(&self.code())
+    }
+
+    fn of_task(self, action: &str) -> ConnectError {
+        self.into_connect(action)
+    }
+}

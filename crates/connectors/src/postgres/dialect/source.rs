@@ -1,0 +1,168 @@
+//! PostgreSQL for the source: its tables, and columns with Kafka Connect's types.
+
+use std::sync::Arc;
+
+use ottla_connect_api::data::{Schema, Value};
+
+use super::Postgres;
+use crate::jdbc::TableName;
+use crate::jdbc::source::{Numbers, Origin, Row, SourceColumn, SourceDialect, TableType};
+use crate::postgres::error::PgError;
+use crate::postgres::source::catalog;
+use crate::postgres::source::types::{
+    BinaryMode, DecimalMode, Kind, Modes, PgTypes, TimeMode, numeric,
+};
+
+/// Ids of `timestamp` and `timestamptz`, which have the same form here.
+const TIMESTAMP: u32 = 1114;
+const TIMESTAMPTZ: u32 = 1184;
+
+impl SourceDialect for Postgres {
+    type Form = Kind;
+
+    fn time_ago(ms: i64) -> String {
+        format!("(now() - interval '{ms} ms')")
+    }
+
+    fn value(column: &SourceColumn<Kind>, sent: &[u8]) -> Result<Value, String> {
+        let text = String::from_utf8_lossy(sent);
+        match column.form.is_beyond_decimals(&text) {
+            true => Err(format!("{text} has no decimal form")),
+            false => column.form.read(&text),
+        }
+    }
+
+    async fn tables(&mut self, types: &[TableType]) -> Result<Vec<TableName>, PgError> {
+        let letter = |kind: &TableType| match kind {
+            TableType::Table => 'r',
+            TableType::Partitioned => 'p',
+            TableType::View => 'v',
+            TableType::MaterializedView => 'm',
+            TableType::Foreign => 'f',
+        };
+        let letters: Vec<char> = types.iter().map(letter).collect();
+        let listed = catalog::relations(&mut self.connection, &letters).await?.into_iter();
+        Ok(listed.map(|table| TableName { schema: Some(table.schema), name: table.name }).collect())
+    }
+
+    async fn columns(
+        &mut self,
+        origin: &Origin,
+        numbers: Numbers,
+    ) -> Result<Vec<SourceColumn<Kind>>, PgError> {
+        if self.types.is_empty() {
+            self.types = catalog::types(&mut self.connection).await?;
+        }
+        let all = match origin {
+            Origin::Query(query) => catalog::columns_of(&mut self.connection, query).await?,
+            Origin::Table(TableName { schema, name }) => {
+                let schema = schema.as_deref().unwrap_or_default();
+                catalog::table(&mut self.connection, schema, name).await?.columns
+            }
+        };
+        let known = all.into_iter().filter_map(|column| {
+            let kind = kind_of(&self.types, column.type_id, column.modifier, numbers)?;
+            let schema = Arc::new(Schema { optional: !column.is_required, ..plain(&kind.schema) });
+            let form = kind.within(Arc::clone(&schema));
+            Some(SourceColumn {
+                selected: catalog::identifier(&column.name),
+                name: column.name,
+                schema,
+                form,
+            })
+        });
+        Ok(known.collect())
+    }
+
+    async fn select(&mut self, sql: &str) -> Result<(), PgError> {
+        let declare = format!("BEGIN READ ONLY; DECLARE rows NO SCROLL CURSOR FOR {sql}");
+        self.connection.query(&declare).await.map(drop)
+    }
+
+    async fn fetch(&mut self, rows_max: usize) -> Result<Vec<Row>, PgError> {
+        let rows = self.connection.query(&format!("FETCH {rows_max} FROM rows")).await?.into_iter();
+        Ok(rows
+            .map(|row| row.into_iter().map(|text| text.map(String::into_bytes)).collect())
+            .collect())
+    }
+}
+
+/// Digits of the longest whole number.
+const DIGITS_MAX: i32 = 18;
+
+/// Name of the type whose numbers stand for those of a numeric column.
+fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
+    let (precision, scale) = numeric(modifier)?;
+    let digits = precision - scale.min(0);
+    let fits = digits <= DIGITS_MAX;
+    let is_whole = match numbers {
+        Numbers::Decimals => return None,
+        Numbers::Whole => scale == 0,
+        Numbers::Fitting | Numbers::All => scale < 1,
+    };
+    match digits {
+        _ if is_whole && !fits => None,
+        // Debezium's types have none of one byte, and neither has PostgreSQL.
+        ..=4 if is_whole => Some("int2"),
+        ..=9 if is_whole => Some("int4"),
+        _ if is_whole => Some("int8"),
+        _ if numbers == Numbers::All || (numbers == Numbers::Fitting && fits) => Some("float8"),
+        _ => None,
+    }
+}
+
+/// Kind of a column, with Kafka Connect's types for dates and times.
+fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<Kind> {
+    let is_numeric = types.get(&id).is_some_and(|found| found.name == "numeric");
+    let is_open = is_numeric && numeric(modifier).is_none();
+    let number = is_numeric.then(|| number_type(modifier, numbers)).flatten();
+    let number = number.and_then(|name| types.iter().find(|(_, known)| known.name == name));
+    let (id, modifier) = number.map_or((id, modifier), |(id, _)| (*id, -1));
+    let modes = Modes {
+        // A number without a declared scale has none that fits all rows.
+        decimal: if is_open { DecimalMode::Double } else { DecimalMode::Precise },
+        time: TimeMode::Connect,
+        binary: BinaryMode::Bytes,
+        text_intervals: true,
+        with_unknown: false,
+        maps_hstore: false,
+        money_digits: 2,
+    };
+    Kind::new(types, if id == TIMESTAMPTZ { TIMESTAMP } else { id }, modifier, modes)
+}
+
+/// The schema without names that are Debezium's.
+fn plain(schema: &Schema) -> Schema {
+    let is_own = schema.name.as_deref().is_some_and(|name| name.starts_with("io.debezium."));
+    if !is_own {
+        return schema.clone();
+    }
+    Schema { name: None, version: None, parameters: Vec::new(), ..schema.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_have_types_that_fit_them() {
+        // numeric(precision,scale)
+        let kind = |precision: i32, scale: i32, numbers| {
+            number_type((precision << 16 | (scale & 0x7ff)) + 4, numbers).unwrap_or("decimal")
+        };
+        for (precision, scale, whole, fitting, all) in [
+            (4, 0, "int2", "int2", "int2"),
+            (9, 0, "int4", "int4", "int4"),
+            (18, 0, "int8", "int8", "int8"),
+            (19, 0, "decimal", "decimal", "decimal"),
+            (10, 2, "decimal", "float8", "float8"),
+            (30, 2, "decimal", "decimal", "float8"),
+            (5, -2, "decimal", "int4", "int4"),
+        ] {
+            let found = [Numbers::Whole, Numbers::Fitting, Numbers::All]
+                .map(|mode| kind(precision, scale, mode));
+            assert_eq!(found, [whole, fitting, all], "numeric({precision},{scale})");
+            assert_eq!(kind(precision, scale, Numbers::Decimals), "decimal");
+        }
+    }
+}

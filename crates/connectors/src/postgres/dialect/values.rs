@@ -1,0 +1,129 @@
+//! Types of new columns, and values as PostgreSQL reads them. Pure.
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::calendar::DAY_MS;
+use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
+
+use super::semantic;
+use crate::cdc::time;
+
+/// Type of a new column.
+pub fn type_of(schema: &Schema) -> Option<String> {
+    if let Some(name) = semantic::type_of(schema) {
+        return Some(name.to_owned());
+    }
+    let name = match schema.name.as_deref() {
+        Some(logical::DECIMAL) => "DECIMAL",
+        Some(logical::DATE) => "DATE",
+        Some(logical::TIME) => "TIME",
+        Some(logical::TIMESTAMP) => "TIMESTAMP",
+        _ => match schema.kind {
+            SchemaType::Int8 | SchemaType::Int16 => "SMALLINT",
+            SchemaType::Int32 => "INT",
+            SchemaType::Int64 => "BIGINT",
+            SchemaType::Float32 => "REAL",
+            SchemaType::Float64 => "DOUBLE PRECISION",
+            SchemaType::Boolean => "BOOLEAN",
+            SchemaType::String => "TEXT",
+            SchemaType::Bytes => "BYTEA",
+            SchemaType::Array => return Some(format!("{}[]", type_of(schema.element.as_ref()?)?)),
+            SchemaType::Map | SchemaType::Struct => return None,
+        },
+    };
+    Some(name.to_owned())
+}
+
+/// A value as a column of this type reads it; `None` is null.
+///
+/// # Errors
+/// The value has no place in a column.
+pub fn text(value: &Value, schema: &Schema, column: &str) -> Result<Option<String>, ConnectError> {
+    if let Some(text) = semantic::text(value, schema, column) {
+        return Ok(Some(text));
+    }
+    // Without the microseconds, which it does not have.
+    let in_ms = |text: String| text.strip_suffix("000").map(str::to_owned).unwrap_or(text);
+    let float = |number: f64, text: String| match number {
+        _ if number.is_nan() => "NaN".to_owned(),
+        _ if number.is_infinite() => if number > 0.0 { "Infinity" } else { "-Infinity" }.to_owned(),
+        _ => text,
+    };
+    Ok(Some(match value {
+        Value::Null => return Ok(None),
+        Value::Int8(number) => number.to_string(),
+        Value::Int16(number) => number.to_string(),
+        Value::Int32(number) => number.to_string(),
+        Value::Int64(number) => number.to_string(),
+        // Without an exponent, which columns of whole numbers do not take.
+        Value::Float32(number) => float(f64::from(*number), number.to_string()),
+        Value::Float64(number) => float(*number, number.to_string()),
+        Value::Boolean(flag) => flag.to_string(),
+        Value::String(text) => text.clone(),
+        Value::Bytes(bytes) if schema.is(logical::DECIMAL) => {
+            long_decimal::text(bytes, schema.scale().unwrap_or(0))
+        }
+        Value::Bytes(bytes) => {
+            let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+            format!("\\x{digits}")
+        }
+        Value::Decimal(decimal) => decimal.to_string(),
+        Value::Date(ms) if schema.is(logical::DATE) => time::date_text(ms.div_euclid(DAY_MS)),
+        Value::Date(ms) if schema.is(logical::TIME) => {
+            in_ms(time::clock_text(ms.saturating_mul(1000)))
+        }
+        Value::Date(ms) => in_ms(time::timestamp_text(ms.saturating_mul(1000))),
+        Value::Array(items) => {
+            let element = schema.element.as_deref();
+            let unknown = Schema::optional(SchemaType::String);
+            let item = |item: &Value| -> Result<String, ConnectError> {
+                Ok(match text(item, element.unwrap_or(&unknown), column.trim_end_matches("[]"))? {
+                    None => "NULL".to_owned(),
+                    Some(inner) if matches!(item, Value::Array(_)) => inner,
+                    Some(inner) => {
+                        format!("\"{}\"", inner.replace('\\', "\\\\").replace('"', "\\\""))
+                    }
+                })
+            };
+            let items = items.iter().map(item).collect::<Result<Vec<String>, ConnectError>>()?;
+            format!("{{{}}}", items.join(","))
+        }
+        Value::Map(_) | Value::Struct(_) => {
+            return Err(ConnectError::connect(format!(
+                "Unsupported source data type: {}",
+                schema.kind.name()
+            )));
+        }
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn values_are_what_postgresql_reads() {
+        let read =
+            |value: Value, schema: Schema| text(&value, &schema, "").expect("a column's value");
+        let some = |text: &str| Some(text.to_owned());
+        let plain = || Schema::new(SchemaType::String);
+        assert_eq!(read(Value::Float64(f64::NEG_INFINITY), plain()), some("-Infinity"));
+        assert_eq!(read(Value::Bytes(vec![1, 255].into()), plain()), some("\\x01ff"));
+        assert_eq!(read(Value::Date(0), Schema::logical(logical::DATE, 0)), some("1970-01-01"));
+        assert_eq!(
+            read(Value::Date(1_001), Schema::logical(logical::TIMESTAMP, 0)),
+            some("1970-01-01 00:00:01.001")
+        );
+        assert_eq!(
+            read(Value::Date(-735_160 * DAY_MS), Schema::logical(logical::DATE, 0)),
+            some("0044-03-15 BC")
+        );
+        let items = vec![Value::String("a\"b".to_owned()), Value::Null];
+        let list = Schema::array(Arc::new(Schema::optional(SchemaType::String)));
+        assert_eq!(type_of(&list).as_deref(), Some("TEXT[]"));
+        assert_eq!(read(Value::Array(items), list), some(r#"{"a\"b",NULL}"#));
+        assert!(text(&Value::Map(Vec::new()), &plain(), "").is_err());
+        assert_eq!(read(Value::Float64(2.0), plain()), some("2"));
+    }
+}

@@ -1,0 +1,292 @@
+//! Signals and incremental snapshots, as far as they are PostgreSQL's: the signalling table in the publication, the queries of
+//! a chunk, and its events.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use ottla_connect_api::{BoxFuture, ConnectError};
+
+use super::catalog::{self, identifier, literal};
+use super::config::{PublicationMode, SourceConfig};
+use super::events::{Source, Table, TableDefinition};
+use super::pgoutput::{Cell, Lsn};
+use super::preparation::TABLES;
+use super::publication::Listed;
+use super::reader::Reader;
+use super::types::PgTypes;
+use crate::cdc::attempts::now_ns;
+use crate::cdc::envelope::Operation;
+use crate::cdc::incremental::{self, Column, Key, Layout, Order, Row};
+use crate::cdc::signals::{self, Database, Failure, Texts};
+use crate::postgres::connection::Connection;
+use crate::postgres::error::{PgError, failed};
+
+/// Transactions of the stream that a chunk makes sure to see: the last ones.
+const TRANSACTIONS_MAX: usize = 1024;
+
+pub type Signals = signals::Signals<Cell, Arc<Table>>;
+
+impl incremental::Cell for Cell {
+    fn identity(&self) -> Option<Cow<'_, str>> {
+        match self {
+            Cell::Text(text) => Some(Cow::Borrowed(text)),
+            _ => None,
+        }
+    }
+
+    fn is_sent(&self) -> bool {
+        *self != Cell::Unchanged
+    }
+}
+
+/// State between two chunks.
+#[derive(Default)]
+pub struct Chunks {
+    /// A commit is in the log, and so in the stream, a moment before queries see it.
+    transactions: VecDeque<u32>,
+    /// Table of the last chunk.
+    table: Option<(TableDefinition, Arc<Table>)>,
+}
+
+impl Chunks {
+    /// Takes note of a transaction in the stream.
+    pub fn streamed(&mut self, transaction: u32) {
+        if self.transactions.len() == TRANSACTIONS_MAX {
+            self.transactions.pop_front();
+        }
+        self.transactions.push_back(transaction);
+    }
+
+    /// True if a snapshot, written as `XMIN:XMAX:RUNNING,RUNNING`, sees all of those transactions.
+    fn are_visible(&self, snapshot: &str) -> bool {
+        // The stream has the lower halves of their numbers, which wrap around.
+        let numbers = snapshot.split([':', ',']).filter_map(|number| number.parse::<u64>().ok());
+        let numbers: Vec<u32> = numbers.map(|number| number as u32).collect();
+        let [_, next, running @ ..] = numbers.as_slice() else { return true };
+        let is_visible = |id: &u32| (id.wrapping_sub(*next) as i32) < 0 && !running.contains(id);
+        self.transactions.iter().all(is_visible)
+    }
+}
+
+/// The connection for queries, with the parts of a reader that a chunk needs.
+pub struct Queries<'a> {
+    connection: &'a mut Connection,
+    config: &'a SourceConfig,
+    types: &'a mut PgTypes,
+    chunks: &'a mut Chunks,
+    is_by_root: bool,
+}
+
+impl Reader {
+    /// The signals, and the database as they need it.
+    pub(super) fn signals_with<'a>(
+        &'a mut self,
+        connection: &'a mut Connection,
+    ) -> (&'a mut Signals, Queries<'a>) {
+        let Reader { signals, config, types, chunks, is_by_root, .. } = self;
+        (signals, Queries { connection, config, types, chunks, is_by_root: *is_by_root })
+    }
+
+    /// Has the publication send the rows of the signalling table, or says that it does not.
+    pub(super) async fn publish_signals(
+        &self,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
+        let Some(table) = &self.config.cdc.signals.table else { return Ok(()) };
+        let (connector, name) = (self.config.cdc.name.as_str(), &self.config.publication);
+        let quoted = format!("{}.{}", identifier(&table.0), identifier(&table.1));
+        let unread = || failed("cannot look for signal.data.collection");
+        let found = format!("SELECT to_regclass({})", literal(&quoted));
+        if catalog::value(queries, &found).await.map_err(unread())?.is_empty() {
+            tracing::warn!(
+                connector,
+                "the table {quoted} of signal.data.collection does not exist"
+            );
+            return Ok(());
+        }
+        let publication = catalog::publication(queries, name).await.map_err(unread())?;
+        if publication.is_none_or(|sent| sent.has_all_tables || sent.tables.contains(table)) {
+            return Ok(());
+        }
+        let sql = format!("ALTER PUBLICATION {} ADD TABLE {quoted}", identifier(name));
+        if self.config.publication_mode == PublicationMode::Filtered {
+            match queries.query(&sql).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_transient() => return Err(unread()(error)),
+                Err(error) => tracing::warn!(connector, %error, "cannot change the publication"),
+            }
+        }
+        tracing::warn!(connector, hint = sql, "the publication sends no signals");
+        Ok(())
+    }
+
+    /// Adds the events of the rows whose window has closed.
+    pub(super) fn add_chunk(&mut self, received: Lsn) {
+        let position = self.position.clone().unwrap_or_default();
+        let source = Source {
+            server: self.config.cdc.name.clone(),
+            database: self.config.server.database.clone(),
+            commit_us: now_ns() / 1000,
+            transaction: position.transaction,
+            lsn: received,
+            last_commit: position.last_commit,
+            snapshot: "incremental",
+        };
+        while let Some(Row { layout, cells }) = self.signals.next_row() {
+            let table = &layout.events;
+            match table.row(&layout.names, &cells, None) {
+                Ok(row) => {
+                    let (row, source) = (Some(row), table.source(&source));
+                    let event = table.events.event(Operation::Read, None, row, source, now_ns());
+                    self.add(vec![event], position.clone());
+                }
+                Err(error) => self.signals.leave_out(&error),
+            }
+        }
+    }
+}
+
+impl Queries<'_> {
+    async fn layout(&mut self, schema: &str, name: &str) -> Result<Layout<Arc<Table>>, Failure> {
+        if !self.config.cdc.filter.has_table(schema, name) {
+            return Err(Failure::Refused("the filters leave the table out".to_owned()));
+        }
+        let table = format!("{}.{}", identifier(schema), identifier(name));
+        // Changes wait while a chunk does.
+        let begin = format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY; SET LOCAL lock_timeout = '400 ms'; \
+             LOCK TABLE {table} IN ACCESS SHARE MODE; \
+             SELECT txid_current_snapshot(), c.relkind = 'p', a.attname FROM pg_class c \
+             LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisreplident AND c.relreplident = 'i' \
+             LEFT JOIN LATERAL unnest(i.indkey) WITH ORDINALITY AS k(attnum, place) \
+               ON k.place <= coalesce((to_jsonb(i) ->> 'indnkeyatts')::int, i.indnatts) \
+             LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.attnum \
+             WHERE c.oid = to_regclass({}) ORDER BY k.place",
+            literal(&table)
+        );
+        let facts = self.connection.query(&begin).await.map_err(failure)?;
+        let definition = catalog::table(self.connection, schema, name).await.map_err(failure)?;
+        let events = self.events(&definition).await?;
+        let fact = |place: usize| facts.first().and_then(|row| row.get(place)?.as_deref());
+        if !self.chunks.are_visible(fact(0).unwrap_or_default()) {
+            return Err(Failure::Later("queries do not see the last commit yet".to_owned()));
+        }
+        let names: Vec<String> = definition.columns.iter().map(|one| one.name.clone()).collect();
+        // Deletions name their rows by the replica identity, which may be another index than the key.
+        let identity: Vec<String> = facts.iter().filter_map(|row| row.get(2)?.clone()).collect();
+        let named = self.config.cdc.keys.of(schema, name, names.iter().map(String::as_str));
+        let keys = [identity, definition.key, named.unwrap_or_default()];
+        let columns = definition.columns.iter().map(|column| {
+            let cell = identifier(&column.name);
+            let order = Order { name: cell.clone(), text: cell.clone(), literal };
+            Column { cell, is_required: column.is_required, order: Some(order) }
+        });
+        Ok(Layout {
+            // Rows of a partitioned table lie in its partitions.
+            from: if fact(1) == Some("t") { table } else { format!("ONLY {table}") },
+            names,
+            columns: columns.collect(),
+            key: keys.into_iter().find(|key| !key.is_empty()).unwrap_or_default(),
+            compares_rows: true,
+            events,
+        })
+    }
+
+    async fn events(&mut self, definition: &TableDefinition) -> Result<Arc<Table>, Failure> {
+        if let Some((known, table)) = &self.chunks.table
+            && known == definition
+        {
+            return Ok(Arc::clone(table));
+        }
+        *self.types = catalog::types(self.connection).await.map_err(failure)?;
+        let table = Table::new(definition, self.types, self.config);
+        let table = Arc::new(table.map_err(|error| Failure::Refused(error.message))?);
+        self.chunks.table = Some((definition.clone(), Arc::clone(&table)));
+        Ok(table)
+    }
+}
+
+impl Database<Cell, Arc<Table>> for Queries<'_> {
+    fn quoted(&self, name: &str) -> String {
+        identifier(name)
+    }
+
+    fn tables(&mut self) -> BoxFuture<'_, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let all = catalog::relations(self.connection, &TABLES).await;
+            let mut all = all.map_err(failed("cannot read the list of tables"))?;
+            all.retain(|table| {
+                table.is_sent(self.is_by_root)
+                    && self.config.cdc.filter.has_table(&table.schema, &table.name)
+            });
+            Ok(all.into_iter().map(|Listed { schema, name, .. }| (schema, name)).collect())
+        })
+    }
+
+    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Texts>, Failure>> {
+        Box::pin(async move { self.connection.query(sql).await.map_err(failure) })
+    }
+
+    fn begin<'a>(
+        &'a mut self,
+        schema: &'a str,
+        table: &'a str,
+    ) -> BoxFuture<'a, Result<Layout<Arc<Table>>, Failure>> {
+        Box::pin(self.layout(schema, table))
+    }
+
+    fn rows<'a>(
+        &'a mut self,
+        sql: &'a str,
+        layout: &'a Layout<Arc<Table>>,
+    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<Cell>)>, Failure>> {
+        Box::pin(async move {
+            let rows = self.connection.query(sql).await.map_err(failure)?;
+            let parts = |mut row: Texts| -> (Key, Vec<Cell>) {
+                let key = row.split_off(layout.names.len().min(row.len()));
+                let cells = row.into_iter().map(|text| text.map_or(Cell::Null, Cell::Text));
+                (key.into_iter().flatten().collect(), cells.collect())
+            };
+            Ok(rows.into_iter().map(parts).collect())
+        })
+    }
+
+    fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>> {
+        Box::pin(async move {
+            // The server sends no more than this, and tells that it has even where the database is quiet.
+            let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
+                       ELSE pg_current_wal_flush_lsn() END";
+            let place = catalog::value(self.connection, sql).await.map_err(failure)?;
+            let unknown =
+                || Failure::Later("the server does not tell the end of its log".to_owned());
+            Lsn::parse(&place).map(|place| place.0).ok_or_else(unknown)
+        })
+    }
+}
+
+fn failure(error: PgError) -> Failure {
+    match error.code() {
+        "" => Failure::Lost(error.into_connect("cannot read a chunk of an incremental snapshot")),
+        // A table or column that does not exist: waiting for it would hold up the other tables.
+        "42P01" | "42703" => Failure::Refused(error.to_string()),
+        _ if error.is_transient() => Failure::Later(error.to_string()),
+        _ => Failure::Refused(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_wait_for_commits_that_only_the_stream_has_seen() {
+        let mut chunks = Chunks::default();
+        chunks.streamed(u32::MAX);
+        chunks.streamed(5);
+        let later = |number: u64| number + (1 << 32);
+        assert!(chunks.are_visible(&format!("{0}:{1}:{0}", later(4), later(6))));
+        assert!(!chunks.are_visible(&format!("{0}:{1}:{0},{2}", later(4), later(7), later(5))));
+        assert!(!chunks.are_visible(&format!("{0}:{0}:", later(5))));
+    }
+}

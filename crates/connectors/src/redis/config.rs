@@ -1,0 +1,199 @@
+//! Pure. Settings of the sink, with the names and defaults of Redis's own.
+
+use std::time::Duration;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{
+    ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, Properties, Settings, checks,
+    invalid,
+};
+
+use super::server::{Server, URI};
+
+/// Key of the setting, and of the header that goes before it.
+pub const TIME_TO_LIVE: &str = "redis.key.ttl";
+
+/// Kind of key that records are written to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    Hash,
+    Json,
+    String,
+    Stream,
+    /// With the command that adds to it.
+    List(&'static str),
+    Set,
+    SortedSet,
+    TimeSeries,
+    /// None: each record deletes its key.
+    Deletion,
+}
+
+const TYPES: [(&str, Target); 8] = [
+    ("HASH", Target::Hash),
+    ("JSON", Target::Json),
+    ("STRING", Target::String),
+    ("STREAM", Target::Stream),
+    ("LIST", Target::List("RPUSH")),
+    ("SET", Target::Set),
+    ("ZSET", Target::SortedSet),
+    ("TIMESERIES", Target::TimeSeries),
+];
+
+const COMMANDS: [(&str, Target); 10] = [
+    ("HSET", Target::Hash),
+    ("JSONSET", Target::Json),
+    ("SET", Target::String),
+    ("XADD", Target::Stream),
+    ("LPUSH", Target::List("LPUSH")),
+    ("RPUSH", Target::List("RPUSH")),
+    ("SADD", Target::Set),
+    ("ZADD", Target::SortedSet),
+    ("TSADD", Target::TimeSeries),
+    ("DEL", Target::Deletion),
+];
+
+/// All keys but `redis.uri`.
+pub fn definition() -> ConfigDef {
+    ConfigDef::new(server_keys().into_iter().chain(writing_keys()))
+}
+
+fn text(name: &'static str, documentation: &'static str) -> ConfigKey {
+    ConfigKey::new(name, ConfigType::String, documentation)
+}
+
+fn flag(name: &'static str, documentation: &'static str) -> ConfigKey {
+    ConfigKey::new(name, ConfigType::Boolean, documentation).or("false")
+}
+
+fn server_keys() -> Vec<ConfigKey> {
+    vec![
+        text("redis.host", "Host of the server, unless redis.uri is redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE].").or("localhost").check(checks::non_empty),
+        ConfigKey::new("redis.port", ConfigType::Int, "Port of the server, without redis.uri.")
+            .or("6379")
+            .check(checks::at_least_one),
+        ConfigKey::new("redis.database", ConfigType::Int, "Number of the database, in place of that in redis.uri or 0.")
+            .or_null(),
+        text("redis.username", "User of the server, in place of that in redis.uri.").or(""),
+        text("redis.password", "Password, in place of that in redis.uri.").or(""),
+        ConfigKey::new("redis.timeout", ConfigType::Long, "Longest wait for the server, in seconds.")
+            .or("60")
+            .check(checks::at_least_one),
+        flag("redis.cluster", "Must be false: Redis Cluster is not served.").check(|name, value| {
+            let reason = "Redis Cluster is not served: a task writes all keys to one server";
+            match value {
+                ConfigValue::Boolean(true) => Err(invalid(name, "true", reason)),
+                _ => Ok(()),
+            }
+        }),
+        flag("redis.tls", "Encrypt the connection, as rediss:// does."),
+        flag("redis.insecure", "Accept any certificate of the server."),
+        text("redis.cacert", "File with trusted certificates in PEM; without it, the system's count.").or(""),
+        text("redis.key.file", "File with the client's own key in PEM.").or(""),
+        text("redis.key.cert", "File with the client's own certificates in PEM.").or(""),
+        text("redis.key.password", "Password of the client's key.").or(""),
+    ]
+}
+
+fn writing_keys() -> Vec<ConfigKey> {
+    vec![
+        text("redis.type", "Kind of key to write: STREAM, HASH, STRING, JSON, LIST, SET, ZSET or TIMESERIES.")
+            .or("STREAM")
+            .importance(Importance::High)
+            .check(|name, value| checks::one_of_any_case(name, value, &TYPES.map(|(name, _)| name))),
+        text("redis.command", "Older form of redis.type: XADD, HSET, SET, JSONSET, LPUSH, RPUSH, SADD, ZADD, TSADD or DEL.")
+            .or_null()
+            .importance(Importance::Low)
+            .check(|name, value| match value {
+                ConfigValue::Null => Ok(()),
+                _ => checks::one_of_any_case(name, value, &COMMANDS.map(|(name, _)| name)),
+            }),
+        text("redis.push.direction", "End at which redis.type=LIST adds: LEFT or RIGHT.")
+            .or("RIGHT")
+            .importance(Importance::Low)
+            .check(|name, value| checks::one_of_any_case(name, value, &["LEFT", "RIGHT"])),
+        text("redis.keyspace", "Key of a collection, or the beginning of a record's own key; ${topic} is the topic's name.")
+            .or("${topic}"),
+        text("redis.key", "Older name of redis.keyspace.").or_null().importance(Importance::Low),
+        text("redis.separator", "Text between the keyspace and the key of a record.").or(":"),
+        text("redis.charset", "Encoding of texts, which must be UTF-8.")
+            .or("UTF-8")
+            .importance(Importance::Low)
+            .check(|name, value| checks::one_of_any_case(name, value, &["UTF-8", "UTF8"])),
+        ConfigKey::new(TIME_TO_LIVE, ConfigType::Long, "Seconds from its last write until a key expires; -1 for never. A header of this name goes first.")
+            .or("-1"),
+        flag("redis.multiexec", "Write each batch between MULTI and EXEC."),
+        ConfigKey::new("redis.wait.replicas", ConfigType::Int, "Replicas that must have a batch before it counts as written.")
+            .or("0")
+            .check(checks::at_least_zero),
+        ConfigKey::new("redis.wait.timeout", ConfigType::Long, "Milliseconds of one wait for the replicas, which is repeated.")
+            .or("1000")
+            .check(checks::at_least_zero),
+    ]
+}
+
+/// Settings of a task.
+#[derive(Debug)]
+pub struct SinkConfig {
+    pub server: Server,
+    pub timeout: Duration,
+    pub target: Target,
+    pub keyspace: String,
+    pub separator: String,
+    pub time_to_live_seconds: Option<i64>,
+    pub is_transactional: bool,
+    pub replicas: i64,
+    pub replicas_timeout: Duration,
+}
+
+impl SinkConfig {
+    /// Reads the `settings` that [`definition`] has made of the `properties`.
+    ///
+    /// # Errors
+    /// The address is invalid, or an older key contradicts the newer one.
+    pub fn new(properties: &Properties, settings: &Settings) -> Result<SinkConfig, ConnectError> {
+        let number = |key: &str| settings.number(key).unwrap_or_default();
+        let named = |key: &str, targets: &[(&str, Target)]| {
+            let given = settings.text(key)?;
+            targets.iter().find(|(name, _)| name.eq_ignore_ascii_case(given)).map(|found| found.1)
+        };
+        let is_left = settings.string("redis.push.direction").eq_ignore_ascii_case("LEFT");
+        let target = match named("redis.type", &TYPES).unwrap_or(Target::Stream) {
+            Target::List(_) if is_left => Target::List("LPUSH"),
+            target => target,
+        };
+        let older_target = ("redis.command", named("redis.command", &COMMANDS));
+        let keyspace = ("redis.keyspace", settings.string("redis.keyspace"));
+        let older_keyspace = ("redis.key", settings.text("redis.key").map(str::to_owned));
+        let timeout = Duration::from_secs(number("redis.timeout").unsigned_abs());
+        Ok(SinkConfig {
+            server: Server::new(properties.get(URI).map_or("", |uri| uri.trim()), settings)?,
+            timeout,
+            target: either(properties, ("redis.type", target), older_target)?,
+            keyspace: either(properties, keyspace, older_keyspace)?,
+            separator: settings.string("redis.separator"),
+            time_to_live_seconds: settings.number(TIME_TO_LIVE).filter(|seconds| *seconds > 0),
+            is_transactional: settings.flag("redis.multiexec"),
+            replicas: number("redis.wait.replicas"),
+            replicas_timeout: match number("redis.wait.timeout") {
+                // Redis would wait for ever, and the task could not be stopped.
+                0 => timeout,
+                ms => Duration::from_millis(ms.unsigned_abs()),
+            },
+        })
+    }
+}
+
+/// The value of a key, or that of its older name if only this is given.
+fn either<T: PartialEq>(
+    properties: &Properties,
+    (key, value): (&str, T),
+    (older_key, older_value): (&str, Option<T>),
+) -> Result<T, ConnectError> {
+    match older_value {
+        Some(older) if older != value && properties.contains_key(key) => Err(ConnectError::config(
+            format!("{key} and its older form {older_key} contradict each other"),
+        )),
+        older => Ok(older.unwrap_or(value)),
+    }
+}

@@ -1,0 +1,148 @@
+//! Pure. Connect's data as Parquet's, with the types that they get on Confluent's way through Avro.
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
+use ottla_data_files::parquet::{self, Field, Primitive, TimeUnit, Type};
+use ottla_java::calendar::DAY_MS;
+
+const PRECISION: &str = "connect.decimal.precision";
+/// Digits of a decimal whose schema does not say.
+const PRECISION_DEFAULT: u32 = 64;
+
+pub fn schema(schema: Option<&Schema>) -> Result<parquet::Schema, ConnectError> {
+    let Some(schema) = schema.filter(|schema| schema.kind == SchemaType::Struct) else {
+        return Err(ConnectError::data(
+            "Parquet takes structs with a schema, and the record has none",
+        ));
+    };
+    let name = schema.name.as_deref().unwrap_or("io.confluent.connect.avro.ConnectDefault");
+    let columns = parquet::Schema { name: name.to_owned(), fields: fields(schema)? };
+    columns.check().map_err(|error| ConnectError::data(error.to_string()))?;
+    Ok(columns)
+}
+
+fn fields(schema: &Schema) -> Result<Vec<Field>, ConnectError> {
+    schema.fields.iter().map(|inner| field(&inner.name, Some(&inner.schema))).collect()
+}
+
+fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
+    let refused = |reason| {
+        ConnectError::data(format!("field {name} cannot be a column of Parquet: {reason}"))
+    };
+    let schema = schema.ok_or_else(|| refused("it has no schema"))?;
+    let (unit, is_utc) = (TimeUnit::Milliseconds, true);
+    let kind = match (schema.kind, schema.name.as_deref()) {
+        _ if schema.repeats().is_some() => return Err(refused("its struct holds itself")),
+        (SchemaType::Int32, Some(logical::DATE)) => Primitive::Date.into(),
+        (SchemaType::Int32, Some(logical::TIME)) => Primitive::Time { unit, is_utc }.into(),
+        (SchemaType::Int64, Some(logical::TIMESTAMP)) => {
+            Primitive::Timestamp { unit, is_utc }.into()
+        }
+        (SchemaType::Bytes, Some(logical::DECIMAL)) => {
+            let precision = schema.parameters.iter().find(|(name, _)| name == PRECISION);
+            let precision =
+                precision.and_then(|(_, digits)| digits.parse().ok()).unwrap_or(PRECISION_DEFAULT);
+            let scale = schema
+                .scale()
+                .unwrap_or(0)
+                .try_into()
+                .map_err(|_| refused("its scale is negative"))?;
+            Primitive::Decimal { precision, scale }.into()
+        }
+        (SchemaType::Int8 | SchemaType::Int16 | SchemaType::Int32, _) => Primitive::Int.into(),
+        (SchemaType::Int64, _) => Primitive::Long.into(),
+        (SchemaType::Float32, _) => Primitive::Float.into(),
+        (SchemaType::Float64, _) => Primitive::Double.into(),
+        (SchemaType::Boolean, _) => Primitive::Boolean.into(),
+        (SchemaType::String, _) => Primitive::String.into(),
+        (SchemaType::Bytes, _) => Primitive::Bytes.into(),
+        (SchemaType::Struct, _) => Type::Struct(fields(schema)?),
+        (SchemaType::Array, _) => {
+            Type::List(Box::new(field("element", schema.element.as_deref())?))
+        }
+        (SchemaType::Map, _) => {
+            let (key, value) =
+                (field("key", schema.key.as_deref())?, field("value", schema.element.as_deref())?);
+            match has_text_keys(schema) {
+                true => Type::Map(Box::new(key), Box::new(value)),
+                false => {
+                    Type::List(Box::new(Field::required("element", Type::Struct(vec![key, value]))))
+                }
+            }
+        }
+    };
+    Ok(Field { name: name.to_owned(), id: None, is_optional: schema.optional, kind })
+}
+
+/// True for a map that is one in Avro too; others are lists of entries.
+fn has_text_keys(schema: &Schema) -> bool {
+    schema.key.as_ref().is_some_and(|key| key.kind == SchemaType::String && !key.optional)
+}
+
+/// The fields of a struct. Whether they fit their columns is not checked here.
+pub fn row(value: &Value) -> Result<Vec<parquet::Value>, ConnectError> {
+    let Value::Struct(fields) = value else {
+        return Err(ConnectError::data(
+            "Parquet takes structs with a schema, and the record has none",
+        ));
+    };
+    fields.fields().map(|(field, value)| cell(Some(&field.schema), value)).collect()
+}
+
+fn cell(schema: Option<&Schema>, value: &Value) -> Result<parquet::Value, ConnectError> {
+    use parquet::Value as Cell;
+    let schema =
+        schema.ok_or_else(|| ConnectError::data("a list or map has no schema for its elements"))?;
+    let int = |number: i64| {
+        i32::try_from(number).map_err(|_| ConnectError::data("a date or time is out of range"))
+    };
+    Ok(match value {
+        Value::Null => match &schema.default {
+            Some(default) if !schema.optional && !default.is_null() => cell(Some(schema), default)?,
+            _ => Cell::Null,
+        },
+        Value::Int8(number) => Cell::Int((*number).into()),
+        Value::Int16(number) => Cell::Int((*number).into()),
+        Value::Int32(number) => Cell::Int(*number),
+        Value::Int64(number) => Cell::Long(*number),
+        Value::Float32(number) => Cell::Float(*number),
+        Value::Float64(number) => Cell::Double(*number),
+        Value::Boolean(flag) => Cell::Boolean(*flag),
+        Value::String(text) => Cell::String(text.clone()),
+        Value::Bytes(_) if schema.is(logical::DECIMAL) => {
+            return Err(ConnectError::data("a decimal has more than 38 digits"));
+        }
+        Value::Bytes(bytes) => Cell::Bytes(bytes.to_vec()),
+        Value::Decimal(decimal)
+            if decimal.unscaled != 0 && schema.scale() != Some(decimal.scale) =>
+        {
+            return Err(ConnectError::data("a decimal has another scale than its schema"));
+        }
+        Value::Decimal(decimal) => Cell::Decimal(decimal.unscaled),
+        Value::Date(ms) if schema.is(logical::DATE) => Cell::Int(int(ms.div_euclid(DAY_MS))?),
+        Value::Date(ms) if schema.is(logical::TIME) => Cell::Int(int(*ms)?),
+        Value::Date(ms) => Cell::Long(*ms),
+        Value::Struct(_) => Cell::Struct(row(value)?),
+        Value::Array(items) => Cell::List(
+            items
+                .iter()
+                .map(|item| cell(schema.element.as_deref(), item))
+                .collect::<Result<_, _>>()?,
+        ),
+        Value::Map(entries) => {
+            let entry = |(key, value): &(Value, Value)| {
+                Ok((cell(schema.key.as_deref(), key)?, cell(schema.element.as_deref(), value)?))
+            };
+            let entries: Vec<_> = entries.iter().map(entry).collect::<Result<_, ConnectError>>()?;
+            match has_text_keys(schema) {
+                true => Cell::Map(entries),
+                false => Cell::List(
+                    entries
+                        .into_iter()
+                        .map(|(key, value)| Cell::Struct(vec![key, value]))
+                        .collect(),
+                ),
+            }
+        }
+    })
+}

@@ -1,0 +1,71 @@
+//! The connector.
+
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_object_store::Environment;
+
+use super::config::{SinkConfig, store_settings};
+use super::keys::{CUSTOMER_KEY, definition};
+use super::task::S3Task;
+
+/// Confluent's `S3SinkConnector`.
+pub struct S3Sink {
+    environment: Environment,
+}
+
+impl S3Sink {
+    /// A sink that takes from the worker's environment what its settings do not say, such as credentials.
+    #[must_use]
+    pub fn new(environment: Environment) -> Self {
+        Self { environment }
+    }
+}
+
+impl Connector for S3Sink {
+    fn class(&self) -> &'static str {
+        "io.confluent.connect.s3.S3SinkConnector"
+    }
+
+    fn task_class(&self) -> &'static str {
+        "io.confluent.connect.s3.S3SinkTask"
+    }
+
+    fn version(&self) -> &'static str {
+        crate::VERSION
+    }
+
+    fn config(&self) -> ConfigDef {
+        definition()
+    }
+
+    /// Answers about a configuration show the values of listed keys, and this name is not known as that of a secret.
+    fn has_key(&self, name: &str) -> bool {
+        name == CUSTOMER_KEY
+    }
+
+    fn task_configs(
+        &self,
+        properties: &Properties,
+        tasks_max: usize,
+    ) -> Result<Vec<Properties>, ConnectError> {
+        let settings = definition().parse(properties)?;
+        SinkConfig::new(properties, &settings)?;
+        store_settings(properties, &settings, &self.environment)?;
+        Ok(vec![properties.clone(); tasks_max.max(1)])
+    }
+}
+
+impl SinkConnector for S3Sink {
+    fn start<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move {
+            let settings = definition().parse(properties)?;
+            let store = store_settings(properties, &settings, &self.environment)?.open();
+            let store = store.map_err(ConnectError::config)?;
+            Ok(Box::new(S3Task::new(SinkConfig::new(properties, &settings)?, store))
+                as Box<dyn SinkTask>)
+        })
+    }
+}

@@ -1,0 +1,150 @@
+//! One object on its way to the bucket. After a retriable error each call may be repeated.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_object_store::{ObjectStore, StoreError, Upload};
+
+use super::config::SinkConfig;
+use super::format::{Datum, Encoder, Writer};
+
+/// Parts at which an object ends, with room for a last row group below the 10,000 that S3 takes.
+const PARTS_MAX: u64 = 9_000;
+/// Estimate of the memory of an empty object, with its names.
+const EMPTY_BYTES: usize = 8 << 10;
+
+/// Traces that an earlier task may have left under a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Earlier {
+    Nothing,
+    Upload,
+    /// An upload too.
+    Object,
+}
+
+pub struct Object {
+    store: Arc<dyn ObjectStore>,
+    key: String,
+    /// `None` once the last byte is with the upload.
+    writer: Option<Writer>,
+    upload: Upload,
+    /// Bytes that the upload was given.
+    bytes: u64,
+    part_bytes: u64,
+    earlier: Earlier,
+    has_aborted_uploads: bool,
+    is_conditional: bool,
+    is_stored: bool,
+}
+
+/// The error for the worker, which repeats the call if the failure may pass.
+pub fn store_failure(error: StoreError) -> ConnectError {
+    match error {
+        StoreError::Failed { .. } => ConnectError::retriable(error.to_string()),
+        _ => ConnectError::connect(error.to_string()),
+    }
+}
+
+impl Object {
+    pub fn new(
+        store: &Arc<dyn ObjectStore>,
+        config: &SinkConfig,
+        key: String,
+        encoder: &Encoder,
+        earlier: Earlier,
+    ) -> Result<Self, ConnectError> {
+        Ok(Self {
+            store: Arc::clone(store),
+            writer: Some(encoder.writer(&key)?),
+            upload: Upload::new(Arc::clone(store), key.clone(), config.part_bytes),
+            key,
+            bytes: 0,
+            part_bytes: config.part_bytes as u64,
+            earlier,
+            has_aborted_uploads: false,
+            is_conditional: config.is_conditional && earlier != Earlier::Object,
+            is_stored: false,
+        })
+    }
+
+    pub fn append(&mut self, datum: &Datum) -> Result<(), ConnectError> {
+        self.writer.as_mut().expect("a round that has ended takes no record").append(datum)
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= PARTS_MAX * self.part_bytes
+    }
+
+    pub fn is_stored(&self) -> bool {
+        self.is_stored
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        EMPTY_BYTES
+            + self.upload.unsent_bytes()
+            + self.writer.as_ref().map_or(0, Writer::memory_bytes)
+    }
+
+    /// Sends the parts that are full.
+    pub async fn send_parts(&mut self) -> Result<(), ConnectError> {
+        self.abort_earlier_uploads().await?;
+        let finished = self.writer.as_mut().map(Writer::take).unwrap_or_default();
+        self.send(&finished).await
+    }
+
+    /// Sends the rest, and makes the object visible.
+    pub async fn finish(&mut self) -> Result<(), ConnectError> {
+        if self.is_stored {
+            return Ok(());
+        }
+        self.abort_earlier_uploads().await?;
+        if let Some(writer) = self.writer.take() {
+            self.send(&writer.finish()?).await?;
+        }
+        // A task that has lost its partition without knowing it yet may hold fewer records than the next one has stored.
+        if self.is_conditional
+            && self.stored_bytes().await?.is_some_and(|stored| stored > self.bytes)
+        {
+            return Err(ConnectError::connect(format!(
+                "another task has written {} meanwhile, with more records; restart this one",
+                self.store.url(&self.key)
+            )));
+        }
+        match self.upload.finish().await {
+            Ok(()) => {}
+            // The store forgets an upload that is complete, as it is if only the answer was lost.
+            Err(StoreError::NotFound { .. }) if self.stored_bytes().await? == Some(self.bytes) => {}
+            Err(error) => return Err(upload_failure(error)),
+        }
+        self.is_stored = true;
+        Ok(())
+    }
+
+    async fn send(&mut self, bytes: &[u8]) -> Result<(), ConnectError> {
+        self.bytes += bytes.len() as u64;
+        self.upload.write(bytes).await.map_err(upload_failure)
+    }
+
+    async fn abort_earlier_uploads(&mut self) -> Result<(), ConnectError> {
+        if self.earlier != Earlier::Nothing && !self.has_aborted_uploads {
+            self.store.abort_uploads(&self.key).await.map_err(store_failure)?;
+            self.has_aborted_uploads = true;
+        }
+        Ok(())
+    }
+
+    /// Asks by a listing: that needs no right to read objects, and its refusal has a reason, which that of a HEAD has not.
+    async fn stored_bytes(&mut self) -> Result<Option<u64>, ConnectError> {
+        let listed = self.store.list(&self.key, None).await.map_err(store_failure)?;
+        Ok(listed.iter().find(|object| object.key == self.key).map(|object| object.bytes))
+    }
+}
+
+fn upload_failure(error: StoreError) -> ConnectError {
+    match error {
+        StoreError::NotFound { url } => ConnectError::connect(format!(
+            "the upload of {url} was aborted by the store or by another task; restart this one, and it reads the records again"
+        )),
+        error => store_failure(error),
+    }
+}

@@ -1,0 +1,248 @@
+//! Pure. The folder of a record, and the beginning of the names in it.
+
+use ottla_connect_api::config::Settings;
+use ottla_connect_api::data::Value;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPlace};
+use ottla_java::calendar::DAY_MS;
+
+use super::time::{PathFormat, Zone, ms_of};
+
+/// Longest key of S3, less room for the offset and the extension.
+const PREFIX_BYTES_MAX: usize = 1024 - 140;
+const EXTRACTOR_CLASSES: &str = "io.confluent.connect.storage.partitioner.TimeBasedPartitioner$";
+
+pub struct Partitioner {
+    /// Empty, or with the delimiter at its end.
+    top: String,
+    folder_delimiter: String,
+    name_delimiter: String,
+    folders: Folders,
+    schema_folder: Option<Affix>,
+    tombstone_folder: String,
+    extractor: Extractor,
+}
+
+enum Folders {
+    Partitions,
+    Fields(Vec<String>),
+    Times(TimeFolders),
+}
+
+struct TimeFolders {
+    duration_ms: i64,
+    format: PathFormat,
+    zone: Zone,
+    /// Local beginning and name of the folder that the last record had, as most of the next have too.
+    last: Option<(i64, String)>,
+}
+
+enum Affix {
+    Prefix,
+    Suffix,
+}
+
+enum Extractor {
+    Wallclock,
+    Record,
+    Field(String),
+}
+
+impl Partitioner {
+    pub fn new(settings: &Settings, zone: &Zone) -> Result<Self, ConnectError> {
+        let (top, folder_delimiter) =
+            (settings.string("topics.dir"), settings.string("directory.delim"));
+        let top = if top.is_empty() { top } else { top + &folder_delimiter };
+        if !is_key(&format!("{top}topic")) {
+            return Err(ConnectError::config(
+                "topics.dir is folders such as a/b, without / at its beginning or end",
+            ));
+        }
+        let extractor = settings.string("timestamp.extractor");
+        let extractor = match extractor
+            .trim_start_matches(EXTRACTOR_CLASSES)
+            .trim_end_matches("TimestampExtractor")
+        {
+            "Wallclock" => Extractor::Wallclock,
+            "Record" => Extractor::Record,
+            "RecordField" => Extractor::Field(settings.string("timestamp.field")),
+            _ => {
+                return Err(ConnectError::config(
+                    "timestamp.extractor is Wallclock, Record or RecordField",
+                ));
+            }
+        };
+        Ok(Self {
+            top,
+            folders: Folders::new(settings, &folder_delimiter, zone)?,
+            folder_delimiter,
+            name_delimiter: settings.string("file.delim"),
+            schema_folder: match settings
+                .string("s3.schema.partition.affix.type")
+                .to_ascii_uppercase()
+                .as_str()
+            {
+                "PREFIX" => Some(Affix::Prefix),
+                "SUFFIX" => Some(Affix::Suffix),
+                _ => None,
+            },
+            tombstone_folder: settings.string("tombstone.encoded.partition"),
+            extractor,
+        })
+    }
+
+    pub fn is_by_time(&self) -> bool {
+        matches!(self.folders, Folders::Times(_))
+    }
+
+    /// True if the time of a record is that at which the task takes it.
+    pub fn is_by_clock(&self) -> bool {
+        matches!(self.extractor, Extractor::Wallclock)
+    }
+
+    pub fn time_ms(&self, record: &ConnectRecord, now_ms: i64) -> Result<i64, ConnectError> {
+        match &self.extractor {
+            Extractor::Wallclock => Ok(now_ms),
+            Extractor::Record => {
+                record.timestamp.ok_or_else(|| ConnectError::data("the record has no timestamp"))
+            }
+            Extractor::Field(path) => {
+                field(&record.value.value, path).and_then(ms_of).ok_or_else(|| {
+                    ConnectError::data(format!(
+                        "the field {path} has neither milliseconds nor a time of ISO 8601"
+                    ))
+                })
+            }
+        }
+    }
+
+    /// The key of the record's object up to the offset: `topics/t/partition=0/t+0+`. The folder is that of the topic which
+    /// transforms have left. The name has the topic that was read: only there are offsets unique.
+    pub fn prefix(
+        &mut self,
+        record: &ConnectRecord,
+        place: &RecordPlace,
+        time_ms: Option<i64>,
+    ) -> Result<String, ConnectError> {
+        let folder = match record.value.value.is_null() {
+            true => self.tombstone_folder.clone(),
+            false => self.folder(record, place, time_ms)?,
+        };
+        let Self { top, folder_delimiter: slash, name_delimiter: plus, .. } = self;
+        let RecordPlace { topic, partition, .. } = place;
+        let prefix =
+            format!("{top}{}{slash}{folder}{slash}{topic}{plus}{partition}{plus}", record.topic);
+        if prefix.len() > PREFIX_BYTES_MAX || !is_key(&prefix) {
+            return Err(ConnectError::data(
+                "the folder of the record is too long, has control characters, or has a part that is empty, . or ..",
+            ));
+        }
+        Ok(prefix)
+    }
+
+    fn folder(
+        &mut self,
+        record: &ConnectRecord,
+        place: &RecordPlace,
+        time_ms: Option<i64>,
+    ) -> Result<String, ConnectError> {
+        let delimiter = &self.folder_delimiter;
+        let folder = match &mut self.folders {
+            Folders::Partitions => format!("partition={}", place.partition),
+            Folders::Fields(paths) => {
+                let folders = paths.iter().map(|path| field_folder(&record.value.value, path));
+                folders.collect::<Result<Vec<_>, _>>()?.join(delimiter)
+            }
+            Folders::Times(folders) => {
+                time_ms.and_then(|time_ms| folders.of(time_ms)).ok_or_else(|| {
+                    ConnectError::data("the time of the record is beyond the year 9999")
+                })?
+            }
+        };
+        let schema = record
+            .value
+            .schema
+            .as_ref()
+            .and_then(|schema| schema.name.as_deref())
+            .unwrap_or("null");
+        Ok(match self.schema_folder {
+            None => folder,
+            Some(Affix::Prefix) => format!("schema_name={schema}{delimiter}{folder}"),
+            Some(Affix::Suffix) => format!("{folder}{delimiter}schema_name={schema}"),
+        })
+    }
+}
+
+impl Folders {
+    fn new(settings: &Settings, delimiter: &str, zone: &Zone) -> Result<Self, ConnectError> {
+        let days = ["'year'=YYYY", "'month'=MM", "'day'=dd"].join(delimiter);
+        let (duration_ms, pattern) = match settings.string("partitioner.class").rsplit('.').next() {
+            Some("FieldPartitioner") => {
+                return match settings.list("partition.field.name") {
+                    [] => Err(ConnectError::config("FieldPartitioner needs partition.field.name")),
+                    paths => Ok(Self::Fields(paths.to_vec())),
+                };
+            }
+            Some("TimeBasedPartitioner") => (
+                settings.number("partition.duration.ms").unwrap_or_default(),
+                settings.string("path.format"),
+            ),
+            Some("HourlyPartitioner") => (DAY_MS / 24, format!("{days}{delimiter}'hour'=HH")),
+            Some("DailyPartitioner") => (DAY_MS, days),
+            _ => return Ok(Self::Partitions),
+        };
+        let format = PathFormat::new(
+            pattern.strip_suffix(delimiter).unwrap_or(&pattern),
+            &settings.string("locale"),
+        )?;
+        if duration_ms <= 0 || !format.format(0).is_some_and(|folder| is_key(&folder)) {
+            return Err(ConnectError::config(
+                "TimeBasedPartitioner needs partition.duration.ms, and path.format without an empty folder",
+            ));
+        }
+        Ok(Self::Times(TimeFolders { duration_ms, format, zone: zone.clone(), last: None }))
+    }
+}
+
+impl TimeFolders {
+    fn of(&mut self, time_ms: i64) -> Option<String> {
+        let local_ms = self.zone.local_ms(time_ms)?;
+        let start_ms = local_ms.checked_sub(local_ms.rem_euclid(self.duration_ms))?;
+        if self.last.as_ref().is_none_or(|(last_ms, _)| *last_ms != start_ms) {
+            self.last = Some((start_ms, self.format.format(start_ms)?));
+        }
+        self.last.as_ref().map(|(_, folder)| folder.clone())
+    }
+}
+
+fn field_folder(value: &Value, path: &str) -> Result<String, ConnectError> {
+    match field(value, path) {
+        Some(
+            found @ (Value::Null
+            | Value::Int8(_)
+            | Value::Int16(_)
+            | Value::Int32(_)
+            | Value::Int64(_)
+            | Value::Boolean(_)
+            | Value::String(_)),
+        ) => Ok(format!("{path}={found}")),
+        _ => Err(ConnectError::data(format!(
+            "the value has no field {path} with an integer, a text or a boolean"
+        ))),
+    }
+}
+
+/// The value at a path with dots. An entry that a map lacks is null, as is all within a null.
+fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
+    const NULL: &Value = &Value::Null;
+    path.split('.').try_fold(value, |outer, name| match outer {
+        Value::Struct(fields) => fields.get(name),
+        Value::Map(_) | Value::Null => Some(outer.entry(name).unwrap_or(NULL)),
+        _ => None,
+    })
+}
+
+/// True for a text that stores take as a key, and that names no other folder than it seems to.
+fn is_key(text: &str) -> bool {
+    !text.contains(char::is_control) && !text.split('/').any(|part| matches!(part, "" | "." | ".."))
+}

@@ -1,0 +1,92 @@
+//! Pure. A value under another version of its schema.
+
+use std::sync::Arc;
+
+use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Struct, Value};
+
+/// Versions that are written under the schema of an open file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compatibility {
+    None,
+    Older,
+    Newer,
+}
+
+impl Compatibility {
+    pub fn named(name: &str) -> Self {
+        match name.to_ascii_uppercase().as_str() {
+            "BACKWARD" | "FULL" => Self::Older,
+            "FORWARD" => Self::Newer,
+            _ => Self::None,
+        }
+    }
+
+    /// The value with the fields of `to` alone; `None` if its version does not belong there, or it does not fit.
+    pub fn project(self, value: &SchemaAndValue, to: &Arc<Schema>) -> Option<SchemaAndValue> {
+        let from = value.schema.as_ref()?;
+        let belongs = match self {
+            Self::None => false,
+            Self::Older => from.version? <= to.version?,
+            Self::Newer => from.version? >= to.version?,
+        };
+        let projected = if belongs { project(&value.value, from, to)? } else { return None };
+        Some(SchemaAndValue::new(Arc::clone(to), projected))
+    }
+}
+
+fn project(value: &Value, from: &Schema, to: &Arc<Schema>) -> Option<Value> {
+    // Scales must be the same, and an enum may have more symbols. Comments mean nothing for the data.
+    let is_kept = |parameter: &(String, String)| {
+        parameter.0.contains(".doc") || to.parameters.contains(parameter)
+    };
+    if from.name != to.name || !from.parameters.iter().all(is_kept) {
+        return None;
+    }
+    let element = |value: &Value| project(value, from.element.as_ref()?, to.element.as_ref()?);
+    match (value, to.kind) {
+        (Value::Null, _) if to.optional => Some(Value::Null),
+        (Value::Null, _) => to.default.clone(),
+        // The fields of a struct that holds itself are not at hand here.
+        _ if to.repeats().is_some() => None,
+        (Value::Struct(fields), SchemaType::Struct) => project_struct(fields, to),
+        (Value::Array(items), SchemaType::Array) => {
+            items.iter().map(element).collect::<Option<_>>().map(Value::Array)
+        }
+        (Value::Map(entries), SchemaType::Map) => {
+            let key = |key: &Value| project(key, from.key.as_ref()?, to.key.as_ref()?);
+            let entries = entries.iter().map(|entry| Some((key(&entry.0)?, element(&entry.1)?)));
+            entries.collect::<Option<_>>().map(Value::Map)
+        }
+        _ if from.kind == to.kind => Some(value.clone()),
+        _ => widen(value, to.kind),
+    }
+}
+
+fn project_struct(from: &Struct, to: &Arc<Schema>) -> Option<Value> {
+    let values = to.fields.iter().map(|field| match from.schema.field(&field.name) {
+        Some((index, schema)) => project(from.values.get(index)?, schema, &field.schema),
+        None => field.schema.default.clone().or(field.schema.optional.then_some(Value::Null)),
+    });
+    Some(Value::Struct(Struct { schema: Arc::clone(to), values: values.collect::<Option<_>>()? }))
+}
+
+fn widen(value: &Value, to: SchemaType) -> Option<Value> {
+    let number = match (value, to) {
+        (Value::Float32(number), SchemaType::Float64) => {
+            return Some(Value::Float64((*number).into()));
+        }
+        (Value::Int8(number), _) => i64::from(*number),
+        (Value::Int16(number), _) => i64::from(*number),
+        (Value::Int32(number), _) => i64::from(*number),
+        (Value::Int64(number), _) => *number,
+        _ => return None,
+    };
+    match to {
+        SchemaType::Int16 => number.try_into().ok().map(Value::Int16),
+        SchemaType::Int32 => number.try_into().ok().map(Value::Int32),
+        SchemaType::Int64 => Some(Value::Int64(number)),
+        SchemaType::Float32 => Some(Value::Float32(number as f32)),
+        SchemaType::Float64 => Some(Value::Float64(number as f64)),
+        _ => None,
+    }
+}

@@ -1,0 +1,113 @@
+//! Each record once, whatever fails.
+
+use std::collections::BTreeSet;
+
+use super::*;
+
+const RECORDS: i64 = 120;
+
+/// A fixed sequence of numbers.
+struct Dice(u64);
+
+impl Dice {
+    fn below(&mut self, end: i64) -> i64 {
+        self.0 =
+            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as i64 % end
+    }
+}
+
+/// Each task has other rules for the ends of files than the one before it.
+fn start(store: &Arc<MemoryStore>, dice: &mut Dice, padding: u64, committed: i64) -> Sink {
+    let settings = format!(
+        "{PARTITIONER}.FieldPartitioner partition.field.name=kind rotate.schedule.interval.ms=1000
+        filename.offset.zero.pad.width={padding} flush.size={} schema.compatibility={}",
+        1 + dice.below(25),
+        ["NONE", "BACKWARD"][dice.below(2) as usize]
+    );
+    Sink::on(store, &settings, committed)
+}
+
+async fn run(seed: u64) {
+    let (store, mut dice, padding) = (MemoryStore::new(seed, 0), Dice(seed), seed % 2 * 10);
+    let topic: Vec<_> = (0..RECORDS)
+        .map(|id| match id % 17 {
+            16 => tombstone(),
+            _ => record(id, 1 + dice.below(2) as i32, ["a", "a", "b"][dice.below(3) as usize]),
+        })
+        .collect();
+    store.set_faults(Faults { lost_request: 25, lost_answer: 25, ..Faults::default() });
+    let (mut committed, mut batch_length, mut refused) = (0, 0, BTreeSet::new());
+    let mut sink = start(&store, &mut dice, padding, committed);
+    while committed < RECORDS {
+        if batch_length == 0 {
+            batch_length = (1 + dice.below(20)).min(RECORDS - sink.reached);
+        }
+        let batch = &topic[sink.reached as usize..][..batch_length as usize];
+        if let Some(offsets) = sink.attempt(batch).await {
+            refused.extend(offsets);
+            batch_length = 0;
+        }
+        sink.now_ms.fetch_add(dice.below(600), Ordering::Relaxed);
+        if let Err(error) = sink.task.tick().await {
+            assert!(error.is_retriable(), "{error}");
+        }
+        match dice.below(12) {
+            0..3 => committed = sink.committable().await.unwrap_or(committed),
+            3 => (sink, batch_length) = (start(&store, &mut dice, padding, committed), 0),
+            4 => {
+                sink.task.assigned(&[partition()], &[partition()]).await.unwrap();
+                (sink.reached, batch_length) = (committed, 0);
+            }
+            _ => {}
+        }
+    }
+    store.set_faults(Faults::default());
+    let mut ids = Vec::new();
+    for key in store.keys() {
+        ids.extend(sink.text(&key).await.lines().map(id_in));
+    }
+    assert!(refused.iter().copied().eq((16..RECORDS).step_by(17)), "{refused:?}");
+    ids.extend(refused);
+    ids.sort_unstable();
+    assert!(ids.into_iter().eq(0..RECORDS), "{:#?}", sink.objects().await);
+}
+
+#[tokio::test]
+async fn each_record_is_stored_once_over_crashes_failed_requests_and_other_rules() {
+    for seed in 0..30 {
+        println!("seed {seed}");
+        run(seed).await;
+    }
+}
+
+#[tokio::test]
+async fn upload_of_a_crashed_task_is_aborted() {
+    let mut first = Sink::new("flush.size=10");
+    first.put(plain(0..19)).await;
+    assert_eq!(first.store.unfinished_uploads(), ["topics/t/partition=0/t+0+0000000010.json"]);
+    let mut second = Sink::on(&first.store, "flush.size=10", 0);
+    second.put(plain(0..20)).await;
+    assert_eq!((second.store.keys().len(), second.store.unfinished_uploads()), (2, Vec::new()));
+}
+
+#[tokio::test]
+async fn task_that_has_lost_its_partition_replaces_no_longer_object() {
+    let mut old = Sink::new("rotate.schedule.interval.ms=1000");
+    old.put(plain(0..1)).await;
+    Sink::on(&old.store, "", 0).put(plain(0..3)).await;
+    old.now_ms.store(1000, Ordering::Relaxed);
+    let error = old.task.tick().await.expect_err("it is too late");
+    assert!(!error.is_retriable() && error.message.contains("another task"), "{error}");
+    assert_eq!(old.objects().await, ["partition=0/0: 0 1 2"]);
+}
+
+#[tokio::test]
+async fn topic_that_begins_again_ends_the_open_files() {
+    let mut sink = Sink::new("");
+    sink.put(plain(0..7)).await;
+    sink.reached = 0;
+    sink.put(plain(10..13)).await;
+    let objects = ["partition=0/0: 10 11 12", "partition=0/3: 3 4 5", "partition=0/6: 6"];
+    assert_eq!(sink.objects().await, objects);
+}

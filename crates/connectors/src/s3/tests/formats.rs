@@ -1,0 +1,113 @@
+//! Bytes of objects.
+
+use super::*;
+
+const STEM: &str = "topics/t/partition=0/t+0+0000000000";
+
+#[tokio::test]
+async fn keys_and_headers_lie_beside_values_and_tombstones_apart() {
+    let formats = format!("keys.format.class={JSON} headers.format.class={JSON}");
+    let mut sink = Sink::new(&format!(
+        "store.kafka.keys=true store.kafka.headers=true behavior.on.null.values=write {formats}"
+    ));
+    let with_header = |value| {
+        let headers = vec![Header { key: "h".to_owned(), value }];
+        ConnectRecord { key: SchemaAndValue::string("k"), headers, ..record(0, 1, "a") }
+    };
+    let number = SchemaAndValue::new(Schema::new(SchemaType::Int32), Value::Int32(7));
+    let records =
+        [with_header(number), with_header(SchemaAndValue::NULL), tombstone(), tombstone()];
+    assert_eq!(sink.put(records).await, [1]);
+    let mut objects = BTreeMap::new();
+    for key in sink.store.keys() {
+        objects.insert(key.replace(STEM, ""), sink.text(&key).await);
+    }
+    let expected = [
+        (".json", "{\"id\":0,\"kind\":\"a\"}\n"),
+        (".keys.json", "\"k\"\n"),
+        (".headers.json", "{\"headers\":[{\"key\":\"h\",\"value\":\"7\"}]}\n"),
+        ("topics/t/tombstone/t+0+0000000002.keys.json", "\"gone\"\n\"gone\"\n"),
+        ("topics/t/tombstone/t+0+0000000002.headers.json", "{\"headers\":[]}\n{\"headers\":[]}\n"),
+    ];
+    assert_eq!(objects, expected.map(|(key, text)| (key.to_owned(), text.to_owned())).into());
+}
+
+#[tokio::test]
+async fn null_values_are_refused_or_ignored() {
+    let letters = "errors.tolerance=all errors.deadletterqueue.topic.name=dead";
+    for (behavior, more, refused) in
+        [("fail", "", vec![0]), ("ignore", "", vec![]), ("ignore", letters, vec![0])]
+    {
+        let mut sink = Sink::new(&format!("behavior.on.null.values={behavior} {more}"));
+        assert_eq!(sink.put([tombstone()]).await, refused);
+        assert_eq!(sink.committable().await, Some(1));
+    }
+}
+
+#[tokio::test]
+async fn bytes_are_separated_and_compressed() {
+    let settings = "flush.size=2 format.bytearray.separator=; s3.compression.type=gzip";
+    let mut sink = Sink::new(&format!("format.class={BYTES} {settings}"));
+    let record = |value| ConnectRecord::new("t", SchemaAndValue { schema: None, value });
+    let values = [Value::Bytes("a".into()), text("no bytes"), Value::Bytes("b".into())];
+    assert_eq!(sink.put(values.map(record)).await, [1]);
+    let (object, mut plain) =
+        (sink.store.get(&format!("{STEM}.bin.gz")).await.unwrap(), String::new());
+    flate2::read::GzDecoder::new(&*object).read_to_string(&mut plain).unwrap();
+    assert_eq!(plain, "a;b;");
+}
+
+#[tokio::test]
+async fn avro_has_the_converters_schema_and_the_same_bytes_each_time() {
+    let mut objects = Vec::new();
+    for _ in 0..2 {
+        let mut sink = Sink::new(&format!("format.class={AVRO} avro.codec=snappy"));
+        sink.put(plain(0..3)).await;
+        objects.push(sink.store.get(&format!("{STEM}.avro")).await.unwrap());
+    }
+    assert_eq!(objects[0], objects[1]);
+    let mut reader = avro::Reader::new(&objects[0], 1000).unwrap();
+    let fields = r#"[{"name":"id","type":"int"},{"name":"kind","type":"string"}]"#;
+    let schema = format!(
+        r#"{{"type":"record","name":"Row","fields":{fields},"connect.version":1,"connect.name":"Row"}}"#
+    );
+    assert_eq!(reader.schema(), schema);
+    assert_eq!(
+        reader.next(),
+        Some(Ok(avro::Block { count: 3, bytes: b"\0\x02a\x02\x02a\x04\x02a".to_vec() }))
+    );
+}
+
+#[tokio::test]
+async fn parquet_has_logical_types_and_refuses_what_is_no_row() {
+    use parquet::Value as Cell;
+    let mut sink = Sink::new(&format!("format.class={PARQUET} flush.size=1"));
+    let int = || Arc::new(Schema::new(SchemaType::Int8));
+    let priced = |scale| {
+        let fields = vec![
+            ("day", Schema::logical(logical::DATE, 0), Value::Date(-86_400_000)),
+            (
+                "price",
+                Schema::logical(logical::DECIMAL, 2),
+                Value::Decimal(Decimal { unscaled: -150, scale }),
+            ),
+            (
+                "counts",
+                Schema::map(int(), int()),
+                Value::Map(vec![(Value::Int8(1), Value::Int8(2))]),
+            ),
+        ];
+        record_of(1, fields)
+    };
+    let records = [priced(2), priced(3), ConnectRecord::new("t", SchemaAndValue::string("text"))];
+    assert_eq!(sink.put(records).await, [1, 2]);
+    let reader =
+        parquet::Reader::new(sink.store.get(&format!("{STEM}.snappy.parquet")).await.unwrap())
+            .unwrap();
+    assert_eq!(
+        reader.schema().fields[1].kind,
+        parquet::Primitive::Decimal { precision: 64, scale: 2 }.into()
+    );
+    let counts = Cell::List(vec![Cell::Struct(vec![Cell::Int(1), Cell::Int(2)])]);
+    assert_eq!(Vec::from_iter(reader), [Ok(vec![Cell::Int(-1), Cell::Decimal(-150), counts])]);
+}

@@ -1,0 +1,47 @@
+//! Settings that are refused, and those of the store.
+
+use super::*;
+
+#[test]
+fn settings_that_cannot_be_kept_are_refused_by_name() {
+    let by_time = format!("{PARTITIONER}.TimeBasedPartitioner partition.duration.ms=1000");
+    for (settings, named) in [
+        ("s3.acl.canned=bucket-owner-full-control", "s3.acl.canned"),
+        ("s3.object.tagging=true", "s3.object.tagging"),
+        ("s3.proxy.url=http://ann:xyzzy@proxy", "s3.proxy.url"),
+        (
+            "s3.credentials.provider.class=io.confluent.connect.s3.auth.AwsAssumeRoleCredentialsProvider",
+            "provider.class",
+        ),
+        ("aws.secret.access.key=xyzzy", "aws.access.key.id"),
+        ("s3.ssea.name=aws:kms s3.sse.customer.key=xyzzy", "s3.sse.customer.key"),
+        ("s3.bucket.name=bucket/folder", "topics.dir"),
+        ("topics.dir=../other", "topics.dir"),
+        ("s3.part.size=1000", "s3.part.size"),
+        ("behavior.on.null.values=write", "store.kafka.keys"),
+        ("s3.compression.type=gzip store.kafka.keys=true", "keys.format.class"),
+        ("timezone=Atlantis", "timezone"),
+        ("partitioner.class=com.acme.Partitioner", "partitioner.class"),
+        (&by_time, "path.format"),
+    ] {
+        let refused = S3Sink::new(Environment::default()).task_configs(&properties(settings), 1);
+        let message = refused.expect_err(settings).message;
+        assert!(message.contains(named) && !message.contains("xyzzy"), "{message}");
+    }
+}
+
+#[test]
+fn keys_about_encryption_reach_the_store() {
+    let encryption = |settings| {
+        let properties = properties(settings);
+        let settings = definition().parse(&properties).unwrap();
+        store_settings(&properties, &settings, &Environment::default()).unwrap().encryption
+    };
+    assert_eq!(encryption(""), None);
+    assert_eq!(encryption("s3.ssea.name=AES256"), Some(Encryption::Managed));
+    assert_eq!(encryption("s3.sse.kms.key.id=k"), Some(Encryption::Kms(Some("k".to_owned()))));
+    assert!(matches!(
+        encryption("s3.ssea.name=AES256 s3.sse.customer.key=k"),
+        Some(Encryption::Customer(_))
+    ));
+}
