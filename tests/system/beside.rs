@@ -75,6 +75,7 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
             assert!(TcpStream::connect(beside(setup, port)).is_err(), "{title} is served");
         }
         node.says(reason);
+        assert!(node.output().contains("; hint: set") && !node.output().contains("\\n"));
         admin(setup).run("topics", &["--list"]).expect("the node serves");
     };
     let node = setup.start();
@@ -316,6 +317,7 @@ fn cluster_to_try_things_out_has_sql_and_schemas() {
         $OTTLA_BINARY dev > said &
         until grep -q Ctrl-C said; do sleep 0.1; done
         cat said
+        $OTTLA_BINARY dev 2>&1 && exit 1
         $OTTLA_BINARY sql -e "CREATE STREAM s (a INT) WITH (KAFKA_TOPIC='t', PARTITIONS=1, VALUE_FORMAT='AVRO');"
         curl -s localhost:8081/subjects
         kill $!
@@ -323,6 +325,7 @@ fn cluster_to_try_things_out_has_sql_and_schemas() {
     let ended = run_apart(script, folder.path());
     let said = String::from_utf8_lossy(&ended.stdout);
     assert!(ended.status.success(), "{said}{}", String::from_utf8_lossy(&ended.stderr));
+    assert!(said.contains("error: the cluster in ottla-dev runs already"), "{said}");
     let services = "also     schemas on http://127.0.0.1:8081, SQL on http://127.0.0.1:8088";
     assert!(said.contains(services) && said.contains(r#"["t-value"]"#), "{said}");
 }

@@ -1,4 +1,4 @@
-//! `ottla VERB` as people type it: help, defaults, mistakes and links.
+//! `ottla VERB` as people type it: help, defaults, the background and links.
 
 use std::fs::File;
 use std::os::unix::fs::symlink;
@@ -7,16 +7,17 @@ use std::process::{Command, Output, Stdio};
 
 use crate::harness::client::Client;
 use crate::harness::node::Setup;
+use crate::harness::wait::until_true;
 
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
+pub(crate) const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 
-fn run(program: impl AsRef<Path>, line: &str) -> Output {
+pub(crate) fn run(program: impl AsRef<Path>, line: &str) -> Output {
     let mut command = Command::new(program.as_ref());
     command.args(line.split_whitespace()).env_remove("OTTLA_TOOLS").stdin(Stdio::null());
     command.output().expect("ottla can be started")
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).expect("text")
 }
 
@@ -49,29 +50,60 @@ fn every_verb_completes_its_options() {
 }
 
 #[test]
-fn bash_completes_verbs_and_options() {
-    let completed = |line: &str| {
-        let script = format!(
-            "source <('{OTTLA}' completion bash); COMP_LINE='{OTTLA} {line}'; \
-             COMP_POINT=${{#COMP_LINE}}; _ottla; echo \"${{COMPREPLY[*]}}\""
-        );
-        text(&Command::new("bash").args(["-c", &script]).output().expect("bash runs").stdout)
-    };
-    assert_eq!(completed("console-p"), "console-producer\n");
-    assert_eq!(completed("topics --bootstrap-server localhost:9092 --li"), "--list\n");
-    assert_eq!(completed("storage ver"), "version-mapping\n");
-    assert_eq!(completed("topics --topic "), "\n");
+fn help_names_the_verb_and_has_single_blanks() {
+    let help = text(&run(OTTLA, "stop --help").stdout);
+    assert!(help.starts_with("usage: ottla stop "), "{help}");
+    let help = text(&run(OTTLA, "features upgrade --help").stdout);
+    let descriptions = help.lines().filter_map(|line| line.strip_prefix(&" ".repeat(25)));
+    assert!(descriptions.map(str::trim).all(|line| !line.contains("  ")), "{help}");
+}
+
+/// The id of a node in the background, which is stopped when this is dropped.
+struct Background(u32);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        run(OTTLA, &format!("stop --node-id {}", self.0));
+    }
 }
 
 #[test]
-fn refused_loopback_ports_end_a_tool_with_a_hint() {
-    // The address of a node that was not started.
-    let address = Setup::new().address();
-    let refused = run(OTTLA, &format!("topics --list --bootstrap-server {address}"));
-    let err = text(&refused.stderr);
-    assert_eq!(refused.status.code(), Some(1), "{err}");
-    assert!(err.starts_with(&format!("WARN: {address} refuses connections")), "{err}");
-    assert!(err.contains("`ottla start` runs one"), "{err}");
+fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
+    let setup = Setup::new();
+    // No other node has this id, so no other is stopped.
+    let (id, data) = (1_000_000_000 + std::process::id(), setup.data.display());
+    let _background = Background(id);
+    let start = || {
+        let line = format!(
+            "start -daemon --override listeners=PLAINTEXT://{} --override log.dirs={data} --override node.id={id}",
+            setup.address()
+        );
+        let mut command = Command::new(OTTLA);
+        command.args(line.split(' ')).env_remove("OTTLA_TOOLS").env("LOG_DIR", setup.folder());
+        command.env("PATH", "").output().expect("ottla can be started")
+    };
+    let log = setup.folder().join("server.log");
+    let logged = || std::fs::read_to_string(&log).expect("a log");
+    let started = start();
+    until_true("the node serves", || logged().contains("  stop with    kill "));
+    let second = start();
+    until_true("the second node has failed", || logged().contains("error: cannot listen"));
+    let stopped = run(OTTLA, &format!("stop --node-id {id}"));
+    assert!(
+        text(&stopped.stdout).contains(&format!("stopping node {id}, process ")),
+        "{stopped:?}"
+    );
+    until_true("the node has ended", || {
+        !run(OTTLA, &format!("stop --node-id {id}")).status.success()
+    });
+
+    // A busy machine may take longer than the command waits.
+    let is_late = |output: &Output| text(&output.stdout).contains("is still starting");
+    let greeting = text(&started.stdout);
+    assert!(started.status.success() && greeting.contains(&*log.to_string_lossy()), "{started:?}");
+    assert!(is_late(&started) || greeting.contains("/ottla topics --bootstrap"), "{greeting}");
+    let is_refused = !second.status.success() && text(&second.stderr).contains("ss -tanp");
+    assert!(is_late(&second) || is_refused, "{second:?}");
 }
 
 #[test]

@@ -41,6 +41,16 @@ fn with_a_journal_they_survive_kills_too() {
     }
 }
 
+/// The controller takes a killed broker out of a thousand partitions at a time, and has it ask again meanwhile.
+#[test]
+fn a_node_by_itself_starts_after_a_kill_with_many_partitions() {
+    let setup = Setup::new();
+    let node = setup.start();
+    Client::to(node.address).create_topic("many", 1_001, &[]);
+    node.kill();
+    setup.start().kill();
+}
+
 fn survive_kills(setup: &Setup, rounds: usize) {
     let mut random = Random::new();
     let node = setup.start();

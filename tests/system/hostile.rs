@@ -118,6 +118,8 @@ fn lengths_that_lie() {
         victim.node.says(&format!("a request of {length} bytes was announced"));
         victim.still_serves();
     }
+    assert!(sent(victim.address(), b"GET ").is_empty());
+    victim.node.says("the client speaks HTTP");
     // Nothing, and less than a header.
     for length in [0u32, 1, 7] {
         let mut bytes = length.to_be_bytes().to_vec();

@@ -8,7 +8,8 @@
 //! - `hostile`: bytes that are no requests; `mutations`: requests that were spoiled; `slow`: clients that stall
 //! - `logins`: SASL, right and wrong; `secured`: listeners with TLS and logins, between nodes too
 //! - `beside`: SQL and schemas beside a node; `workers`: Kafka Connect
-//! - `security_page`: the commands of `docs/security.md`
+//! - `console`: the web console over HTTP, `ottla status` and `ottla tail`
+//! - `security_page`: the commands of `docs/security.md`; `manual`: the other pages, and the files of `packaging/`
 //! - `cluster`: three nodes, of which one ends; `faults`: whatever else can happen to one of them under load
 //! - `voters`: controllers that join and leave; `elections`: leaders of partitions, also for want of a better one
 //! - `transactions`: several producers, while one of the nodes hangs
@@ -20,6 +21,7 @@
 //! - `deleted_records`: DeleteRecords in a cluster that loses nodes
 //! - `new_topics`: programs that create topics and read them at once
 //! - `moves`: logs that move to another directory
+//! - `tiered`: old segments in an object store; `bucket`, `server`: MinIO for them
 //! - `kept`: state that the last release has written
 //! - `life`: a company of all parts, and what happens to it in a hundred days
 //! - `schemas`: registries that end, hang and lose their brokers
@@ -27,13 +29,19 @@
 //! - `quotas`: rates of clients, partitions and connections; `credentials`: users and tokens of a cluster
 //! - `client_metrics`: metrics of clients, on the page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and a log on a full disk
-//! - `commands`: the command line as people type it; `windowed_keys`: counts of Kafka Streams on the console
+//! - `commands`, `errors`, `completion`: the command line as people type it
+//! - `windowed_keys`: counts of Kafka Streams on the console
 
 mod beside;
+mod blocked_output;
+#[path = "../../crates/cli/tests/clients/bucket.rs"]
+mod bucket;
 mod client_metrics;
 mod cluster;
 mod commands;
+mod completion;
 mod connections;
+mod console;
 mod crash;
 mod credentials;
 mod damage;
@@ -41,6 +49,7 @@ mod deleted_records;
 mod descriptors;
 mod directories;
 mod elections;
+mod errors;
 mod faults;
 mod full_disk;
 mod harness;
@@ -48,6 +57,7 @@ mod hostile;
 mod kept;
 mod life;
 mod logins;
+mod manual;
 mod moves;
 mod mutations;
 mod new_topics;
@@ -57,10 +67,13 @@ mod quotas;
 mod schemas;
 mod secured;
 mod security_page;
+#[path = "../../crates/cli/tests/clients/server.rs"]
+mod server;
 mod shutdown;
 mod signals;
 mod slow;
 mod startup;
+mod tiered;
 mod transactions;
 mod voters;
 mod windowed_keys;

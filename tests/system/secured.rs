@@ -13,7 +13,7 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 
 /// Certificates of a server and a client (`O=Ottla, CN=alice`), and of their authority.
-const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
+pub const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
 
 /// The same certificate in each kind of store.
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
@@ -248,6 +248,7 @@ fn mistakes_in_settings_are_told_at_the_start() {
         }
         let output = setup.set(key, value).fail().output;
         assert!(output.contains(reason) && output.contains("error: "), "{key}: {output}");
+        assert!(!output.contains(&format!("{reason}: {reason}")), "{key}: {output}");
     }
 }
 

@@ -31,6 +31,10 @@ fn a_taken_port_is_found_before_anything_is_written() {
     let address = setup.address().to_string();
     tells(&setup.fail(), &["cannot listen on", &address, "in use"]);
     assert!(!setup.data.exists(), "the directory was made");
+
+    let setup = Setup::new().set("ottla.http.listener", &address);
+    tells(&setup.fail(), &["cannot listen on", &address, "for HTTP"]);
+    assert!(!setup.data.exists(), "the directory was made");
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn node_without_its_disk_takes_its_place_again() {
     cluster.client(lost).create_replicated("after", (1, 2), &[]);
 }
 
-/// A copy of its metadata log takes the place of a lost voter, as `docs/operations.md` tells.
+/// A copy of its metadata log takes the place of a lost voter, as `docs/cluster.md` tells.
 #[test]
 fn quorum_is_restored_from_its_last_controller() {
     const LOG: &str = "__cluster_metadata-0";

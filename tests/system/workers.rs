@@ -12,7 +12,7 @@ use crate::harness::wait::until_true;
 const GIVES_UP: &str = "stopping tasks, other workers may run them";
 
 /// A worker of a group in front of a node.
-fn worker(setup: &Setup, more: &str) -> Part {
+pub fn worker(setup: &Setup, more: &str) -> Part {
     let topics = ["config", "offset", "status"].map(|topic| {
         format!("{topic}.storage.topic=connect-{topic}\n{topic}.storage.replication.factor=1\n")
     });

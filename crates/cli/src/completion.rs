@@ -1,6 +1,9 @@
 //! `ottla completion SHELL` prints a script that has the shell ask `ottla __complete WORD...` for the names that may
-//! follow these words.
+//! follow these words. `__cursor`, the word being typed and those behind it may come after them.
 
+mod names;
+
+use std::fmt::Display;
 use std::process::ExitCode;
 
 use ottla_command_line::mode::Mode;
@@ -11,6 +14,9 @@ use crate::{start, verbs};
 /// First argument of the shells' queries.
 pub(crate) const QUERY: &str = "__complete";
 
+/// Argument before the word that is being typed.
+const CURSOR: &str = "__cursor";
+
 const SCRIPTS: [(&str, &str); 3] = [
     ("bash", include_str!("completion/ottla.bash")),
     ("zsh", include_str!("completion/ottla.zsh")),
@@ -18,7 +24,7 @@ const SCRIPTS: [(&str, &str); 3] = [
 ];
 
 const USAGE: &str = "\
-Prints a script for completion of verbs and options.
+Prints a script for completion of verbs, options, and names of topics and groups.
 
 Usage: ottla completion bash|zsh|fish
 
@@ -48,20 +54,37 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     end(Err(match SCRIPTS.iter().find(|(name, _)| shell == Some(name)) {
         Some((_, script)) => Stop::printed(*script),
         None if matches!(shell, Some("-h" | "--help")) => Stop::printed(format!("{USAGE}\n")),
-        None => Stop::refused(USAGE),
+        None => Stop::with_usage(USAGE, "name a shell: bash, zsh or fish"),
     }))
 }
 
 /// Prints the names that may follow these words, one per line.
 pub(crate) fn print_candidates(words: &[String]) -> ExitCode {
     Mode::Complete.choose();
-    let lines = |names: &[&str]| names.iter().map(|name| format!("{name}\n")).collect::<String>();
+    let cursor = words.iter().position(|word| word == CURSOR).unwrap_or(words.len());
+    let (before, word) = (&words[..cursor], words.get(cursor + 1));
+    let line = [before, words.get(cursor + 2..).unwrap_or_default()].concat();
+    // A verb alone, without a cursor, asks for its options.
+    if (word.is_some() || before.len() > 1)
+        && let Some(names) = names::candidates(before, word.map_or("", String::as_str), &line)
+    {
+        return end(Err(Stop::printed(lines(&names))));
+    }
+    print_options(before)
+}
+
+fn lines(names: &[impl Display]) -> String {
+    names.iter().map(|name| format!("{name}\n")).collect()
+}
+
+/// Prints the verbs, or the subcommands and options that may follow these words.
+fn print_options(words: &[String]) -> ExitCode {
     let Some((name, rest)) = words.split_first() else {
         let names: Vec<&str> = verbs::names().chain(["help", "--help", "--version"]).collect();
         return end(Err(Stop::printed(lines(&names))));
     };
     if name == "help" {
-        return print_candidates(rest);
+        return print_options(rest);
     }
     if let Some((_, names)) = OPTIONS.iter().find(|(verb, _)| verb == name) {
         return end(Err(Stop::printed(lines(names))));

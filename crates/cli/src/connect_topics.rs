@@ -17,7 +17,7 @@ Usage: ottla connect-internal-topics create --worker-config WORKER.properties
 /// Runs the verb.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let refused = |mistake: &str| Stop::refused(format_args!("{USAGE}\n\nerror: {mistake}"));
+    let refused = |mistake: &str| Stop::with_usage(USAGE, mistake);
     end(Err(match words.as_slice() {
         [] => refused("No subcommand specified"),
         words if words.iter().any(|word| matches!(*word, "-h" | "--help")) => {

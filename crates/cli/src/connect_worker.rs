@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail};
 use ottla_command_line::java_options;
+use ottla_command_line::mode;
 use ottla_command_line::options::{Stop, end};
 use ottla_connect::api::config::Properties;
 use ottla_connect::{ConnectorFile, LogLevels, Mode, Plugins, Worker};
@@ -14,6 +15,7 @@ use ottla_connectors::{
     Datagen, FileStreamSink, FileStreamSource, JdbcSource, PostgresSink, PostgresSource,
 };
 use ottla_node::LogLevels as _;
+use ottla_object_store::Environment;
 
 use crate::start::log_levels::{self, Levels};
 use crate::start::output::Output;
@@ -43,31 +45,36 @@ const CONNECTOR_REFUSED: u8 = 3;
 
 /// Runs a distributed worker until it is stopped.
 pub(crate) fn run_distributed(arguments: &[String]) -> ExitCode {
-    if asks_for_help(arguments) {
-        return end(Err(Stop::printed(format!("{DISTRIBUTED_USAGE}\n"))));
+    if let Some(stop) = early_end(arguments, DISTRIBUTED_USAGE, &[]) {
+        return end(Err(stop));
     }
     let [worker] = arguments else {
         let mistake = "one WORKER.properties is needed, and nothing else";
-        return end(Err(Stop::refused(format_args!("{DISTRIBUTED_USAGE}\n\nerror: {mistake}"))));
+        return end(Err(Stop::with_usage(DISTRIBUTED_USAGE, mistake)));
     };
     serve(|levels| run_worker(Mode::Distributed, worker, &[], levels))
 }
 
 /// Runs a standalone worker until it is stopped.
 pub(crate) fn run_standalone(arguments: &[String]) -> ExitCode {
-    if asks_for_help(arguments) {
-        return end(Err(Stop::printed(format!("{STANDALONE_USAGE}\n"))));
+    if let Some(stop) = early_end(arguments, STANDALONE_USAGE, &[]) {
+        return end(Err(stop));
     }
     let Some((worker, connectors)) = arguments.split_first() else {
-        return end(Err(Stop::refused(format_args!(
-            "{STANDALONE_USAGE}\n\nerror: no WORKER.properties"
-        ))));
+        return end(Err(Stop::with_usage(STANDALONE_USAGE, "no WORKER.properties")));
     };
     serve(|levels| run_worker(Mode::Standalone, worker, connectors, levels))
 }
 
-pub(crate) fn asks_for_help(arguments: &[String]) -> bool {
-    arguments.iter().any(|word| matches!(word.as_str(), "-h" | "--help"))
+/// The help if it is asked for, or the refusal of an option that is none of these. Apache's tools take that for a file.
+pub(crate) fn early_end(arguments: &[String], usage: &str, options: &[&str]) -> Option<Stop> {
+    if arguments.iter().any(|word| matches!(word.as_str(), "-h" | "--help")) {
+        return Some(Stop::printed(format!("{usage}\n")));
+    }
+    let mut given = arguments.iter().filter(|word| word.starts_with('-'));
+    let unknown = given.find(|word| !options.contains(&word.as_str()))?;
+    let is_refused = mode::Mode::current() == mode::Mode::Ottla;
+    is_refused.then(|| Stop::misused(format_args!("unknown option {unknown}")))
 }
 
 /// Levels of this process, for the worker's REST interface.
@@ -128,7 +135,27 @@ pub(crate) fn read_properties(file: &str) -> Result<Properties> {
 
 /// All connectors in the box.
 pub(crate) fn plugins() -> Plugins {
+    // Newer connectors go here: they take no name from those below, nor from a program in `plugin.path`.
+    let fallbacks = Plugins::default()
+        .with_sink(ottla_connectors::RedisSink)
+        .with_sink(ottla_connectors::S3Sink::new(Environment::new(std::env::vars_os())))
+        .with_source(ottla_connectors::MongoSource)
+        .with_sink(ottla_connectors::MongoSink)
+        .with_sink(ottla_connectors::ClickHouseSink)
+        .with_source(ottla_connectors::MqttSource)
+        .with_sink(ottla_connectors::MqttSink)
+        .with_source(ottla_connectors::BinlogSource::MYSQL)
+        .with_source(ottla_connectors::BinlogSource::MARIADB)
+        .with_sink(ottla_connectors::AivenHttpSink)
+        .with_sink(ottla_connectors::AivenJdbcSink)
+        .with_source(ottla_connectors::AivenJdbcSource)
+        .with_sink(ottla_connectors::ConfluentHttpSink)
+        .with_sink(ottla_connectors::SearchSink::ELASTICSEARCH)
+        .with_sink(ottla_connectors::SearchSink::OPENSEARCH)
+        .with_sink(ottla_connectors::SearchSink::OPENSEARCH_3)
+        .with_source(ottla_connectors::HttpSource);
     Plugins::default()
+        .with_fallbacks(fallbacks)
         .with_source(FileStreamSource)
         .with_sink(FileStreamSink)
         .with_source(Datagen)

@@ -15,8 +15,9 @@ use ottla_command_line::options::{Argument, Command, Stop, end};
 use ottla_command_line::output;
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::start::daemon::{SERVES, said_since};
 use crate::start::signals::Signals;
-use crate::start::{registry, sql};
+use crate::start::{console, registry, sql};
 use crate::storage::random_id;
 
 /// The first node's port for clients, unless it is taken.
@@ -26,7 +27,8 @@ const FIRST_PORT: u16 = 9092;
 const PORTS_PER_CLUSTER: u16 = 100;
 
 /// Servers beside the first node, with their usual ports. Another node that names none runs none.
-const SERVICES: [(&str, u16); 2] = [(registry::LISTENER, 8081), (sql::LISTENER, 8088)];
+const SERVICES: [(&str, u16); 3] =
+    [(registry::LISTENER, 8081), (sql::LISTENER, 8088), (console::LISTENER, 9021)];
 
 const NODES_MAX: u16 = 15;
 
@@ -38,9 +40,6 @@ const LOOK: Duration = Duration::from_millis(50);
 
 /// File that is there while a cluster is created, with the ids of the nodes that begin with it. They have never run.
 const UNFINISHED: &str = "unfinished";
-
-/// A line of a node's output that it prints once it serves.
-const SERVES: &str = "  stop with ";
 
 fn command() -> Command {
     Command::new("ottla dev")
@@ -85,6 +84,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     };
     clear_unfinished(&directory).map_err(failed)?;
     let mut nodes = Node::found(&directory).map_err(failed)?;
+    refuse_running(&directory, &nodes)?;
     if nodes.is_empty() {
         let host = parsed.text("host").unwrap_or("localhost");
         nodes = create(&directory, host, count)?;
@@ -97,6 +97,21 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(failed)?.block_on(serve(nodes))
+}
+
+/// Refuses a cluster of which a node runs.
+fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
+    let processes = nodes.iter().flat_map(|node| crate::stop::processes_of(&node.configuration()));
+    let processes: Vec<String> = processes.map(|id| id.to_string()).collect();
+    if processes.is_empty() {
+        return Ok(());
+    }
+    Err(Stop::refused(format!(
+        "error: the cluster in {} runs already\n  hint: Ctrl-C in its terminal or `kill {}` stops it; --directory begins \
+         another one",
+        directory.display(),
+        processes.join(" ")
+    )))
 }
 
 /// A node of the cluster.
@@ -313,9 +328,7 @@ struct Running {
 impl Running {
     /// Output since this start.
     fn said(&self) -> String {
-        let output = fs::read(self.node.output()).unwrap_or_default();
-        let new = output.get(usize::try_from(self.known).unwrap_or(0)..).unwrap_or_default();
-        String::from_utf8_lossy(new).into_owned()
+        said_since(&self.node.output(), self.known)
     }
 
     fn serves(&self) -> bool {
@@ -326,7 +339,7 @@ impl Running {
     fn services(&self) -> Option<String> {
         let said = self.said();
         let listening = said.lines().find_map(|line| line.trim().strip_prefix("listening on "))?;
-        let starts = [", schemas on ", ", SQL on "].into_iter();
+        let starts = [", schemas on ", ", SQL on ", ", console on "].into_iter();
         let start = starts.filter_map(|start| listening.find(start)).min()?;
         Some(listening[start + 2..].to_owned())
     }
@@ -376,7 +389,8 @@ fn greet(running: &[Running]) -> Result<(), Stop> {
     }
     let first = running.first().map(|first| first.node.address()).unwrap_or_default();
     output::line(format_args!(
-        "try      ottla topics --bootstrap-server {first} --create --topic orders\nstop     Ctrl-C"
+        "try      {} topics --bootstrap-server {first} --create --topic orders\nstop     Ctrl-C",
+        crate::start::program()
     ))
 }
 
@@ -468,8 +482,11 @@ mod tests {
         let _taken = TcpListener::bind((host, FIRST_PORT + 5)).expect("it was free");
         assert_eq!(first_free_port(host, FIRST_PORT, 6), Some(FIRST_PORT + PORTS_PER_CLUSTER));
         let _taken = TcpListener::bind((host, 8088)).expect("it was free");
-        let own = format!("ottla.registry.listener={host}:8081\nottla.sql.listener={host}:8188\n");
+        let own = format!(
+            "ottla.registry.listener={host}:8081\nottla.sql.listener={host}:8188\nottla.console.listener={host}:9021\n"
+        );
         assert_eq!(services(host, 1), own);
-        assert_eq!(services(host, 2), "ottla.registry.listener=\nottla.sql.listener=\n");
+        let none = "ottla.registry.listener=\nottla.sql.listener=\nottla.console.listener=\n";
+        assert_eq!(services(host, 2), none);
     }
 }

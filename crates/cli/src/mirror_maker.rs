@@ -14,7 +14,7 @@ use ottla_connect::{ConnectorFile, LogLevels, Mode, Worker};
 use ottla_connectors::mirror::flows::{Flow, flows};
 use tokio::sync::watch;
 
-use crate::connect_worker::{WorkerLevels, asks_for_help, plugins, read_properties, serve};
+use crate::connect_worker::{WorkerLevels, early_end, plugins, read_properties, serve};
 use crate::start::signals::Signals;
 
 const USAGE: &str = "\
@@ -30,20 +30,21 @@ Usage: ottla connect-mirror-maker MM2.properties [--clusters CLUSTER...]
 const INVALID: u8 = 2;
 const NOT_STARTED: u8 = 3;
 
+const CLUSTERS: &str = "--clusters";
+
 /// Runs until it is stopped.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
-    if asks_for_help(arguments) {
-        return end(Err(Stop::printed(format!("{USAGE}\n"))));
+    if let Some(stop) = early_end(arguments, USAGE, &[CLUSTERS]) {
+        return end(Err(stop));
     }
     match read_arguments(arguments) {
         Ok((file, targets)) => serve(|levels| replicate(file, targets, levels)),
-        Err(mistake) => end(Err(Stop::refused(format_args!("{USAGE}\n\nerror: {mistake}")))),
+        Err(mistake) => end(Err(Stop::with_usage(USAGE, mistake))),
     }
 }
 
 /// The file, and the target clusters.
 fn read_arguments(arguments: &[String]) -> Result<(&str, &[String]), String> {
-    const CLUSTERS: &str = "--clusters";
     let (file, clusters) = match arguments {
         [file] if file != CLUSTERS => (file, &[][..]),
         [file, option, clusters @ ..] if option == CLUSTERS => (file, clusters),

@@ -4,6 +4,8 @@
 //! on localhost:9092 with its data under `./ottla-data`.
 
 mod beside;
+pub(crate) mod console;
+pub(crate) mod daemon;
 mod http_part;
 mod log_bounds;
 pub(crate) mod log_levels;
@@ -12,16 +14,18 @@ mod own_client;
 pub(crate) mod registry;
 pub(crate) mod signals;
 pub(crate) mod sql;
+mod tables;
 
 use std::collections::BTreeMap;
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use ottla_cluster_view::services::ServiceKind;
 use ottla_command_line::options::{Stop, end, most_similar};
+use ottla_console::ConsoleServer;
 use ottla_metadata::config::{Notice, ServerConfig};
 use ottla_node::{Environment, Node};
 use ottla_registry_server::RegistryServer;
@@ -32,6 +36,7 @@ use self::beside::Surroundings;
 use self::output::Output;
 use self::own_client::reachable;
 use self::signals::{BACKGROUND, Signals};
+use self::tables::Tables;
 use crate::configuration::{self, ConfigurationError};
 
 const USAGE: &str = "\
@@ -56,10 +61,13 @@ const EMBEDDED: [(&str, &str); 3] = [
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
-/// Where such a node serves schemas and SQL. A node with other listeners is not the only one, so it serves neither unless
-/// it is configured.
-const EMBEDDED_PARTS: [(&str, &str); 2] =
-    [(registry::LISTENER, "localhost:8081"), (sql::LISTENER, "localhost:8088")];
+/// Addresses at which such a node serves schemas, SQL and the console. A node with other listeners is not the only one, so
+/// it serves none of them unless it is configured.
+const EMBEDDED_PARTS: [(&str, &str); 3] = [
+    (registry::LISTENER, "localhost:8081"),
+    (sql::LISTENER, "localhost:8088"),
+    (console::LISTENER, console::USUAL_ADDRESS),
+];
 
 /// Parsed command line of `ottla start`.
 #[derive(Debug, Default, PartialEq)]
@@ -74,14 +82,13 @@ pub(crate) struct Options {
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let options = match options(arguments) {
         Ok(options) => options,
-        Err(error) => return end(Err(Stop::refused(format_args!("{USAGE}\n\nerror: {error}")))),
+        Err(error) => return end(Err(Stop::with_usage(USAGE, error))),
     };
     if options.help {
         return end(Err(Stop::printed(format!("{USAGE}\n"))));
     }
     if options.daemon {
-        let outcome = daemon(arguments);
-        return end(outcome.map_err(|error| Stop::refused(format_args!("error: {error:#}"))));
+        return end(daemon::start(arguments));
     }
     match Output::start() {
         Ok(output) => run_node(&options, &output),
@@ -201,16 +208,16 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
             return Ok(());
         };
         let surroundings = Surroundings { config: &parts_config, listening: &node.listening };
-        let (mut registry, mut sql): (Option<RegistryServer>, _) = (None, None);
+        let mut parts = Parts::default();
         let is_tried_out = options.file.is_none();
         let beside = async {
-            registry = beside::start(surroundings, BTreeMap::new()).await;
-            sql = sql::beside_node(surroundings, registry.as_ref(), is_tried_out).await;
-            sql::start_queries(sql.as_ref(), &parts_config, node.topics());
+            parts.start(surroundings, is_tried_out).await;
+            parts.tables = Tables::beside_node(&node, surroundings, parts.registry.as_ref()).await;
+            sql::start_queries(parts.sql.as_ref(), &parts_config, node.topics());
         };
         let mut failure = None;
         if signals.unless_stopped(beside).await.is_some() {
-            output.print(&greeting(&node, (registry.as_ref(), sql.as_ref()), begun.elapsed()));
+            output.print(&greeting(&node, &parts, begun.elapsed()));
             tokio::select! {
                 signal = signals.stop() => tracing::info!(signal, "stopping"),
                 error = node.failed() => {
@@ -219,12 +226,7 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
                 }
             }
         }
-        if let Some(sql) = sql {
-            sql.stop().await;
-        }
-        if let Some(registry) = registry {
-            registry.stop().await;
-        }
+        parts.stop().await;
         node.stop().await;
         tracing::info!("stopped");
         match failure {
@@ -236,30 +238,80 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
     outcome
 }
 
+/// Servers beside a node.
+#[derive(Default)]
+struct Parts {
+    registry: Option<RegistryServer>,
+    sql: Option<SqlServer>,
+    console: Option<ConsoleServer>,
+    tables: Tables,
+}
+
+impl Parts {
+    /// Starts those that the configuration asks for; each is told the addresses of the earlier ones.
+    async fn start(&mut self, node: Surroundings<'_>, is_tried_out: bool) {
+        self.registry = beside::start(node, BTreeMap::new()).await;
+        self.sql = sql::beside_node(node, self.registry.as_ref(), is_tried_out).await;
+        let servers = [
+            (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
+            (ServiceKind::Sql, self.sql.as_ref().map(SqlServer::urls)),
+        ];
+        self.console = console::beside_node(node, servers).await;
+    }
+
+    /// Their addresses, for the greeting.
+    fn addresses(&self) -> String {
+        let parts = [
+            ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
+            ("SQL", self.sql.as_ref().map(SqlServer::urls)),
+            ("tables", self.tables.catalog.as_ref().map(|catalog| vec![catalog.url()])),
+            ("console", self.console.as_ref().map(|console| vec![console.url()])),
+        ];
+        let told = |(name, urls): (&str, Option<Vec<String>>)| {
+            Some(format!(", {name} on {}", urls?.join(", ")))
+        };
+        parts.into_iter().filter_map(told).collect()
+    }
+
+    async fn stop(self) {
+        self.tables.stop().await;
+        if let Some(console) = self.console {
+            console.stop().await;
+        }
+        if let Some(sql) = self.sql {
+            sql.stop().await;
+        }
+        if let Some(registry) = self.registry {
+            registry.stop().await;
+        }
+    }
+}
+
 /// Addresses, data directories and a first command to try.
-fn greeting(
-    node: &Node,
-    (registry, sql): (Option<&RegistryServer>, Option<&SqlServer>),
-    took: Duration,
-) -> String {
+fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
     let directories: Vec<String> =
         node.directories.iter().map(|path| path.display().to_string()).collect();
     let http =
         node.http.as_ref().map(|at| format!(", metrics on {at}/metrics")).unwrap_or_default();
-    let schemas = registry.map(|registry| format!(", schemas on {}", registry.urls().join(", ")));
-    let schemas = schemas.unwrap_or_default();
-    let sql = sql.map(|sql| format!(", SQL on {}", sql.urls().join(", "))).unwrap_or_default();
+    let parts = parts.addresses();
     let address = reachable(node.listening.first().map_or("", String::as_str));
     let login = if node.is_open { "" } else { " --command-config client.properties" };
     let first_command = match node.serves_clients {
-        true => format!("try          ottla topics --bootstrap-server {address}{login} --list\n  "),
+        true => format!(
+            "try          {} topics --bootstrap-server {address}{login} --list\n  ",
+            program()
+        ),
         false => String::new(),
+    };
+    let stop = match std::env::var_os(BACKGROUND) {
+        Some(_) => format!("kill {}", std::process::id()),
+        None => "Ctrl-C".to_owned(),
     };
     format!(
         "Ottla {} started in {} ms: node {}, cluster {}\n  \
-         listening on {}{http}{schemas}{sql}\n  \
+         listening on {}{http}{parts}\n  \
          data in      {}\n  \
-         {first_command}stop with    Ctrl-C\n",
+         {first_command}stop with    {stop}\n",
         env!("CARGO_PKG_VERSION"),
         took.as_millis(),
         node.node_id,
@@ -269,33 +321,18 @@ fn greeting(
     )
 }
 
-/// Starts the same command in the background, with its output in `logs/server.log`.
-fn daemon(arguments: &[String]) -> Result<()> {
-    let directory = std::env::var("LOG_DIR").unwrap_or_else(|_| "logs".to_owned());
-    let directory = std::path::absolute(&directory).unwrap_or_else(|_| directory.into());
-    let path = directory.join("server.log");
-    let log = std::fs::create_dir_all(&directory)
-        .and_then(|()| std::fs::OpenOptions::new().create(true).append(true).open(&path));
-    let log = log.map_err(|error| {
-        let path = path.display();
-        anyhow::anyhow!(
-            "cannot write {path}: {error}\n  hint: LOG_DIR names another folder for the log"
-        )
-    })?;
-    let program = std::env::current_exe().context("cannot find this program")?;
-    let kept = arguments.iter().filter(|argument| !argument.trim_start_matches('-').eq("daemon"));
-    std::process::Command::new(program)
-        .arg("start")
-        .args(kept)
-        .env(BACKGROUND, "1")
-        .stdin(std::process::Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        // Ctrl-C in this terminal must not reach the node.
-        .process_group(0)
-        .spawn()
-        .context("cannot start in the background")?;
-    Ok(())
+/// This program as a person types it here: `ottla` if the shell finds it by that name, else its path.
+pub(crate) fn program() -> String {
+    let Ok(own) = std::env::current_exe() else { return "ottla".to_owned() };
+    let folders = std::env::var_os("PATH").unwrap_or_default();
+    let mut named = std::env::split_paths(&folders).map(|folder| folder.join("ottla"));
+    if named.find_map(|path| path.canonicalize().ok()).is_some_and(|found| found == own) {
+        return "ottla".to_owned();
+    }
+    let here = std::env::current_dir().ok();
+    let below = here.and_then(|here| Some(Path::new(".").join(own.strip_prefix(here).ok()?)));
+    let path = below.unwrap_or(own).display().to_string();
+    if path.contains(' ') { format!("'{path}'") } else { path }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use ottla_command_line::mode::Mode;
 use ottla_command_line::options::{Argument, Command, Stop, end};
 use ottla_command_line::output;
 use ottla_metadata::config::ServerConfig;
@@ -48,17 +49,37 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     };
     let nodes = running();
     let wanted: Vec<&RunningNode> = nodes.iter().filter(|node| wanted(node)).collect();
+    let is_apache = Mode::current() == Mode::Apache;
+    if wanted.is_empty() && !is_apache {
+        let such = if nodes.is_empty() { "" } else { "such " };
+        return Err(Stop::refused(format!("error: no {such}node of this user runs here")));
+    }
     if wanted.is_empty() {
         output::line("No kafka server to stop")?;
         return Err(Stop { out: String::new(), err: String::new(), code: 1 });
     }
+    let described: Vec<String> = wanted.iter().map(|node| node.description()).collect();
     for node in wanted {
         kill_process(node.process, signal).map_err(|error| {
             let process = node.process.as_raw_nonzero();
             Stop::refused(format!("error: cannot stop process {process}\n  {error}"))
         })?;
     }
-    Ok(())
+    if is_apache {
+        Ok(())
+    } else {
+        output::line(format!("stopping {}", described.join("\nstopping ")))
+    }
+}
+
+/// Ids of the processes of this user that run a node with this configuration file.
+pub(crate) fn processes_of(file: &Path) -> Vec<i32> {
+    let Ok(file) = file.canonicalize() else { return Vec::new() };
+    let has_file = |node: &RunningNode| {
+        let own = start::options(&node.arguments).ok().and_then(|options| options.file);
+        own.is_some_and(|own| node.folder.join(own).canonicalize().is_ok_and(|own| own == file))
+    };
+    running().into_iter().filter(has_file).map(|node| node.process.as_raw_nonzero().get()).collect()
 }
 
 /// The signal in the variable `SIGNAL`, which Kafka's script reads too.
@@ -80,12 +101,27 @@ struct RunningNode {
 }
 
 impl RunningNode {
-    /// Applies a condition to the configuration that its command line names.
+    /// Applies a condition to its configuration.
     fn matches(&self, condition: impl Fn(&ServerConfig) -> bool) -> bool {
-        let Ok(options) = start::options(&self.arguments) else { return false };
+        self.configuration().is_some_and(|config| condition(&config))
+    }
+
+    /// Its id, process and folder, for a person.
+    fn description(&self) -> String {
+        let id = self.configuration().and_then(|config| node_id(&config).ok());
+        let node = id.map_or_else(|| "a node".to_owned(), |id| format!("node {id}"));
+        format!(
+            "{node}, process {}, started in {}",
+            self.process.as_raw_nonzero(),
+            self.folder.display()
+        )
+    }
+
+    /// The configuration that its command line names.
+    fn configuration(&self) -> Option<ServerConfig> {
+        let options = start::options(&self.arguments).ok()?;
         let file = options.file.map(|file| self.folder.join(file));
-        let read = configuration::read(file.as_deref(), &options.overrides);
-        read.is_ok_and(|(config, _)| condition(&config))
+        configuration::read(file.as_deref(), &options.overrides).ok().map(|(config, _)| config)
     }
 }
 

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use ottla_command_line::mode::Mode;
+use ottla_command_line::mode::{Mode, name_verb};
 use ottla_command_line::options::{KAFKA_VERSION, Stop, end, most_similar};
 use ottla_console_tools::{
     console_consumer, console_producer, consumer_perf_test, producer_perf_test, schema_formats,
-    verifiable_consumer, verifiable_producer,
+    tail, verifiable_consumer, verifiable_producer,
 };
 use ottla_tools::{
     acls, broker_api_versions, client_metrics, cluster, configs, consumer_groups,
@@ -44,6 +44,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
             verb("dev", "run a cluster on this machine, to try things out", dev::run),
             verb("stop", "stop the nodes that run on this machine", stop::run),
             verb("storage", "format log directories, show their state", storage::run),
+            verb("console", "serve the web console for any Kafka cluster", start::console::run),
             verb("registry", "run a schema registry for a cluster", start::registry::run),
             verb("sql-server", "run streams and tables in SQL for a cluster", start::sql::run),
             verb(
@@ -73,6 +74,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
     (
         "Write and read records",
         &[
+            verb("tail", "print a topic's records as they come, decoded and filtered", tail::run),
             verb(
                 "console-producer",
                 "send each line of standard input to a topic",
@@ -127,6 +129,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
     (
         "Manage a cluster",
         &[
+            verb("status", "tell what needs a person, on one screen", ottla_tools::status::run),
             verb("topics", "create, list, describe, alter and delete topics", topics::run),
             verb("configs", "show and change configuration while a cluster runs", configs::run),
             verb("acls", "allow and deny what users do, list who may do what", acls::run),
@@ -137,7 +140,11 @@ const GROUPS: &[(&str, &[Verb])] = &[
             ),
             verb("get-offsets", "print offsets of partitions", get_offsets::run),
             verb("delete-records", "delete records before an offset", delete_records::run),
-            verb("cluster", "print the cluster's id and brokers, forget a broker", cluster::run),
+            verb(
+                "cluster",
+                "print the cluster's id and brokers, drain or forget one",
+                cluster::run,
+            ),
             verb("features", "show and move the feature levels of a cluster", features::run),
             verb("log-dirs", "print the sizes of replicas by log directory", log_dirs::run),
             verb(
@@ -235,6 +242,7 @@ pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
     }
     .choose();
     if let Some(verb) = script {
+        name_verb(verb.name);
         return (verb.run)(arguments);
     }
     let Some((name, rest)) = arguments.split_first() else { return start::run(&[]) };
@@ -255,7 +263,14 @@ pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
 
 fn run_verb(name: &str, arguments: &[String]) -> ExitCode {
     if let Some(verb) = find(name) {
+        name_verb(verb.name);
         return (verb.run)(arguments);
+    }
+    if name.starts_with('-') {
+        let err = format!(
+            "error: {name} needs a verb before it\n  hint: `ottla --help` lists the verbs\n"
+        );
+        return end(Err(Stop { out: String::new(), err, code: 2 }));
     }
     let suggestion = nearest(name).map(|verb| format!(", did you mean {verb}?"));
     let err = format!(
@@ -295,9 +310,13 @@ pub(crate) fn of_script(name: &str) -> Option<&'static Verb> {
     }
 }
 
-/// The verb meant by the name of a script, the beginning of a verb or a misspelt one.
+/// The verb meant by the name of a script, the beginning of a verb or a misspelt one. Never `stop` on a guess: it ends
+/// every node of the user.
 fn nearest(name: &str) -> Option<&'static str> {
-    of_script(name).map(|verb| verb.name).or_else(|| most_similar(name, names()))
+    let of_console = format!("console-{name}");
+    let of_console = names().find(|verb| name.len() > 3 && verb.starts_with(&of_console));
+    let guessed = || most_similar(name, names().filter(|verb| *verb != "stop"));
+    of_script(name).map(|verb| verb.name).or(of_console).or_else(guessed)
 }
 
 fn help() -> String {
@@ -362,9 +381,12 @@ mod tests {
             ("kafka-topics.sh", Some("topics")),
             ("topcs", Some("topics")),
             ("console-con", Some("console-consumer")),
+            ("consumer", Some("console-consumer")),
+            ("produce", Some("console-producer")),
             ("xxxxxxxxxxxx", None),
         ] {
             assert_eq!(nearest(typed), meant, "{typed}");
         }
+        assert_ne!(nearest("stpo"), Some("stop"));
     }
 }

@@ -47,7 +47,17 @@ pub fn name_servers(properties: &mut Properties, brokers: Option<&str>, controll
 
 /// An admin client for `bootstrap_servers`, with the settings of `properties`. Unknown settings
 /// are named on standard error. Must be called inside [`block_on`].
-pub fn admin(bootstrap_servers: Option<&str>, mut properties: Properties) -> Result<Admin, Stop> {
+pub fn admin(bootstrap_servers: Option<&str>, properties: Properties) -> Result<Admin, Stop> {
+    let cluster = cluster(bootstrap_servers, properties)?;
+    local_broker::wait_until_it_listens(cluster.config().bootstrap())?;
+    Ok(Admin::new(cluster))
+}
+
+/// As [`admin`], for a tool that tells by itself when no broker listens.
+pub fn cluster(
+    bootstrap_servers: Option<&str>,
+    mut properties: Properties,
+) -> Result<Cluster, Stop> {
     name_servers(&mut properties, bootstrap_servers, None);
     java_options::add_to_client(&mut properties);
     let configured = ClientConfig::from_properties(&properties).map_err(unusable)?;
@@ -55,12 +65,10 @@ pub fn admin(bootstrap_servers: Option<&str>, mut properties: Properties) -> Res
         output::warn(warning);
     }
     let servers = configured.config.bootstrap().to_vec();
-    let cluster = Cluster::new(configured.config).map_err(|error| {
+    Cluster::new(configured.config).map_err(|error| {
         let hint = local_broker::missing_port_hint(&servers);
         Stop::refused(format!("Failed to create new KafkaAdminClient: {error}{hint}"))
-    })?;
-    local_broker::wait_until_it_listens(&servers)?;
-    Ok(Admin::new(cluster))
+    })
 }
 
 /// The refusal of settings. Java's client checks single values first; what they name comes out as the cause of a failure
@@ -94,7 +102,9 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Sto
 /// The error's message, as Java's `getMessage()` returns it.
 pub fn message(error: &Error) -> String {
     match error {
-        Error::Timeout { operation, last: Some(last), .. } if is_unreachable(last) => {
+        Error::Timeout { operation, last: Some(last), .. }
+            if is_unreachable(last) && Mode::current() == Mode::Apache =>
+        {
             format!("Timed out waiting for a node assignment. Call: {operation}")
         }
         Error::Tls { .. } if Mode::current() == Mode::Apache => "SSL handshake failed".to_owned(),

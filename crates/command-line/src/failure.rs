@@ -2,8 +2,8 @@
 
 use ottla_client::{ApiError, Error};
 
-use crate::connect;
 use crate::options::Stop;
+use crate::{connect, output};
 
 /// A failure of work that had begun.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,14 @@ impl Failure {
     /// Java's `IllegalArgumentException`.
     pub fn illegal(message: impl Into<String>) -> Self {
         Self::new("java.lang.IllegalArgumentException", message)
+    }
+
+    /// Ends a tool that says `Error while executing NAME command` and logs the exception as this class.
+    pub fn end_command(self, name: &str, class: &str) -> Result<(), Stop> {
+        let Self { message, exception } = self;
+        output::announce_error(format_args!("Error while executing {name} command : {message}"))?;
+        output::logged_error(format_args!("{exception}\n"), class);
+        Err(Stop { out: String::new(), err: String::new(), code: 1 })
     }
 }
 

@@ -7,7 +7,7 @@
 //! - [`files`]: files that people write
 //! - [`connect`]: from the command line to a client
 //! - [`local_broker`]: quick answers when no node runs on this machine
-//! - [`output`], [`failure`]: printing, log lines and errors
+//! - [`output`], [`failure`]: printing, log lines and errors; `reason`: errors without Java's words
 //! - [`log_targets`]: former names of log targets
 //! - [`java_options`]: `KAFKA_OPTS` and the like
 //! - [`message_json`]: Jackson's JSON of Kafka's messages
@@ -22,3 +22,4 @@ pub mod mode;
 pub mod old_options;
 pub mod options;
 pub mod output;
+mod reason;

@@ -1,7 +1,8 @@
 //! Quick answers about a broker on this machine. Clients retry a refused connection for a minute, because brokers
-//! elsewhere come back; on a loopback address it nearly always means that no node runs.
+//! elsewhere come back; on a loopback address it nearly always means that no node runs. A name without an address is
+//! nearly always misspelt.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind, IsTerminal as _};
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -15,25 +16,45 @@ const START_WAIT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits a few seconds while all of these servers are on this machine and refuse connections.
+/// Waits a few seconds while all of these servers are on this machine and refuse connections, or none has an address.
+/// Apache's tools do not.
 ///
 /// # Errors
-/// If they still refuse after that.
-pub(crate) fn wait_until_it_listens(servers: &[String]) -> Result<(), Stop> {
-    if Mode::current() == Mode::Apache || !warn_if_refused(servers) {
+/// If it is still so after that.
+pub fn wait_until_it_listens(servers: &[String]) -> Result<(), Stop> {
+    if Mode::current() != Mode::Ottla {
         return Ok(());
     }
-    let begun = Instant::now();
-    while begun.elapsed() < START_WAIT {
-        thread::sleep(RETRY_PAUSE);
-        if !is_refused(servers) {
-            return Ok(());
-        }
+    // A person wants to know the reason of the pause; a script gets the error alone.
+    if io::stderr().is_terminal() {
+        warn_if_refused(servers);
     }
-    let servers = servers.join(",");
-    Err(Stop::refused(format!(
-        "error: no broker listens on {servers}\n  hint: `ottla start` runs one; --bootstrap-server names another"
-    )))
+    let begun = Instant::now();
+    while let Some(error) = absence(servers) {
+        if begun.elapsed() >= START_WAIT {
+            return Err(Stop::refused(error));
+        }
+        thread::sleep(RETRY_PAUSE);
+    }
+    Ok(())
+}
+
+/// The error, if it is certain that none of these servers can be reached now.
+fn absence(servers: &[String]) -> Option<String> {
+    let (reason, hint) = if is_refused(servers) {
+        ("no broker listens on", "`ottla start` runs one; --bootstrap-server names another")
+    } else if !servers.is_empty() && servers.iter().all(|server| is_unknown(server)) {
+        ("no address is known for", "check the host name in --bootstrap-server")
+    } else {
+        return None;
+    };
+    Some(format!("error: {reason} {}\n  hint: {hint}", servers.join(",")))
+}
+
+/// True for `HOST:PORT` whose host has no address. Other forms are left to the client.
+fn is_unknown(server: &str) -> bool {
+    !server.contains('/')
+        && server.to_socket_addrs().is_err_and(|error| error.kind() != ErrorKind::InvalidInput)
 }
 
 /// Prints a warning and returns true when all of these servers are on this machine and refuse connections.

@@ -5,13 +5,26 @@ use std::sync::OnceLock;
 /// Chosen once by the process. Tests choose by [`Parser`](crate::options::Parser) instead.
 static MODE: OnceLock<Mode> = OnceLock::new();
 
+/// The verb that this process runs.
+static VERB: OnceLock<&'static str> = OnceLock::new();
+
+/// Names the verb that this process runs, for help and hints. Only the first call counts.
+pub fn name_verb(verb: &'static str) {
+    VERB.get_or_init(|| verb);
+}
+
+/// The command as a person types it, such as `ottla topics`.
+pub(crate) fn command() -> String {
+    format!("ottla {}", VERB.get().unwrap_or(&"VERB"))
+}
+
 /// Behaviour in which Apache's tools and `ottla VERB` differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
     /// Output and exit codes equal those of Apache's tools, as the scripts in `bin` need it.
     #[default]
     Apache,
-    /// The broker is localhost:9092 by default, help is no failure, and refusals suggest what to do.
+    /// The broker is localhost:9092 by default, help is no failure, and an error is one line and a hint.
     Ottla,
     /// Prints the names of options and subcommands instead of running, for shell completion.
     Complete,

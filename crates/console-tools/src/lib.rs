@@ -5,6 +5,7 @@
 //!
 //! # Layout
 //! - [`console_producer`], [`console_consumer`]: lines into topics, records onto the terminal
+//! - [`tail`]: records as the web console shows them
 //! - [`producer_perf_test`], [`consumer_perf_test`]: how fast it goes
 //! - [`verifiable_producer`], [`verifiable_consumer`]: every event printed as JSON (`verifiable_events`,
 //!   `verifiable_options`)
@@ -18,6 +19,7 @@ mod interrupt;
 mod key_values;
 pub mod producer_perf_test;
 pub mod schema_formats;
+pub mod tail;
 mod under_way;
 pub mod verifiable_consumer;
 mod verifiable_events;

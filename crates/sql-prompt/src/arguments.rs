@@ -74,7 +74,7 @@ fn authorization(name: &str, password: Option<String>) -> HeaderValue {
 
 impl Arguments {
     pub fn parse(arguments: &[String]) -> Result<Self, Stop> {
-        let refused = |problem: String| Stop::refused(format_args!("{USAGE}\n\nerror: {problem}"));
+        let refused = |problem: String| Stop::with_usage(USAGE, problem);
         let mut parsed = Self {
             url: "http://localhost:8088".to_owned(),
             source: Source::Prompt,
@@ -128,6 +128,11 @@ impl Arguments {
                 option if option.starts_with('-') => {
                     return Err(refused(format!("unknown option {option}")));
                 }
+                text if text.contains([' ', ';']) => {
+                    return Err(Stop::refused(format_args!(
+                        "error: {text} is no address of a server\n  hint: statements go after -e"
+                    )));
+                }
                 url if !has_url => {
                     has_url = true;
                     parsed.url = url.trim_end_matches('/').to_owned();
@@ -175,6 +180,7 @@ mod tests {
             &["-e"][..],
             &["-o", "xml"],
             &["--nonsense"],
+            &["SHOW STREAMS;"],
             &["-e", "a", "b", "c"],
             &["-p", "x", "-e", "a"],
         ] {

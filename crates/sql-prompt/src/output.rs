@@ -45,11 +45,13 @@ pub(crate) struct RowPrinter {
     format: Format,
     columns: Vec<String>,
     widths: Option<Vec<usize>>,
+    /// True once the result has ended, so that no room is kept for further rows.
+    pub is_complete: bool,
 }
 
 impl RowPrinter {
     pub fn new(format: Format, columns: Vec<String>) -> Self {
-        Self { format, columns, widths: None }
+        Self { format, columns, widths: None, is_complete: false }
     }
 
     /// Prints rows. The first call sets the widths of the columns. False if standard output is closed.
@@ -63,7 +65,7 @@ impl RowPrinter {
                     Some(widths) => widths,
                     None => {
                         let total = table::terminal_width();
-                        let widths = match cells.is_empty() {
+                        let widths = match cells.is_empty() && !self.is_complete {
                             true => table::shares(self.columns.len(), total),
                             false => table::widths(&self.columns, &cells, total),
                         };

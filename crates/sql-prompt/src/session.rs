@@ -242,16 +242,16 @@ impl Session {
                     }
                 }
             } else if let Some(error) = json.get("errorMessage") {
-                flush(&mut printer, &mut first);
+                finish(&mut printer, &mut first);
                 return Err(refusal(error));
             } else if let Some(message) = json.get("finalMessage").and_then(Json::as_str) {
-                flush(&mut printer, &mut first);
+                finish(&mut printer, &mut first);
                 if self.format == Format::Table {
                     print(&format!("{message}\n"));
                 }
             }
         }
-        flush(&mut printer, &mut first);
+        finish(&mut printer, &mut first);
         Ok(())
     }
 }
@@ -278,6 +278,14 @@ fn is_query(statement: &str) -> bool {
 fn object(line: &str) -> Option<&str> {
     let object = line.trim_matches(['[', ']', ',', ' ', '\r']);
     Some(object).filter(|object| !object.is_empty())
+}
+
+/// [`flush`] at the end of a result.
+fn finish(printer: &mut Option<RowPrinter>, first: &mut Option<Vec<Vec<Json>>>) {
+    if let Some(printer) = printer.as_mut() {
+        printer.is_complete = true;
+    }
+    flush(printer, first);
 }
 
 /// Prints the rows that were held back for the widths of the columns.
@@ -323,7 +331,10 @@ mod tests {
                     return;
                 }
                 let answer = format!(r#"[{{"commandSequenceNumber":{number}}}]"#);
-                let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", answer.len());
+                let head = format!(
+                    "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
+                    answer.len()
+                );
                 stream.get_mut().write_all((head + &answer).as_bytes()).expect("an answer");
             }
         });

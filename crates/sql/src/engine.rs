@@ -43,6 +43,7 @@ use crate::time::{UTC, server_zone, zone_of_server};
 pub use crate::topology::{Materialization, ResultRow, RowReceiver};
 pub use named_topics::{NamedTopics, processing_log_topic};
 pub use planning::{CarriedOut, PlanError};
+pub use properties::property_names;
 pub use pull::PullQuery;
 pub use select::{ClientQuery, ReadTopic};
 pub use statement_plan::{PLAN_VERSION, PlannedSchemas, QueryPlan, StatementPlan};

@@ -20,7 +20,7 @@ use crate::types::SqlType;
 use lexer::TokenKind;
 pub use print::quoted;
 pub use script::{script, script_as_written, statements};
-pub use statement::property;
+pub use statement::{STATEMENTS, property};
 use syntax::Parsed;
 use words::Parser;
 
@@ -28,7 +28,7 @@ use words::Parser;
 pub type NamedTypes = HashMap<String, SqlType>;
 
 /// Words that cannot be names without quotes.
-const RESERVED: &[&str] = &[
+pub const RESERVED: &[&str] = &[
     "AND", "AS", "BETWEEN", "BY", "CASE", "CAST", "CREATE", "DELETE", "DESCRIBE", "DISTINCT",
     "DROP", "ELSE", "END", "EXISTS", "FALSE", "FROM", "FULL", "GROUP", "HAVING", "IN", "INNER",
     "INSERT", "INTO", "IS", "JOIN", "LEFT", "LIKE", "LIMIT", "NOT", "NULL", "ON", "OR", "OUTER",
@@ -92,7 +92,18 @@ mod tests {
         assert!(message.contains("line 2:1") && message.contains("SELECT"), "{message}");
         let message = refusal("CREATE STREAM A (K STRNG) WITH (x=1);");
         assert!(message.contains("Did you mean STRING?"), "{message}");
-        assert!(refusal(&format!("SELECT {} FROM a;", "(".repeat(100_000))).contains("too deeply"));
+    }
+
+    #[test]
+    fn deep_statements_are_refused_on_a_small_stack() {
+        for statement in [
+            format!("SELECT {} FROM a;", "(".repeat(100_000)),
+            format!("CREATE TYPE a AS INT{};", " ARRAY".repeat(100_000)),
+        ] {
+            let thread = std::thread::Builder::new().stack_size(512 * 1024);
+            let parsing = thread.spawn(move || refusal(&statement)).expect("a thread");
+            assert!(parsing.join().expect("no panic").contains("too deeply"));
+        }
     }
 
     #[test]

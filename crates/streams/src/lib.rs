@@ -71,3 +71,8 @@ extern crate self as ottla_streams;
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/streams.md")]
 struct StreamsPage;
+
+/// Compiles and runs the examples of the manual's first steps.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/streams-first-steps.md")]
+struct FirstStepsPage;

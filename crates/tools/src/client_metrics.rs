@@ -45,11 +45,7 @@ fn client_metrics(arguments: &[String]) -> Result<(), Stop> {
             _ => list(&admin).await,
         };
         outcome.or_else(|failure| {
-            let message = failure.message;
-            output::line(format_args!("Error while executing client metrics command : {message}"))?;
-            let exception = format!("{}\n", failure.exception);
-            output::log_error(exception, "org.apache.kafka.tools.ClientMetricsCommand");
-            Err(Stop { out: String::new(), err: String::new(), code: 1 })
+            failure.end_command("client metrics", "org.apache.kafka.tools.ClientMetricsCommand")
         })
     })
 }

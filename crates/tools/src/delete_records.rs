@@ -69,10 +69,12 @@ async fn execute(admin: &Admin, offsets: &[(TopicPartition, i64)]) -> Result<(),
         }
     };
     for (key, outcome) in outcomes {
-        output::line(match outcome {
-            Ok(low_watermark) => format!("partition: {key}\tlow_watermark: {low_watermark}"),
-            Err(failure) => format!("partition: {key}\terror: {}", failure.exception),
-        })?;
+        match outcome {
+            Ok(low) => output::line(format!("partition: {key}\tlow_watermark: {low}"))?,
+            Err(Failure { exception, .. }) => {
+                output::error_line(format!("partition: {key}\terror: {exception}"))?;
+            }
+        }
     }
     Ok(())
 }

@@ -239,7 +239,7 @@ async fn fetch(
             Ok(_) => {}
             Err(refusal) => {
                 let exception = Failure::from(refusal).exception;
-                output::plain_error(format!(
+                output::tolerated_error(format!(
                     "Skip getting offsets for topic-partition {key} due to error: {exception}"
                 ));
             }

@@ -51,13 +51,7 @@ fn groups(arguments: &[String]) -> Result<(), Stop> {
         });
         match listed {
             Ok(groups) => print(groups, &options, only_type),
-            Err(failure) => {
-                let told = format!("Error while executing groups command : {}", failure.message);
-                output::line(told)?;
-                let exception = format!("{}\n", failure.exception);
-                output::log_error(exception, "org.apache.kafka.tools.GroupsCommand");
-                Err(Stop { out: String::new(), err: String::new(), code: 1 })
-            }
+            Err(failure) => failure.end_command("groups", "org.apache.kafka.tools.GroupsCommand"),
         }
     })
 }

@@ -4,6 +4,7 @@
 //! alone, so they work with any Kafka cluster.
 //!
 //! # Layout
+//! - [`status`]: the faults that need a person
 //! - [`topics`], [`configs`], [`get_offsets`], [`delete_records`]: what a cluster holds
 //! - `brokers`: [`cluster`], [`features`], [`broker_api_versions`], [`metadata_quorum`]
 //! - [`acls`], [`delegation_tokens`]: permissions, and credentials for a while
@@ -29,6 +30,7 @@ mod local_time;
 mod moment;
 mod replicas;
 pub mod share_groups;
+pub mod status;
 pub mod streams_application_reset;
 pub mod streams_groups;
 mod table;

@@ -56,11 +56,12 @@ class Apache:
 
 
 class Ottla:
-    """Ottla's own, a process each."""
+    """Ottla's own, a process each, with Java's words as the scripts in `bin` have them."""
 
     def run(self, verb, arguments, stdin):
         command = [os.environ["OTTLA_BINARY"], verb, *arguments]
-        done = subprocess.run(command, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
+        environment = {**os.environ, "OTTLA_TOOLS": "apache"}
+        done = subprocess.run(command, env=environment, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
         return done.returncode, done.stdout
 
     def stop(self):

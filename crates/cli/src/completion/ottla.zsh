@@ -1,8 +1,9 @@
 #compdef ottla
 # Completion of ottla in zsh.
 _ottla() {
-    local -a candidates
-    candidates=(${(f)"$(${words[1]} __complete ${words[2,CURRENT-1]} 2> /dev/null)"})
+    local -a line candidates
+    line=(${(Q)words[2,CURRENT-1]} __cursor "${(Q)PREFIX}" ${(Q)words[CURRENT+1,-1]})
+    candidates=(${(f)"$(${words[1]} __complete "${line[@]}" 2> /dev/null)"})
     # Options only after a dash, so that files are completed as values.
     [[ $PREFIX == -* ]] || candidates=(${candidates:#-*})
     if (( ${#candidates} )); then

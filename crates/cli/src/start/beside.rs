@@ -8,7 +8,7 @@ use ottla_command_line::{files, java_options};
 use ottla_http_server::{Address, is_loopback};
 use ottla_metadata::config::ServerConfig;
 
-use super::http_part::{self, HttpPart, Values};
+use super::http_part::{self, HttpPart, Part, Values};
 use super::own_client;
 
 /// A node that runs.
@@ -30,7 +30,13 @@ pub(super) async fn start<P: HttpPart>(node: Surroundings<'_>, others: Values) -
         P::start(config).await
     };
     let started = started.await.with_context(|| format!("the node runs without {}", P::TITLE));
-    started.map_err(|error| tracing::warn!("{error:#}")).ok()
+    started.inspect_err(warn).ok()
+}
+
+/// Logs a failure with its hint on one line: the log escapes line breaks.
+pub(super) fn warn(error: &anyhow::Error) {
+    let text = format!("{error:#}");
+    tracing::warn!("{}", text.lines().map(str::trim).collect::<Vec<_>>().join("; "));
 }
 
 /// Refuses addresses that ask callers for no login, if each listener of the node asks its clients for one. With a
@@ -69,12 +75,16 @@ fn check_callers<P: HttpPart>(
 }
 
 /// Key of the node's configuration for a server.
-fn key<P: HttpPart>(end: &str) -> String {
+fn key<P: Part>(end: &str) -> String {
     format!("ottla.{}.{end}", P::NAME)
 }
 
 /// Settings of the node for the server, and over them those of the server's own file.
-fn settings<P: HttpPart>(node: Surroundings<'_>, listener: &str, others: Values) -> Result<Values> {
+pub(super) fn settings<P: Part>(
+    node: Surroundings<'_>,
+    listener: &str,
+    others: Values,
+) -> Result<Values> {
     let file = key::<P>("config");
     let mut given = Values::new();
     if let Some(path) = node.config.text(&file).filter(|path| !path.is_empty()) {
@@ -88,7 +98,7 @@ fn settings<P: HttpPart>(node: Surroundings<'_>, listener: &str, others: Values)
             "listeners has no effect in the file that {file} names: {listener_key} counts"
         );
     }
-    java_options::add_login_file(&mut given, &P::OPTIONS);
+    java_options::add_login_file(&mut given, P::OPTIONS);
     let of_client =
         given.iter().filter_map(|(key, value)| Some((key.strip_prefix(P::CLIENT)?, value)));
     let of_client = of_client.map(|(key, value)| (key.to_owned(), value.clone())).collect();

@@ -17,23 +17,27 @@ use super::signals::Signals;
 /// Settings as a file has them.
 pub(super) type Values = BTreeMap<String, String>;
 
-/// A server that listens.
-pub(super) trait HttpPart: Sized {
-    /// Its settings, checked.
-    type Config;
-
+/// A server that is a client of the cluster.
+pub(super) trait Part {
     /// Its name in the keys of a node.
     const NAME: &'static str;
     /// Its name in sentences.
     const TITLE: &'static str;
     /// Beginning of the keys for its clients of Kafka.
     const CLIENT: &'static str;
+    /// Variables in which people give its Java program system properties.
+    const OPTIONS: &'static [&'static str];
+}
+
+/// A server that listens.
+pub(super) trait HttpPart: Part + Sized {
+    /// Its settings, checked.
+    type Config;
+
     /// Its verb in the greeting.
     const SERVES: &'static str;
     /// Content that it reads at the start.
     const CONTENT: &'static str;
-    /// Variables in which people give its Java program system properties.
-    const OPTIONS: [&'static str; 2];
 
     /// Reads the settings, and logs warnings about them.
     fn read(values: &Values) -> Result<Self::Config>;
@@ -61,11 +65,16 @@ pub(super) trait HttpPart: Sized {
 
 /// Runs a server until it is stopped, with the settings of a file and others that go before.
 pub(super) fn run<P: HttpPart>(file: Option<&str>, others: Values) -> ExitCode {
+    with_output(|output| serve::<P>(file, others, output))
+}
+
+/// Runs a server that prints through an [`Output`], and prints its failure there too.
+pub(super) fn with_output(serve: impl FnOnce(&Output) -> Result<()>) -> ExitCode {
     let output = match Output::start() {
         Ok(output) => output,
         Err(error) => return end(Err(Stop::refused(format_args!("error: cannot print: {error}")))),
     };
-    let outcome = serve::<P>(file, others, &output);
+    let outcome = serve(&output);
     if let Err(error) = &outcome {
         output.print_error(&format!("error: {error:#}\n"));
     }
@@ -89,7 +98,7 @@ fn serve<P: HttpPart>(file: Option<&str>, others: Values, output: &Output) -> Re
     })?;
     let mut values = with_variables(entries.unwrap_or_default())?;
     values.extend(others);
-    java_options::add_login_file(&mut values, &P::OPTIONS);
+    java_options::add_login_file(&mut values, P::OPTIONS);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut signals = Signals::listen()?;

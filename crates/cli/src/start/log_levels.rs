@@ -15,26 +15,30 @@ use super::output::Output;
 
 /// The parts of the server that log, by the targets of their log lines. Modules below are targets too. `ottla_audit`
 /// has the decisions on what clients may do.
-const PARTS: [&str; 20] = [
+const PARTS: [&str; 24] = [
     "ottla",
     "ottla_audit",
     "ottla_broker",
     "ottla_connect",
     "ottla_connection",
     "ottla_connectors",
+    "ottla_console",
     "ottla_coordinator_runtime",
     "ottla_http_server",
     "ottla_journal",
     "ottla_log",
     "ottla_node",
+    "ottla_object_store",
     "ottla_registry_client",
     "ottla_registry_converters",
     "ottla_registry_server",
+    "ottla_remote_log",
     "ottla_replicas",
     "ottla_serializers",
     "ottla_service",
     "ottla_sql_server",
     "ottla_streams",
+    "ottla_table_server",
     "ottla_tls",
 ];
 

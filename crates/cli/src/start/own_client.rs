@@ -1,4 +1,4 @@
-//! The way to a node for the schema registry and SQL beside it, which are its clients.
+//! The way to a node for the schema registry, SQL, tables and the console beside it, which are its clients.
 
 use anyhow::{Result, bail};
 use ottla_http_server::is_loopback;
@@ -31,6 +31,13 @@ const OF_SERVERS: [&str; 7] = [
 
 /// Whether a server's certificate has to name its host.
 pub(super) const HOST_NAMES: &str = "ssl.endpoint.identification.algorithm";
+
+/// Reason for which [`for_users`] has no settings.
+pub(super) const NO_USERS: &str = "no listener of this node takes users with a password, with a signed token, or without a login\n  \
+     hint: add SCRAM-SHA-512 to sasl.enabled.mechanisms of a listener with SASL; docs/security.md has an example";
+
+/// The mechanism that takes bearer tokens.
+const BEARER: &str = "OAUTHBEARER";
 
 /// A listener of a node for clients.
 struct Listener<'n> {
@@ -85,6 +92,22 @@ impl<'n> Listener<'n> {
         let enabled = self.config.listener(self.name).text("sasl.enabled.mechanisms");
         let is_enabled = || list_items(&enabled.unwrap_or_default()).any(|one| one == mechanism);
         self.protocol == protocol && (!protocol.has_login() || is_enabled())
+    }
+
+    /// Mechanisms by which users of the console can log in. The brokers' own listener is kept from users, so if its tokens
+    /// need no signature, the console must not offer it to them.
+    fn mechanisms_for_users(&self) -> Vec<&'static str> {
+        let handler = self.of_tokens("sasl.server.callback.handler.class").unwrap_or_default();
+        let is_signed = handler.ends_with(".OAuthBearerValidatorCallbackHandler");
+        let mut all = vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
+        all.extend((is_signed || !self.is_for_brokers).then_some(BEARER));
+        all.retain(|mechanism| self.protocol.has_login() && self.takes(self.protocol, mechanism));
+        all
+    }
+
+    /// The value of a key for its logins by OAUTHBEARER.
+    fn of_tokens(&self, key: &str) -> Option<String> {
+        self.config.listener(self.name).of_mechanism(BEARER, key)
     }
 
     /// Where clients on this machine find it. A certificate names what the listener advertises.
@@ -184,6 +207,33 @@ pub(super) fn settings(
         bail!("the listener {} asks its clients for a certificate", listener.name);
     }
     Ok(listener.settings(own))
+}
+
+/// Settings for clients that act for the users of the console, but for their login: those of a listener that takes
+/// passwords or tokens, if possible not the brokers' own; else of one that asks for no login. Tokens come first for a
+/// console with a provider, else passwords. `sasl.mechanism` names all of the listener's mechanisms.
+pub(super) fn for_users(
+    config: &ServerConfig,
+    listening: &[String],
+    has_provider: bool,
+) -> Option<Values> {
+    const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
+    let mut listeners = Listener::all(config, listening);
+    listeners.retain(|one| !one.asks_for_login() || !one.mechanisms_for_users().is_empty());
+    let listener = listeners.iter().min_by_key(|one| {
+        let mechanisms = one.mechanisms_for_users();
+        let fails_provider = has_provider && !mechanisms.contains(&BEARER);
+        (fails_provider, one.is_for_brokers, !one.asks_for_login(), mechanisms == [BEARER])
+    })?;
+    let (mut values, mechanisms) =
+        (listener.settings(&Values::new()), listener.mechanisms_for_users());
+    if listener.asks_for_login() {
+        values.insert("sasl.mechanism".to_owned(), mechanisms.join(","));
+    }
+    if mechanisms.contains(&BEARER) {
+        values.extend(listener.of_tokens(NAME_CLAIM).map(|claim| (NAME_CLAIM.to_owned(), claim)));
+    }
+    Some(values)
 }
 
 /// The value of a key for a listener: its own, or that of all.
@@ -345,6 +395,24 @@ mod tests {
         assert_eq!(read("BACK", &open, &[]), (at("h:3"), false), "clients need no login anyway");
         let scram = [("security.protocol", "SASL_SSL"), ("sasl.mechanism", "SCRAM-SHA-512")];
         assert_eq!(read("IN", &["OUT://:1", "IN://h:2"], &scram), (at("h:2"), true));
+    }
+
+    #[test]
+    fn users_of_the_console_come_to_tokens_with_a_provider_and_never_to_unsigned_ones_of_brokers() {
+        let chosen = |brokers: &str, listening: &[&str], has_provider| {
+            let mut config = ServerConfig::default();
+            config.set_default("inter.broker.listener.name", brokers);
+            config.set_default("listener.security.protocol.map", "A:SASL_SSL,B:SASL_SSL");
+            config.set_default("listener.name.a.sasl.enabled.mechanisms", BEARER);
+            config.set_default("listener.name.b.sasl.enabled.mechanisms", "PLAIN");
+            let listening: Vec<String> = listening.iter().map(|one| (*one).to_owned()).collect();
+            for_users(&config, &listening, has_provider)?.remove("sasl.mechanism")
+        };
+        let both = ["A://h:1", "B://h:2"];
+        assert_eq!(chosen("C", &both, false).as_deref(), Some("PLAIN"));
+        assert_eq!(chosen("C", &both, true).as_deref(), Some(BEARER));
+        assert_eq!(chosen("C", &both[..1], false).as_deref(), Some(BEARER));
+        assert_eq!(chosen("A", &both[..1], true), None);
     }
 
     #[test]

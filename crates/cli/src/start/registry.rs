@@ -7,7 +7,9 @@ use ottla_command_line::options::{Stop, end};
 use ottla_http_server::HttpConfig;
 use ottla_registry_server::{RegistryConfig, RegistryServer};
 
-use super::http_part::{self, HttpPart, Values};
+use super::beside::Surroundings;
+use super::http_part::{self, HttpPart, Part, Values};
+use super::own_client;
 
 /// Key of the server configuration for the registry beside a node.
 pub(crate) const LISTENER: &str = "ottla.registry.listener";
@@ -33,20 +35,41 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
             return end(Err(Stop::printed(format!("{USAGE}\n"))));
         }
         [file] if !file.starts_with('-') => Some(file.as_str()),
-        _ => return end(Err(Stop::refused(format_args!("{USAGE}\n\nerror: one file is enough")))),
+        _ => return end(Err(Stop::with_usage(USAGE, "one file is enough"))),
     };
     http_part::run::<RegistryServer>(file, Values::new())
+}
+
+/// Settings for clients of the node's own registry, behind a prefix; none if it has no registry.
+pub(super) fn for_clients(
+    node: Surroundings<'_>,
+    registry: Option<&RegistryServer>,
+    prefix: &str,
+) -> Values {
+    let mut values = Values::new();
+    if let Some(url) = registry.and_then(|registry| registry.urls().into_iter().next()) {
+        if url.starts_with("https://") {
+            values.extend(own_client::common_tls(node.config, "registry"));
+            // The address is one of this machine's, which a certificate need not name.
+            values.insert(own_client::HOST_NAMES.to_owned(), String::new());
+        }
+        values.insert("url".to_owned(), url);
+    }
+    values.into_iter().map(|(key, value)| (format!("{prefix}{key}"), value)).collect()
+}
+
+impl Part for RegistryServer {
+    const NAME: &'static str = "registry";
+    const TITLE: &'static str = "its schema registry";
+    const CLIENT: &'static str = "kafkastore.";
+    const OPTIONS: &'static [&'static str] = &["SCHEMA_REGISTRY_OPTS", "KAFKA_OPTS"];
 }
 
 impl HttpPart for RegistryServer {
     type Config = RegistryConfig;
 
-    const NAME: &'static str = "registry";
-    const TITLE: &'static str = "its schema registry";
-    const CLIENT: &'static str = "kafkastore.";
     const SERVES: &'static str = "schemas";
     const CONTENT: &'static str = "schemas";
-    const OPTIONS: [&'static str; 2] = ["SCHEMA_REGISTRY_OPTS", "KAFKA_OPTS"];
 
     fn read(values: &Values) -> Result<RegistryConfig> {
         let (config, warnings) = RegistryConfig::from_properties(values)?;

@@ -11,8 +11,8 @@ use ottla_registry_server::RegistryServer;
 use ottla_sql_server::{SqlConfig, SqlServer};
 
 use super::beside::{self, Surroundings};
-use super::http_part::{self, HttpPart, Values};
-use super::own_client;
+use super::http_part::{self, HttpPart, Part, Values};
+use super::registry;
 
 /// Key of the server configuration for SQL beside a node.
 pub(crate) const LISTENER: &str = "ottla.sql.listener";
@@ -38,8 +38,7 @@ pub(crate) const OPTIONS: [&str; 2] = ["--queries-file", "--help"];
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let (mut file, mut queries) = (None, None);
     let mut rest = arguments.iter();
-    let refused =
-        |problem: &str| end(Err(Stop::refused(format_args!("{USAGE}\n\nerror: {problem}"))));
+    let refused = |problem: &str| end(Err(Stop::with_usage(USAGE, problem)));
     while let Some(argument) = rest.next() {
         match argument.as_str() {
             "-h" | "--help" => return end(Err(Stop::printed(format!("{USAGE}\n")))),
@@ -61,15 +60,18 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     http_part::run::<SqlServer>(file.as_deref(), others.into_iter().collect())
 }
 
-impl HttpPart for SqlServer {
-    type Config = SqlConfig;
-
+impl Part for SqlServer {
     const NAME: &'static str = "sql";
     const TITLE: &'static str = "SQL";
     const CLIENT: &'static str = "";
+    const OPTIONS: &'static [&'static str] = &["KSQL_OPTS", "KAFKA_OPTS"];
+}
+
+impl HttpPart for SqlServer {
+    type Config = SqlConfig;
+
     const SERVES: &'static str = "SQL";
     const CONTENT: &'static str = "statements";
-    const OPTIONS: [&'static str; 2] = ["KSQL_OPTS", "KAFKA_OPTS"];
 
     fn read(values: &Values) -> Result<SqlConfig> {
         let (config, warnings) = SqlConfig::from_properties(values)?;
@@ -115,17 +117,7 @@ pub(super) async fn beside_node(
     registry: Option<&RegistryServer>,
     is_tried_out: bool,
 ) -> Option<SqlServer> {
-    let mut values = Values::new();
-    if let Some(url) = registry.and_then(|registry| registry.urls().into_iter().next()) {
-        let registry = "ksql.schema.registry.";
-        if url.starts_with("https://") {
-            let tls = own_client::common_tls(node.config, "registry");
-            values.extend(tls.map(|(key, value)| (format!("{registry}{key}"), value)));
-            // The address is one of this machine's, which a certificate need not name.
-            values.insert(format!("{registry}{}", own_client::HOST_NAMES), String::new());
-        }
-        values.insert(format!("{registry}url"), url);
-    }
+    let mut values = registry::for_clients(node, registry, "ksql.schema.registry.");
     let directories = node.config.text("log.dirs").or_else(|| node.config.text("log.dir"));
     if let Some(first) = directories.and_then(|directories| directories.split(',').next()) {
         let folder = std::path::Path::new(first.trim()).join(STATE_FOLDER);

@@ -143,6 +143,9 @@ impl Argument {
     fn check(&self, value: &str) -> Result<(), String> {
         let listed = self.choices.join(",");
         match self.number {
+            Some((_, valid)) if !valid(value) && Mode::current() == Mode::Ottla => {
+                Err(format!("'{value}' is not a number that it takes"))
+            }
             Some((class, valid)) if !valid(value) => {
                 let is_short = class == "Short" && value.parse::<i32>().is_ok();
                 let reason = match value {
@@ -185,7 +188,7 @@ pub struct Command {
     pub(super) sections: Vec<(&'static str, &'static str)>,
     help_code: u8,
     refusal: Option<fn(&str) -> Stop>,
-    mode: Mode,
+    pub(super) mode: Mode,
 }
 
 impl Command {

@@ -7,7 +7,7 @@ const SETTING: &str = "bootstrap.servers";
 
 /// The setting `bootstrap.servers` among the arguments or in the file that a `...config` option names; otherwise
 /// localhost:9092.
-pub(super) fn default_server(arguments: &[String]) -> String {
+pub fn default_server(arguments: &[String]) -> String {
     let among_arguments = arguments.iter().find_map(|argument| {
         let (_, value) = argument.split_once(SETTING)?;
         value.strip_prefix('=').map(str::to_owned)

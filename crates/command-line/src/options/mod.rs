@@ -24,6 +24,7 @@ mod table;
 mod usage;
 
 pub use arguments::{Argument, Arguments, Command};
+pub use default_server::default_server;
 pub use parsed::Options;
 pub use parser::Parser;
 pub use similar::most_similar;

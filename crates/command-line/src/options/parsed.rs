@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use super::parser::{OptionSpec, Parser, Takes};
 use super::stop::Stop;
+use crate::mode::Mode;
 
 /// The options of one command line. Names are those that the parser declares; another name is a
 /// mistake in the tool and panics.
@@ -64,7 +65,7 @@ impl<'a> Options<'a> {
             .collect();
         if !missing.is_empty() {
             let missing = missing.join(", ");
-            return Err(Stop::refused(format!("Missing required option(s) [{missing}]")));
+            return Err(self.parser.refusal(&format!("Missing required option(s) [{missing}]")));
         }
         let unavailable = specs().find(|(spec, given)| {
             let needs = &spec.available_with;
@@ -72,7 +73,7 @@ impl<'a> Options<'a> {
         });
         match unavailable {
             None => Ok(()),
-            Some((spec, _)) => Err(Stop::refused(format!(
+            Some((spec, _)) => Err(self.parser.refusal(&format!(
                 "Option(s) {} are unavailable given other options on the command line",
                 spec.in_brackets()
             ))),
@@ -130,7 +131,13 @@ impl<'a> Options<'a> {
 
     /// Refuses the command line with a message and the help.
     pub fn usage(&self, message: &str) -> Stop {
-        self.parser.usage(message)
+        let is_option = |word: &&String| self.parser.specs.iter().any(|spec| spec.name == *word);
+        match self.others.iter().find(is_option).filter(|_| self.parser.mode == Mode::Ottla) {
+            Some(word) => {
+                self.parser.usage(&format!("{word} is no option, did you mean --{word}?"))
+            }
+            None => self.parser.usage(message),
+        }
     }
 
     /// Ends the tool for `--help`, `--version` and an empty command line.
@@ -139,7 +146,8 @@ impl<'a> Options<'a> {
             return Err(self.parser.help_asked_for(description));
         }
         if self.is_empty {
-            return Err(self.usage(description));
+            let is_apache = self.parser.mode == Mode::Apache;
+            return Err(self.usage(if is_apache { description } else { "no option is given" }));
         }
         if self.has("version") { Err(Stop::version()) } else { Ok(()) }
     }

@@ -166,16 +166,32 @@ impl Parser {
         table::render(&self.specs)
     }
 
-    /// Refuses a command line with a message and the help on standard error, exit code 1.
+    /// Refuses a command line with a message and the help, or a pointer to it, on standard error; exit code 1.
     pub fn usage(&self, message: &str) -> Stop {
-        let help = self.help();
-        let err = match self.mode {
-            Mode::Apache => format!("{message}\n{help}"),
-            // The help may be longer than the terminal, so the reason comes last.
-            Mode::Ottla => format!("{help}\n{message}\n"),
-            Mode::Complete => return self.completions(),
-        };
-        Stop { out: String::new(), err, code: 1 }
+        match self.mode {
+            Mode::Apache => {
+                Stop { out: String::new(), err: format!("{message}\n{}", self.help()), code: 1 }
+            }
+            Mode::Ottla => Stop::misused(self.with_dashes(message)),
+            Mode::Complete => self.completions(),
+        }
+    }
+
+    /// Refuses a command line for which joptsimple prints no help.
+    pub(super) fn refusal(&self, message: &str) -> Stop {
+        if self.mode == Mode::Ottla { self.usage(message) } else { Stop::refused(message) }
+    }
+
+    /// A message with `--topic` in the place of joptsimple's `"[topic]"`.
+    fn with_dashes(&self, message: &str) -> String {
+        let mut message = message.to_owned();
+        for spec in &self.specs {
+            let (shown, typed) = (spec.in_brackets(), format!("--{}", spec.name));
+            for quote in ["\"", "'", ""] {
+                message = message.replace(&format!("{quote}{shown}{quote}"), &typed);
+            }
+        }
+        message
     }
 
     /// Ends the tool for `--help`.
@@ -249,15 +265,13 @@ impl Parser {
     }
 
     fn unrecognized(&self, name: &str) -> Stop {
-        let suggestion = match self.mode {
-            Mode::Ottla => most_similar(name, self.specs.iter().map(|spec| spec.name)),
-            _ => None,
-        };
-        let suggestion = suggestion.map(|meant| format!(", did you mean --{meant}?"));
-        Stop::refused(format!(
-            "{name} is not a recognized option{}",
-            suggestion.unwrap_or_default()
-        ))
+        if self.mode != Mode::Ottla {
+            return Stop::refused(format!("{name} is not a recognized option"));
+        }
+        let meant = most_similar(name, self.specs.iter().map(|spec| spec.name));
+        let meant = meant.map(|meant| format!(", did you mean --{meant}?")).unwrap_or_default();
+        let dashes = if name.chars().count() > 1 { "--" } else { "-" };
+        Stop::misused(format!("{dashes}{name} is not a recognized option{meant}"))
     }
 
     fn take(
@@ -275,7 +289,7 @@ impl Parser {
                 Some(value) => options.add(at, Some(value)),
                 None => {
                     let name = spec.name;
-                    return Err(Stop::refused(format!("Option {name} requires an argument")));
+                    return Err(self.refusal(&format!("Option {name} requires an argument")));
                 }
             },
             Takes::PerhapsValue => match rest.as_slice().first() {
@@ -362,13 +376,13 @@ mod tests {
     }
 
     #[test]
-    fn refusals_end_with_the_reason_and_name_similar_options() {
-        let refusal = parser(Mode::Ottla).usage("No topic.");
-        assert!(refusal.err.ends_with("\nNo topic.\n"), "{refusal:?}");
+    fn refusals_begin_with_the_reason_and_name_similar_options() {
+        let refusal = parser(Mode::Ottla).usage("No \"[topic]\".");
+        assert_eq!(refusal.err, "No --topic.\n  hint: `ottla VERB --help` lists the options\n");
         assert!(parser(Mode::Apache).usage("No topic.").err.starts_with("No topic.\nOption "));
         for (typed, meant) in [("lst", "list"), ("bootstrap-servr", "bootstrap-server")] {
             let refusal = parse(Mode::Ottla, &format!("--{typed}")).expect_err("unknown");
-            assert!(refusal.err.ends_with(&format!("did you mean --{meant}?\n")), "{refusal:?}");
+            assert!(refusal.err.contains(&format!("did you mean --{meant}?\n")), "{refusal:?}");
         }
     }
 

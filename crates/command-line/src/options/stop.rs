@@ -3,6 +3,9 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use crate::mode::{self, Mode};
+use crate::output;
+
 /// The Kafka whose tools these are.
 pub const KAFKA_VERSION: &str = "4.4.0";
 
@@ -23,6 +26,22 @@ impl Stop {
         Self { out: String::new(), err: format!("{message}\n"), code: 1 }
     }
 
+    /// The refusal of a command line by `ottla VERB`, which points to the help.
+    pub fn misused(message: impl std::fmt::Display) -> Self {
+        Self::refused(format_args!(
+            "{message}\n  hint: `{} --help` lists the options",
+            mode::command()
+        ))
+    }
+
+    /// [`Self::misused`] for a verb whose help is a text, which the scripts in `bin` print before the error.
+    pub fn with_usage(usage: &str, message: impl std::fmt::Display) -> Self {
+        match Mode::current() {
+            Mode::Ottla => Self::misused(message),
+            _ => Self::refused(format_args!("{usage}\n\nerror: {message}")),
+        }
+    }
+
     /// Text for standard output, exit code 0.
     pub fn printed(text: impl Into<String>) -> Self {
         Self { out: text.into(), err: String::new(), code: 0 }
@@ -41,12 +60,22 @@ impl From<std::io::Error> for Stop {
     }
 }
 
-/// Prints the last output and returns the exit code of the process.
+/// Prints the last output and returns the exit code of the process. `ottla VERB` prints an error as one line and a hint
+/// on standard error, and fails if it has printed one before.
 pub fn end(outcome: Result<(), Stop>) -> ExitCode {
-    let Err(stop) = outcome else { return ExitCode::SUCCESS };
+    let Err(mut stop) = outcome else { return ExitCode::from(u8::from(output::has_failed())) };
+    let is_failure = Mode::current() == Mode::Ottla && stop.code != 0;
+    // Some of Apache's tools print their errors on standard output.
+    if is_failure && stop.err.is_empty() && stop.out.trim_start().starts_with("Error") {
+        std::mem::swap(&mut stop.out, &mut stop.err);
+    }
     // Errors are ignored: the pipe may be closed.
     let _ = std::io::stdout().write_all(stop.out.as_bytes());
     let _ = std::io::stdout().flush();
-    let _ = std::io::stderr().write_all(stop.err.as_bytes());
+    if is_failure && !stop.err.is_empty() {
+        output::error(&stop.err);
+    } else {
+        let _ = std::io::stderr().write_all(stop.err.as_bytes());
+    }
     ExitCode::from(stop.code)
 }

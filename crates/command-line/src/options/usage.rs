@@ -1,9 +1,10 @@
 //! Usage and help of argparse4j: 75 columns, with running text stretched to fill them.
 //!
-//! Pure.
+//! `ottla VERB` has its own name in the usage, and does not stretch.
 
 use super::arguments::{Action, Argument, Command};
 use super::breaks::pieces;
+use crate::mode::{self, Mode};
 
 const WIDTH: usize = 75;
 /// Column at which the description of a flag begins.
@@ -13,7 +14,10 @@ const PROGRAM_WIDTH_MAX: usize = 30;
 
 /// The usage of a command; `above` are the commands that lead to it.
 pub(super) fn usage(above: &[&Command], command: &Command) -> String {
-    let program = above.first().copied().unwrap_or(command).name;
+    let program = match command.mode {
+        Mode::Ottla => mode::command(),
+        _ => above.first().copied().unwrap_or(command).name.to_owned(),
+    };
     let mut text = format!("usage: {program}");
     let indent = if text.len() > PROGRAM_WIDTH_MAX {
         text.push_str("\n      ");
@@ -59,7 +63,7 @@ pub(super) fn usage(above: &[&Command], command: &Command) -> String {
 pub(super) fn help(above: &[&Command], command: &Command) -> String {
     let mut text = usage(above, command);
     if !command.description.is_empty() {
-        text.push_str(&format!("\n{}\n", wrap(&command.description, 0, 0)));
+        text.push_str(&format!("\n{}\n", wrap(&command.description, 0, 0, command.mode)));
     }
     if command.subcommands_titled.is_none() {
         text.push_str(&subcommands(command, "positional arguments"));
@@ -76,7 +80,7 @@ pub(super) fn help(above: &[&Command], command: &Command) -> String {
         if group.description.is_empty() {
             continue;
         }
-        text.push_str(&format!("\n  {}\n\n", wrap(group.description, 2, 2)));
+        text.push_str(&format!("\n  {}\n\n", wrap(group.description, 2, 2, command.mode)));
         for argument in command.arguments.iter().filter(|argument| argument.group == Some(at)) {
             text.push_str(&described(command, argument));
         }
@@ -84,7 +88,7 @@ pub(super) fn help(above: &[&Command], command: &Command) -> String {
     for (at, (title, description)) in command.sections.iter().enumerate() {
         text.push_str(&format!("\n{title}:\n"));
         if !description.is_empty() {
-            text.push_str(&format!("  {}\n\n", wrap(description, 2, 2)));
+            text.push_str(&format!("  {}\n\n", wrap(description, 2, 2, command.mode)));
         }
         for argument in command.arguments.iter().filter(|argument| argument.section == Some(at)) {
             text.push_str(&described(command, argument));
@@ -100,9 +104,9 @@ fn subcommands(command: &Command, title: &str) -> String {
     if command.subcommands.is_empty() {
         return String::new();
     }
-    let mut text = format!("\n{title}:\n{}", entry(&choice(command), ""));
+    let mut text = format!("\n{title}:\n{}", entry(&choice(command), "", command.mode));
     for subcommand in &command.subcommands {
-        text.push_str(&entry(&format!("  {}", subcommand.name), &subcommand.help));
+        text.push_str(&entry(&format!("  {}", subcommand.name), &subcommand.help, command.mode));
     }
     text
 }
@@ -120,10 +124,10 @@ fn described(command: &Command, argument: &Argument) -> String {
         }
         _ => argument.help.clone(),
     };
-    entry(&titles.join(", "), &help)
+    entry(&titles.join(", "), &help, command.mode)
 }
 
-fn entry(title: &str, help: &str) -> String {
+fn entry(title: &str, help: &str, mode: Mode) -> String {
     if help.is_empty() {
         return format!("  {title}\n");
     }
@@ -132,7 +136,7 @@ fn entry(title: &str, help: &str) -> String {
     } else {
         format!("\n{}", " ".repeat(HELP_AT))
     };
-    format!("  {title}{lead}{}\n", wrap(help, HELP_AT, HELP_AT))
+    format!("  {title}{lead}{}\n", wrap(help, HELP_AT, HELP_AT, mode))
 }
 
 fn groups(command: &Command, only_required: bool) -> Vec<String> {
@@ -186,15 +190,16 @@ fn choice(command: &Command) -> String {
     format!("{{{}}}", names.join(","))
 }
 
-/// Breaks a text into lines; all but the last of a paragraph are stretched to the full width.
-pub(super) fn wrap(text: &str, offset: usize, indent: usize) -> String {
+/// Breaks a text into lines; argparse4j stretches all but the last of a paragraph to the full width.
+pub(super) fn wrap(text: &str, offset: usize, indent: usize, mode: Mode) -> String {
+    let goal = if mode == Mode::Ottla { 0 } else { WIDTH };
     let indent = " ".repeat(indent);
     let mut wrapped = String::new();
     let mut line = String::new();
     let mut width = offset;
     for piece in pieces(text) {
         if width + piece.chars().count() > WIDTH {
-            wrapped.push_str(&stretch(&line, WIDTH, width));
+            wrapped.push_str(&stretch(&line, goal, width));
             wrapped.push('\n');
             wrapped.push_str(&indent);
             line.clear();

@@ -1,7 +1,7 @@
 //! `ottla console-consumer`: what `kafka-console-consumer.sh` does.
 //!
 //! Failures while records are read are logged and end the tool with exit code 0, as in Apache's tool; earlier ones, and
-//! those of writing a record, with 1.
+//! those of writing a record, with 1. `ottla console-consumer` ends with 1 after each; `--timeout-ms` is none there.
 //!
 //! # Layout
 //! - `declared`: the options, and the properties that follow from them

@@ -1,12 +1,15 @@
 //! Records onto standard output, and the end of a console consumer.
 
 use std::io::{self, Write as _};
+use std::mem;
 use std::time::{Duration, Instant};
 
 use ottla_client::{ConsumerRecord, Error};
 use ottla_command_line::failure::Failure;
+use ottla_command_line::mode::Mode;
 use ottla_command_line::options::Stop;
 use ottla_command_line::output;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::declared::Printing;
 use super::formatter::Unwritable;
@@ -38,11 +41,20 @@ pub(super) struct Printer {
     passing: &'static str,
     count: u64,
     out: Vec<u8>,
+    /// Write that is under way, which returns its buffer. It outlasts a flush that a signal has ended.
+    writing: Option<JoinHandle<io::Result<Vec<u8>>>>,
 }
 
 impl Printer {
     pub(super) fn new(printing: Printing, logger: &'static str, passing: &'static str) -> Self {
-        Self { printing, logger, passing, count: 0, out: Vec::with_capacity(OUTPUT_BYTES) }
+        Self {
+            printing,
+            logger,
+            passing,
+            count: 0,
+            out: Vec::with_capacity(OUTPUT_BYTES),
+            writing: None,
+        }
     }
 
     pub(super) fn is_enough(&self) -> bool {
@@ -69,22 +81,29 @@ impl Printer {
             }
             let text = format!("Error processing message, {} this message: ", self.passing);
             output::log_error(text, self.logger);
-            output::plain_error(exception);
+            output::tolerated_error(exception);
         }
         if self.out.len() >= OUTPUT_BYTES {
-            self.flush()?;
+            self.flush().await?;
         }
         Ok(is_written)
     }
 
-    pub(super) fn flush(&mut self) -> Result<(), End> {
-        if self.out.is_empty() {
-            return Ok(());
+    /// Writes on another thread: a pipe may be full for long, and this one sends the heartbeats.
+    pub(super) async fn flush(&mut self) -> Result<(), End> {
+        if self.writing.is_none() && !self.out.is_empty() {
+            let bytes = mem::take(&mut self.out);
+            self.writing = Some(spawn_blocking(move || {
+                let mut out = io::stdout().lock();
+                out.write_all(&bytes).and_then(|()| out.flush()).map(|()| bytes)
+            }));
         }
-        let mut out = io::stdout().lock();
-        let written = out.write_all(&self.out).and_then(|()| out.flush());
+        let Some(writing) = &mut self.writing else { return Ok(()) };
+        let written = writing.await;
+        self.writing = None;
+        self.out = written.ok().and_then(Result::ok).ok_or(End::Unheard)?;
         self.out.clear();
-        written.map_err(|_| End::Unheard)
+        Ok(())
     }
 
     /// Says why the tool ends, and closes its consumer; gives the exit code.
@@ -93,14 +112,16 @@ impl Printer {
         end: End,
         closing: impl Future<Output = Option<Result<(), Error>>>,
     ) -> Result<u8, Stop> {
-        let end = self.flush().err().unwrap_or(end);
+        let end = self.flush().await.err().unwrap_or(end);
         match &end {
             End::Failed(error) => self.terminating(&Failure::from(error.clone()).exception),
-            End::TimedOut => self.terminating("org.apache.kafka.common.errors.TimeoutException"),
+            End::TimedOut if Mode::current() == Mode::Apache => {
+                self.terminating("org.apache.kafka.common.errors.TimeoutException");
+            }
             End::Unheard => {
                 output::plain_error("Unable to write to standard out, closing consumer.");
             }
-            End::Enough | End::Asked(_) | End::Unwritable(_) => {}
+            End::Enough | End::TimedOut | End::Asked(_) | End::Unwritable(_) => {}
         }
         let closed = closing.await;
         output::plain_error(format_args!("Processed a total of {} messages", self.count));
@@ -119,13 +140,13 @@ impl Printer {
 
     fn terminating(&self, exception: &str) {
         output::log_error("Error processing message, terminating consumer process: ", self.logger);
-        output::plain_error(exception);
+        output::error(exception);
     }
 }
 
 /// Logs what Apache's tool calls an unknown error, and ends with exit code 1.
 pub(super) fn unknown_error(exception: &str, logger: &str) -> Stop {
     output::log_error("Unknown error when running consumer: ", logger);
-    output::plain_error(exception);
+    output::error(exception);
     Stop { out: String::new(), err: String::new(), code: 1 }
 }

@@ -91,7 +91,7 @@ async fn poll(
     if !records.is_empty() {
         return Ok(records);
     }
-    printer.flush()?;
+    printer.flush().await?;
     consumer.poll(patience).await.map_err(End::Failed)
 }
 

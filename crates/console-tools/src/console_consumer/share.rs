@@ -142,7 +142,7 @@ async fn print(
             break;
         }
     }
-    printer.flush()?;
+    printer.flush().await?;
     for (record, kind) in records.iter().zip(kinds) {
         consumer.acknowledge(record, kind).map_err(End::Failed)?;
     }

@@ -40,7 +40,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     for warning in &configured.warnings {
         output::warn(warning);
     }
-    local_broker::warn_if_refused(&configured.config.client.bootstrap_servers);
+    local_broker::wait_until_it_listens(&configured.config.client.bootstrap_servers)?;
     let schemas = declared.schema_format.map(|format| (format, declared.reader));
     let work = sending::send_lines(configured.config, reader, schemas, declared.is_sync);
     match connect::block_on(work)? {

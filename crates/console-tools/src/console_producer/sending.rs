@@ -76,7 +76,7 @@ pub(super) async fn send_lines(
         let record = match outcome {
             Ok(record) => record,
             Err(failure) => {
-                output::plain_error(failure.exception);
+                output::error(failure.exception);
                 break 1;
             }
         };
@@ -93,9 +93,7 @@ pub(super) async fn send_lines(
             };
             if let Err(error) = outcome {
                 let exception = Failure::from(error).exception;
-                output::plain_error(format_args!(
-                    "java.util.concurrent.ExecutionException: {exception}"
-                ));
+                output::error(format_args!("java.util.concurrent.ExecutionException: {exception}"));
                 break 1;
             }
             continue;
@@ -137,7 +135,7 @@ async fn tell_failures(mut fates: mpsc::Receiver<Sent>) -> bool {
             ),
             LOGGER,
         );
-        output::plain_error(Failure::from(error).exception);
+        output::error(Failure::from(error).exception);
     }
     are_written
 }

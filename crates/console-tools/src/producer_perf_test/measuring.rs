@@ -39,7 +39,7 @@ impl Results {
     fn add(&self, sent: &Sent, outcome: Result<RecordMetadata, Error>) {
         let latency = sent.at.elapsed();
         if let Err(error) = outcome {
-            return output::plain_error(Failure::from(error).exception);
+            return output::error(Failure::from(error).exception);
         }
         let steady = self.steady.get().filter(|_| sent.is_steady);
         for statistics in std::iter::once(&self.whole).chain(steady) {

@@ -57,7 +57,7 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
                     "Error during processing, terminating consumer process: ",
                     "org.apache.kafka.tools.VerifiableConsumer",
                 );
-                output::plain_error(Failure::from(error).exception);
+                output::error(Failure::from(error).exception);
                 break;
             }
         };

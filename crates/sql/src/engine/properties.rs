@@ -38,6 +38,11 @@ const ALWAYS: [&str; 21] = [
 ];
 const OF_SOURCES: [&str; 2] = ["WINDOW_TYPE", "WINDOW_SIZE"];
 
+/// Names of all properties that may stand behind `WITH`.
+pub fn property_names() -> impl Iterator<Item = &'static str> {
+    ALWAYS.into_iter().chain(OF_SOURCES)
+}
+
 /// Checked properties of a statement.
 pub(super) struct With<'p>(&'p Properties);
 

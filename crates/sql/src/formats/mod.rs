@@ -55,6 +55,11 @@ const FORMATS: [(&str, FormatKind); 8] = [
 ];
 
 impl FormatKind {
+    /// All formats.
+    pub fn all() -> impl Iterator<Item = Self> {
+        FORMATS.into_iter().map(|(_, format)| format)
+    }
+
     /// Format of that name.
     pub fn named(name: &str) -> Result<Self> {
         let wanted = name.to_uppercase();

@@ -12,7 +12,7 @@ use crate::datum::Datum;
 use crate::error::{Error, Result};
 
 /// First words of all statements.
-const STATEMENTS: [&str; 18] = [
+pub const STATEMENTS: &[&str] = &[
     "ALTER",
     "ASSERT",
     "CREATE",
@@ -93,7 +93,7 @@ impl Parser<'_> {
                 Ok(Statement::Explain(Box::new(Parsed { statement, text })))
             }
             _ => {
-                let known = STATEMENTS;
+                let known = STATEMENTS.iter().copied();
                 let hint = nearest(&word, known).map(|near| format!("\nDid you mean '{near}'?"));
                 let problem = format!(
                     "Syntax Error\nUnknown statement '{}'{}",

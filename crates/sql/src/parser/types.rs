@@ -8,11 +8,22 @@ use super::words::Parser;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 
+/// Levels of a type: 1 for a number, 2 for a list of numbers.
+fn depth(kind: &SqlType) -> usize {
+    1 + match kind {
+        SqlType::Array(element) => depth(element),
+        SqlType::Map(key, value) => depth(key).max(depth(value)),
+        SqlType::Struct(fields) => fields.iter().map(|(_, field)| depth(field)).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
 impl Parser<'_> {
     /// A type, such as `MAP<STRING, ARRAY<INTEGER>>`.
     pub(super) fn sql_type(&mut self) -> Result<SqlType> {
         let mut kind = self.nested(Self::plain_type)?;
         while self.takes("ARRAY") {
+            self.check_depth(depth(&kind))?;
             kind = SqlType::array(kind);
         }
         Ok(kind)

@@ -4,6 +4,7 @@ use super::lexer::{Token, TokenKind, tokens};
 use super::syntax::{Expr, Location};
 use super::{NamedTypes, RESERVED};
 use crate::error::{Error, Result};
+use crate::stack::with_room;
 
 /// Deepest nesting of expressions, types and queries.
 const DEPTH_MAX: usize = 200;
@@ -190,15 +191,19 @@ impl Parser<'_> {
 
     /// Parses something that may hold itself.
     pub(super) fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        if self.depth >= DEPTH_MAX {
-            return Err(
-                self.error_at(self.peek().at, "Syntax Error\nThe statement is nested too deeply")
-            );
-        }
+        self.check_depth(self.depth)?;
         self.depth += 1;
-        let parsed = parse(self);
+        let parsed = with_room(|| parse(self));
         self.depth -= 1;
         parsed
+    }
+
+    /// Refuses a further level below that many.
+    pub(super) fn check_depth(&self, depth: usize) -> Result<()> {
+        if depth < DEPTH_MAX {
+            return Ok(());
+        }
+        Err(self.error_at(self.peek().at, "Syntax Error\nThe statement is nested too deeply"))
     }
 
     /// Parses the operand behind an operator.

@@ -1,9 +1,8 @@
 //! The options of `kafka-acls.sh`, and which go together.
 
 use ottla_client::admin::AclOperation;
+use ottla_cluster_view::permissions::title;
 use ottla_command_line::options::{Options, Parser, Stop};
-
-use super::shown::title;
 
 const ABOUT: &str = "This tool helps to manage acls on kafka.";
 

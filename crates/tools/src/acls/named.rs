@@ -3,9 +3,10 @@
 use ottla_client::admin::{
     Acl, AclOperation, AclPermission, PatternFilter, PatternType, Principal, ResourceType,
 };
+use ottla_cluster_view::permissions::title;
 use ottla_command_line::options::{Options, Stop};
 
-use super::shown::{Resource, pattern_name, title};
+use super::shown::{Resource, pattern_name};
 
 /// The only resource of type cluster.
 const CLUSTER: &str = "kafka-cluster";

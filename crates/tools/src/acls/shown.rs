@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ottla_client::admin::{Acl, AclFilter, AclOperation, PatternFilter, PatternType, ResourceType};
+use ottla_client::admin::{Acl, AclFilter, PatternFilter, PatternType, ResourceType};
 
 /// A resource, or a filter for some.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,12 +64,6 @@ pub(super) fn entries<'a>(acls: impl IntoIterator<Item = &'a Acl>) -> String {
     let mut lines: Vec<String> = acls.into_iter().map(|acl| format!("\t{}", entry(acl))).collect();
     lines.sort();
     lines.join("\n")
-}
-
-/// An operation as the command line has it: `DescribeConfigs`.
-pub(super) fn title(operation: AclOperation) -> String {
-    let words = operation.name().split('_');
-    words.map(|word| format!("{}{}", &word[..1], word[1..].to_ascii_lowercase())).collect()
 }
 
 /// Groups entries by resource, in the order in which resources come first.

@@ -1,4 +1,8 @@
 //! `ottla cluster`: the cluster's id and brokers, as `kafka-cluster.sh` shows them, and forgetting a broker.
+//!
+//! `drain`, which empties a broker, is Ottla's own.
+
+mod drain;
 
 use std::process::ExitCode;
 
@@ -6,6 +10,7 @@ use ottla_client::admin::{Admin, ClusterNode, DescribeClusterOptions};
 use ottla_client::{Error, ErrorKind};
 use ottla_command_line::connect;
 use ottla_command_line::failure::Failure;
+use ottla_command_line::mode::Mode;
 use ottla_command_line::options::{Argument, Arguments, Command, Stop, end};
 use ottla_command_line::output;
 
@@ -31,7 +36,8 @@ fn cluster(arguments: &[String]) -> Result<(), Stop> {
     connect::block_on(async {
         let admin = connect::admin(None, properties)?;
         let outcome = match arguments.subcommand {
-            Some("unregister") => unregister(&admin, arguments.number("id").unwrap_or(-1)).await,
+            Some("drain") => return drain::drain(&admin, &arguments).await,
+            Some("unregister") => unregister(&admin, &arguments).await,
             Some("unregister-controller") => {
                 unregister_controller(&admin, arguments.number("id").unwrap_or(-1)).await
             }
@@ -55,7 +61,9 @@ fn command() -> Command {
         .show_defaults()
         .help_code(1)
         .description("The Kafka cluster tool.");
-    for (name, help) in subcommands {
+    let own =
+        (Mode::current() != Mode::Apache).then_some(("drain", "Move all replicas off a broker."));
+    for (name, help) in subcommands.into_iter().chain(own) {
         let mut subcommand = Command::new(name)
             .help_code(1)
             .help(help)
@@ -92,6 +100,9 @@ fn command() -> Command {
             let fenced = Argument::new(&["--include-fenced-brokers"], help).flag();
             subcommand = subcommand.argument(fenced);
         }
+        if name == "drain" {
+            subcommand = drain::with_options(subcommand);
+        }
         command = command.subcommand(subcommand);
     }
     command
@@ -124,9 +135,16 @@ async fn cluster_id(admin: &Admin) -> Result<(), Failure> {
     Ok(output::line(told)?)
 }
 
-async fn unregister(admin: &Admin, id: i32) -> Result<(), Failure> {
+async fn unregister(admin: &Admin, arguments: &Arguments) -> Result<(), Failure> {
+    let id = arguments.number("id").unwrap_or(-1);
     match admin.unregister_broker(id).await {
-        Ok(()) => Ok(output::line(format!("Broker {id} is no longer registered."))?),
+        Ok(()) => {
+            output::line(format!("Broker {id} is no longer registered."))?;
+            if Mode::current() == Mode::Ottla {
+                drain::warn_of_replicas(admin, arguments, id).await;
+            }
+            Ok(())
+        }
         Err(error) => {
             if matches!(error, Error::UnsupportedVersion { .. }) {
                 output::line("The target cluster does not support the broker unregistration API.")?;

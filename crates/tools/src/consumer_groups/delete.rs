@@ -9,7 +9,7 @@ use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
 use ottla_wire::ErrorCode;
 
-use super::failure::{Failure, named, tell};
+use super::failure::{Failure, named, tell, tell_undeleted};
 use super::{list, partitions};
 
 /// Partitions that a broker may describe at once.
@@ -39,10 +39,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
             "Deletion of requested consumer groups ({deleted}) was successful."
         ))?);
     }
-    tell("Deletion of some consumer groups failed:")?;
-    for (group, reason) in failed {
-        output::line(format!("* Group '{group}' could not be deleted due to: {reason}"))?;
-    }
+    tell_undeleted("consumer", &failed)?;
     if !deleted.is_empty() {
         let deleted = deleted.join(", ");
         output::line(format!("\nThese consumer groups were deleted successfully: {deleted}"))?;

@@ -1,8 +1,8 @@
 //! Failures of this tool, each with its way to be reported.
 
 use ottla_client::{ApiError, Error};
-use ottla_command_line::connect;
 use ottla_command_line::options::Stop;
+use ottla_command_line::{connect, output};
 
 /// Reason why an action ended early.
 #[derive(Debug)]
@@ -41,10 +41,23 @@ impl Failure {
 
 /// The name and the message of a refusal.
 pub(crate) fn named(refusal: &ApiError) -> String {
-    connect::exception(&Error::Api(refusal.clone()))
+    output::error_cell(&connect::exception(&Error::Api(refusal.clone())))
 }
 
 /// An error as the tool prints it: `Error:` after an empty line.
 pub(crate) fn tell(message: &str) -> Result<(), Stop> {
-    ottla_command_line::output::line(format!("\nError: {message}"))
+    output::error_line(format!("\nError: {message}"))
+}
+
+/// [`tell`] for a remark that is no failure.
+pub(crate) fn remark(message: &str) -> Result<(), Stop> {
+    output::tolerated_error_line(format!("\nError: {message}"))
+}
+
+/// Prints the groups of this type that were not deleted, each with its reason.
+pub(crate) fn tell_undeleted(group_type: &str, failed: &[(String, String)]) -> Result<(), Stop> {
+    output::announce_error(format!("\nError: Deletion of some {group_type} groups failed:"))?;
+    failed.iter().try_for_each(|(group, reason)| {
+        output::error_line(format!("* Group '{group}' could not be deleted due to: {reason}"))
+    })
 }

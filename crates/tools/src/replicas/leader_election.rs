@@ -214,7 +214,7 @@ async fn elect(
                     return Err(Stop::refused(format!("{class}: {exception}")));
                 }
             };
-            output::line(told)?;
+            output::announce_error(told)?;
             return Err(Stop::refused(told));
         }
     };
@@ -241,7 +241,7 @@ async fn elect(
         output::line(format_args!("Valid replica already elected for partitions {unneeded}"))?;
     }
     for (key, exception) in &failed {
-        output::line(format_args!(
+        output::error_line(format_args!(
             "Error completing leader election ({name}) for partition: {key}: {exception}"
         ))?;
     }

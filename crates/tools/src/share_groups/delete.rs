@@ -7,7 +7,7 @@ use ottla_command_line::options::Options;
 use ottla_command_line::output;
 
 use super::list;
-use crate::consumer_groups::failure::{Failure, tell};
+use crate::consumer_groups::failure::{Failure, tell, tell_undeleted};
 
 /// Packages of Java's exceptions, which the tool names.
 const ERRORS: &str = "org.apache.kafka.common.errors";
@@ -38,10 +38,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
             "Deletion of requested share groups ({deleted}) was successful."
         ))?);
     }
-    tell("Deletion of some share groups failed:")?;
-    for (group, reason) in failed {
-        output::line(format!("* Group '{group}' could not be deleted due to: {reason}"))?;
-    }
+    tell_undeleted("share", &failed)?;
     if !deleted.is_empty() {
         output::line(format!("\nThese share groups were deleted successfully: {deleted}"))?;
     }

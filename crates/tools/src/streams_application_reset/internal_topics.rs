@@ -48,8 +48,8 @@ pub(super) async fn delete(
         let mut are_deleted = true;
         for (topic, deleted) in admin.delete_topics(&topics).await.map_err(Trouble::wrapped)? {
             let (TopicRef::Name(name), Err(refusal)) = (&topic, deleted) else { continue };
-            output::plain_error(format!("ERROR: deleting topic {name}"));
-            output::plain_error(Failure::from(refusal).exception);
+            let exception = Failure::from(refusal).exception;
+            output::error(format!("ERROR: deleting topic {name}\n{exception}"));
             are_deleted = false;
         }
         if !are_deleted {

@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ottla_client::{Consumer, TopicPartition};
 use ottla_command_line::files;
+use ottla_command_line::mode::Mode;
 use ottla_command_line::options::Options;
 use ottla_command_line::output;
 use ottla_java::duration::parse_duration;
@@ -178,7 +179,9 @@ fn of_input(
 
 /// Prints that a file or a date is invalid, as Apache's tool does before the reason.
 fn not_reset(trouble: Trouble) -> Trouble {
-    output::plain_error("ERROR: Resetting offsets failed.");
+    if Mode::current() == Mode::Apache {
+        output::plain_error("ERROR: Resetting offsets failed.");
+    }
     trouble
 }
 

@@ -11,7 +11,7 @@ use ottla_java::order::sort_as_hash_map;
 
 use super::{describe, internal_topics, list};
 use crate::consumer_groups::delete::{delete_offsets_of, named_partitions};
-use crate::consumer_groups::failure::{Failure, tell};
+use crate::consumer_groups::failure::{Failure, tell_undeleted};
 use crate::consumer_groups::partitions;
 
 /// Deletes groups without members, with their internal topics if that is asked for.
@@ -74,10 +74,7 @@ fn tell_groups(deleted: &[String], failed: &[(String, String)]) -> Result<(), Fa
             "Deletion of requested streams groups ({names}) was successful."
         ))?);
     }
-    tell("Deletion of some streams groups failed:")?;
-    for (group, reason) in failed {
-        output::line(format!("* Group '{group}' could not be deleted due to: {reason}"))?;
-    }
+    tell_undeleted("streams", failed)?;
     if !deleted.is_empty() {
         output::line(format!("\nThese streams groups were deleted successfully: {names}."))?;
     }
@@ -92,7 +89,7 @@ async fn delete_topics(
     for (group, topics) in &topics {
         let failed = internal_topics::delete(admin, topics).await?;
         for (topic, _) in &failed {
-            output::line(format!("Failed to delete internal topic: {topic}"))?;
+            output::announce_error(format!("Failed to delete internal topic: {topic}"))?;
         }
         failures.extend(failed.into_iter().next().map(|(_, refusal)| (group, refusal)));
     }
@@ -105,10 +102,10 @@ async fn delete_topics(
             "Deletion of associated internal topics of the streams groups ({names}) was successful."
         ))?);
     }
-    output::line("Deletion of some associated internal topics failed:")?;
+    output::announce_error("Deletion of some associated internal topics failed:")?;
     for (group, refusal) in failures {
         let reason = connect::exception(&Error::Api(refusal));
-        output::line(format!(
+        output::error_line(format!(
             "* Internal topics of the streams group '{group}' could not be deleted due to: {reason}"
         ))?;
     }

@@ -10,7 +10,7 @@ use ottla_java::order::sort_as_hash_map;
 
 use super::tables::{self, OffsetRow};
 use super::{list, topology};
-use crate::consumer_groups::failure::{Failure, tell};
+use crate::consumer_groups::failure::{Failure, remark, tell};
 use crate::consumer_groups::partitions;
 
 /// Status of a topology's description that a plugin has stored, has not, or can't read.
@@ -35,7 +35,7 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
             tables::members(&description.group, verbose)
         } else if options.has("state") {
             if description.group.group_state == "Empty" {
-                tell(&format!("Streams group '{group}' has no active members."))?;
+                remark(&format!("Streams group '{group}' has no active members."))?;
             }
             tables::state(&description, verbose)
         } else {

@@ -6,7 +6,7 @@ use ottla_client::ApiError;
 use ottla_client::admin::{Admin, StreamsGroupDescription, TopicRef};
 use ottla_wire::ErrorCode;
 
-use crate::consumer_groups::failure::{Failure, named, tell};
+use crate::consumer_groups::failure::{Failure, named, remark, tell};
 
 /// Names of the topics that the application itself reads.
 pub(super) fn input_topics(description: &StreamsGroupDescription) -> BTreeSet<&str> {
@@ -30,7 +30,7 @@ pub(super) fn of_group(description: &StreamsGroupDescription) -> Result<Vec<Stri
         if is_inferred(topic, group) {
             topics.push(topic.clone());
         } else {
-            tell(&format!(
+            remark(&format!(
                 "The internal topic '{topic}' is not inferred as internal and thus will not be deleted with the group \
                  '{group}'."
             ))?;

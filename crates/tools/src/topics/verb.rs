@@ -1,10 +1,9 @@
-//! The verb: the action of a command line, and the words of its failure.
+//! The verb: the action of a command line.
 
 use std::process::ExitCode;
 
-use ottla_command_line::failure::Failure;
 use ottla_command_line::options::{Stop, end};
-use ottla_command_line::{connect, old_options, output};
+use ottla_command_line::{connect, old_options};
 
 use super::{change, declared, describe, select};
 
@@ -32,13 +31,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
         } else {
             change::delete(&admin, &options).await
         };
-        outcome.or_else(tell)
+        outcome
+            .or_else(|failure| failure.end_command("topic", "org.apache.kafka.tools.TopicCommand"))
     })
-}
-
-fn tell(failure: Failure) -> Result<(), Stop> {
-    output::line(format_args!("Error while executing topic command : {}", failure.message))?;
-    let exception = format!("{}\n", failure.exception);
-    output::log_error(exception, "org.apache.kafka.tools.TopicCommand");
-    Err(Stop { out: String::new(), err: String::new(), code: 1 })
 }

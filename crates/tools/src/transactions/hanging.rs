@@ -2,10 +2,9 @@
 
 use std::collections::HashMap;
 
-use ottla_client::admin::{
-    ActiveProducer, Admin, TopicRef, TransactionToAbort, TransactionsFilter,
-};
+use ottla_client::admin::{Admin, TopicRef, TransactionToAbort, TransactionsFilter};
 use ottla_client::{Error, TopicPartition};
+use ottla_cluster_view::transactions::{Part, parts};
 use ottla_command_line::options::{Arguments, Stop};
 use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
@@ -20,9 +19,6 @@ const BATCH: usize = 500;
 /// Partitions that a broker may describe at once.
 const PAGE: i32 = 2_000;
 const MINUTE_MS: i64 = 60_000;
-
-/// A transaction that is open in a partition.
-type Open = (TopicPartition, ActiveProducer);
 
 /// Ends a transaction in one partition, past its coordinator.
 pub(super) async fn abort(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
@@ -66,32 +62,21 @@ async fn open_at(
     let what = format!("Failed to validate producer state for partition {partition}");
     let open = open_transactions(admin, std::slice::from_ref(&partition), None).await;
     let open = open.map_err(because(what))?;
-    let starts = |producer: &ActiveProducer| producer.transaction_start_offset == Some(offset);
-    let Some((_, producer)) = open.into_iter().find(|(_, producer)| starts(producer)) else {
+    let Some(part) = open.iter().find(|part| part.start_offset == offset) else {
         return Err(Stop::refused(format!(
             "Could not find any open transactions starting at offset {offset} on partition {partition}"
         )));
     };
-    Ok(TransactionToAbort {
-        partition,
-        producer_id: producer.producer_id,
-        producer_epoch: i16::try_from(producer.producer_epoch).unwrap_or(-1),
-        coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
-    })
+    Ok(part.to_abort())
 }
 
 async fn open_transactions(
     admin: &Admin,
     partitions: &[TopicPartition],
     broker: Option<i32>,
-) -> Result<Vec<Open>, Error> {
-    let mut open = Vec::new();
-    for (key, producers) in admin.describe_producers(partitions, broker).await? {
-        let producers = producers?.into_iter();
-        let producers = producers.filter(|producer| producer.transaction_start_offset.is_some());
-        open.extend(producers.map(|producer| (key.clone(), producer)));
-    }
-    Ok(open)
+) -> Result<Vec<Part>, Error> {
+    let (open, refusal) = parts(admin, partitions, broker).await?;
+    refusal.map_or(Ok(open), |refusal| Err(refusal.into()))
 }
 
 /// Ends whatever transaction an id has open.
@@ -128,8 +113,7 @@ pub(super) async fn find(admin: &Admin, arguments: &Arguments) -> Result<(), Sto
             batch.len()
         );
         let open = open_transactions(admin, batch, broker).await.map_err(because(what))?;
-        let is_old =
-            |(_, open): &Open| now_ms() - open.last_timestamp > timeout.saturating_mul(MINUTE_MS);
+        let is_old = |part: &Part| part.quiet_ms(now_ms()) > timeout.saturating_mul(MINUTE_MS);
         candidates.extend(open.into_iter().filter(is_old));
     }
     let hanging = match candidates.is_empty() {
@@ -171,9 +155,9 @@ async fn partitions_to_search(
 }
 
 /// Transactions that no coordinator knows to be open in their partition.
-async fn without_coordinator(admin: &Admin, candidates: Vec<Open>) -> Result<Vec<Open>, Stop> {
+async fn without_coordinator(admin: &Admin, candidates: Vec<Part>) -> Result<Vec<Part>, Stop> {
     let mut producer_ids: Vec<i64> =
-        candidates.iter().map(|(_, producer)| producer.producer_id).collect();
+        candidates.iter().map(|part| part.producer.producer_id).collect();
     producer_ids.sort_unstable();
     producer_ids.dedup();
     let filter =
@@ -197,29 +181,31 @@ async fn without_coordinator(admin: &Admin, candidates: Vec<Open>) -> Result<Vec
             Err(refusal) => return Err(because(what())(refusal.into())),
         }
     }
-    let is_known = |(key, producer): &Open| {
-        let partitions = ids.get(&producer.producer_id).and_then(|id| open_in.get(id));
-        partitions.is_some_and(|partitions| partitions.contains(key))
+    let is_known = |part: &Part| {
+        let id = part.producer.producer_id;
+        let partitions = ids.get(&id).and_then(|name| open_in.get(name));
+        partitions.is_some_and(|partitions| part.is_of(id, partitions))
     };
-    let mut hanging: Vec<Open> = candidates.into_iter().filter(|open| !is_known(open)).collect();
-    sort_as_hash_map(&mut hanging, |(_, producer)| &producer.producer_id);
+    let mut hanging: Vec<Part> = candidates.into_iter().filter(|open| !is_known(open)).collect();
+    sort_as_hash_map(&mut hanging, |part| &part.producer.producer_id);
     Ok(hanging)
 }
 
-fn print(hanging: &[Open]) -> Result<(), Stop> {
+fn print(hanging: &[Part]) -> Result<(), Stop> {
     let now = now_ms();
     let rows: Vec<[String; 8]> = hanging
         .iter()
-        .map(|(key, producer)| {
+        .map(|part| {
+            let Part { partition: key, producer, start_offset } = part;
             [
                 key.topic.to_string(),
                 key.partition.to_string(),
                 producer.producer_id.to_string(),
                 producer.producer_epoch.to_string(),
                 producer.coordinator_epoch.unwrap_or(-1).to_string(),
-                producer.transaction_start_offset.unwrap_or(-1).to_string(),
+                start_offset.to_string(),
                 producer.last_timestamp.to_string(),
-                ((now - producer.last_timestamp) / MINUTE_MS).to_string(),
+                (part.quiet_ms(now) / MINUTE_MS).to_string(),
             ]
         })
         .collect();

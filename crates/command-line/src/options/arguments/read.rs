@@ -7,18 +7,21 @@ use crate::options::stop::Stop;
 use crate::options::{similar, usage};
 
 impl Command {
-    /// The usage and a message on standard error, exit code 1.
+    /// A message and the usage, or a pointer to the help, on standard error; exit code 1.
     pub fn refuse(&self, message: &str) -> Stop {
         self.refuse_below(&[], message)
     }
 
     fn refuse_below(&self, below: &[&Command], message: &str) -> Stop {
+        if self.mode == Mode::Ottla {
+            return Stop::misused(message);
+        }
         let first = below.first().copied().unwrap_or(self);
         if let Some(format) = first.refusal {
             return format(message);
         }
         let program = first.name;
-        let error = usage::wrap(&format!("{program}: error: {message}\n"), 0, 0);
+        let error = usage::wrap(&format!("{program}: error: {message}\n"), 0, 0, self.mode);
         let err = format!("{}{error}", usage::usage(below, self));
         Stop { out: String::new(), err, code: 1 }
     }
@@ -83,7 +86,11 @@ impl Command {
             parsed.keep(found, taken.values);
         }
         if !self.subcommands.is_empty() {
-            return Err(refuse("too few arguments"));
+            let names: Vec<&str> = self.subcommands.iter().map(|command| command.name).collect();
+            return Err(match self.mode {
+                Mode::Ottla => refuse(&format!("a command is required: {}", names.join(", "))),
+                _ => refuse("too few arguments"),
+            });
         }
         self.add_default_server(arguments, &mut given, parsed);
         self.check_required(&given).map_err(|message| refuse(&message))
@@ -106,18 +113,33 @@ impl Command {
 
     fn refuse_unknown(&self, above: &[&Command], flag: &str) -> Stop {
         let message = format!("unrecognized arguments: '{flag}'");
-        let mut stop = self.refuse_below(above, &message);
         let word = flag.trim_start_matches('-');
-        if word.chars().count() >= 2 && self.suggests(above) {
-            let flags = self.arguments.iter().flat_map(|argument| argument.flags.iter().copied());
-            stop.err.push_str(&similar::suggestion(word, flags));
+        if word.chars().count() < 2 {
+            return self.refuse_below(above, &message);
         }
-        stop
+        let flags = self.arguments.iter().flat_map(|argument| argument.flags.iter().copied());
+        self.refuse_misspelt(above, &message, word, flags)
     }
 
-    /// Apache's tools with a message of their own suggest nothing.
-    fn suggests(&self, above: &[&Command]) -> bool {
-        self.mode != Mode::Apache || above.first().copied().unwrap_or(self).refusal.is_none()
+    /// Refuses a word, and suggests the most similar of these names.
+    fn refuse_misspelt(
+        &self,
+        above: &[&Command],
+        message: &str,
+        word: &str,
+        names: impl Iterator<Item = &'static str>,
+    ) -> Stop {
+        if self.mode == Mode::Ottla {
+            let meant = similar::most_similar(word, names);
+            let meant = meant.map(|meant| format!(", did you mean {meant}?")).unwrap_or_default();
+            return Stop::misused(format!("{message}{meant}"));
+        }
+        let mut stop = self.refuse_below(above, message);
+        // Apache's tools with a message of their own suggest nothing.
+        if above.first().copied().unwrap_or(self).refusal.is_none() {
+            stop.err.push_str(&similar::suggestion(word, names));
+        }
+        stop
     }
 
     fn descend(
@@ -144,11 +166,7 @@ impl Command {
                 let quoted: Vec<String> = names.clone().map(|name| format!("'{name}'")).collect();
                 let message =
                     format!("invalid choice: '{word}' (choose from {})", quoted.join(", "));
-                let mut stop = self.refuse_below(above, &message);
-                if self.suggests(above) {
-                    stop.err.push_str(&similar::suggestion(word, names));
-                }
-                return Err(stop);
+                return Err(self.refuse_misspelt(above, &message, word, names));
             }
             Err(names) => format!("ambiguous command: {word} could match {names}"),
         };

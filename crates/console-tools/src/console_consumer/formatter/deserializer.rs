@@ -69,7 +69,7 @@ impl Deserializer {
                 format_args!("Unable to instantiate a deserializer from {class}"),
                 "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
             );
-            output::plain_error(exception);
+            output::tolerated_error(exception);
             Self::Raw
         })
     }

@@ -62,7 +62,7 @@ pub(super) async fn read_records(
         Err(End::Failed(error)) => {
             let text = "Error during processing, terminating share consumer process: ";
             output::log_error(text, LOGGER);
-            output::plain_error(Failure::from(error).exception);
+            output::error(Failure::from(error).exception);
             0
         }
     };
@@ -124,7 +124,7 @@ impl Reading {
                 let results = self.consumer.commit_sync().await;
                 for (partition, _) in results.iter().filter(|(_, result)| result.is_err()) {
                     let text = "Failed to commit offset synchronously for topic partition";
-                    output::log_error(format_args!("{text}: {partition}"), LOGGER);
+                    output::logged_error(format_args!("{text}: {partition}"), LOGGER);
                 }
             }
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, DescribeClusterOptions, ReplicaMove};
+use ottla_cluster_view::moves::throttle::Transfers;
 use ottla_command_line::failure::Failure;
 use ottla_command_line::output;
 use ottla_wire::ErrorCode;
@@ -62,8 +63,8 @@ pub(super) async fn execute(
         )?;
     }
     if let Some(rate) = between_brokers {
-        let moves = throttle::moves(&under_way, &plan.assignments, &present);
-        throttle::limit_brokers(admin, &moves, rate).await?;
+        let transfers = Transfers::new(&under_way, &plan.assignments, &present);
+        throttle::limit_brokers(admin, &transfers, rate).await?;
     }
     if let Some(rate) = between_directories {
         let brokers = plan.directories.iter().map(|(replica, _)| replica.broker).collect();

@@ -1,94 +1,26 @@
-//! Limits while replicas move: which brokers and topics they concern, setting and taking them away.
+//! Setting limits while replicas move and taking them away, with the lines that Kafka's tool prints.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use ottla_client::TopicPartition;
-use ottla_client::admin::{
-    Admin, AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind,
-    DescribeClusterOptions, PartitionReassignment,
-};
+use ottla_client::Error;
+use ottla_client::admin::{Admin, AlterConfigOp, ConfigResourceKind, DescribeClusterOptions};
+use ottla_cluster_view::moves::throttle::{RATES, REPLICAS, Transfers, alter, alteration};
 use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
 
 use super::plan::{Assignments, joined};
 use super::trouble::Trouble;
 
-const LEADER_RATE: &str = "leader.replication.throttled.rate";
-const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
-
-/// Brokers that send and receive a partition's records.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Move {
-    sources: BTreeSet<i32>,
-    destinations: BTreeSet<i32>,
-}
-
-/// All partitions that move, those that moved already included.
-pub(super) fn moves(
-    under_way: &[(TopicPartition, PartitionReassignment)],
-    proposed: &Assignments,
-    present: &Assignments,
-) -> BTreeMap<TopicPartition, Move> {
-    let mut moves: BTreeMap<TopicPartition, Move> = BTreeMap::new();
-    for (key, reassignment) in under_way {
-        let destinations: BTreeSet<i32> = reassignment.adding.iter().copied().collect();
-        let all = reassignment.replicas.iter().copied();
-        let sources = all.filter(|id| !destinations.contains(id)).collect();
-        moves.insert(key.clone(), Move { sources, destinations });
-    }
-    for (key, replicas) in proposed {
-        let found = present.iter().find(|(known, _)| known == key);
-        let found = found.map(|(_, present)| present.iter().copied().collect());
-        let known = moves.get(key).map(|known| known.sources.clone());
-        let sources: BTreeSet<i32> = known.or(found).unwrap_or_default();
-        let destinations = replicas.iter().copied().filter(|id| !sources.contains(id)).collect();
-        moves.insert(key.clone(), Move { sources, destinations });
-    }
-    moves
-}
-
-/// `partition:broker` of one side of each topic's moves, in order of their text.
-fn listed(
-    moves: &BTreeMap<TopicPartition, Move>,
-    side: fn(&Move) -> &BTreeSet<i32>,
-) -> BTreeMap<String, String> {
-    let mut by_topic: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (key, one) in moves {
-        let entries = by_topic.entry(key.topic.to_string()).or_default();
-        entries.extend(side(one).iter().map(|broker| format!("{}:{broker}", key.partition)));
-    }
-    let join = |entries: BTreeSet<String>| entries.into_iter().collect::<Vec<_>>().join(",");
-    by_topic.into_iter().map(|(topic, entries)| (topic, join(entries))).collect()
-}
 
 /// Limits what brokers send each other for these moves.
 pub(super) async fn limit_brokers(
     admin: &Admin,
-    moves: &BTreeMap<TopicPartition, Move>,
+    transfers: &Transfers,
     rate: i64,
 ) -> Result<(), Trouble> {
-    let leaders = listed(moves, |one| &one.sources);
-    let followers = listed(moves, |one| &one.destinations);
-    let topics = leaders.into_iter().zip(followers.into_values());
-    let alterations = topics.map(|((topic, of_leaders), of_followers)| ConfigAlteration {
-        resource: ConfigResource { kind: ConfigResourceKind::Topic, name: topic },
-        changes: vec![
-            (LEADER_REPLICAS.to_owned(), AlterConfigOp::Set(of_leaders)),
-            (FOLLOWER_REPLICAS.to_owned(), AlterConfigOp::Set(of_followers)),
-        ],
-    });
-    alter(admin, alterations.collect()).await?;
-    let brokers: BTreeSet<i32> = moves
-        .values()
-        .flat_map(|one| one.sources.iter().chain(&one.destinations))
-        .copied()
-        .collect();
-    let limit = || AlterConfigOp::Set(rate.to_string());
-    let changes = || vec![(LEADER_RATE.to_owned(), limit()), (FOLLOWER_RATE.to_owned(), limit())];
-    alter(admin, of_brokers(brokers, changes)).await?;
+    alter(admin, &transfers.of_topics()).await?;
+    alter_brokers(admin, transfers.brokers(), &RATES, AlterConfigOp::Set(rate.to_string())).await?;
     output::line(format_args!("The inter-broker throttle limit was set to {rate} B/s"))?;
     Ok(())
 }
@@ -99,8 +31,7 @@ pub(super) async fn limit_directories(
     brokers: BTreeSet<i32>,
     rate: i64,
 ) -> Result<(), Trouble> {
-    let changes = || vec![(LOG_DIRS_RATE.to_owned(), AlterConfigOp::Set(rate.to_string()))];
-    alter(admin, of_brokers(brokers, changes)).await?;
+    alter_brokers(admin, brokers, &[LOG_DIRS_RATE], AlterConfigOp::Set(rate.to_string())).await?;
     output::line(format_args!("The replica-alter-dir throttle limit was set to {rate} B/s"))?;
     Ok(())
 }
@@ -114,11 +45,8 @@ pub(super) async fn clear(admin: &Admin, targets: &Assignments) -> Result<(), Tr
     let plural = if shown.len() == 1 { "" } else { "s" };
     let shown = joined(&shown, ",");
     output::line(format_args!("Clearing broker-level throttles on broker{plural} {shown}"))?;
-    let changes = || {
-        let keys = [LEADER_RATE, FOLLOWER_RATE, LOG_DIRS_RATE];
-        keys.map(|key| (key.to_owned(), AlterConfigOp::Delete)).to_vec()
-    };
-    alter(admin, of_brokers(brokers, changes)).await?;
+    let keys = [RATES[0], RATES[1], LOG_DIRS_RATE];
+    alter_brokers(admin, brokers, &keys, AlterConfigOp::Delete).await?;
 
     let mut topics: Vec<String> = targets.iter().map(|(key, _)| key.topic.to_string()).collect();
     topics.sort();
@@ -127,51 +55,17 @@ pub(super) async fn clear(admin: &Admin, targets: &Assignments) -> Result<(), Tr
     let plural = if topics.len() == 1 { "" } else { "s" };
     let shown = topics.join(",");
     output::line(format_args!("Clearing topic-level throttles on topic{plural} {shown}"))?;
-    let alterations = topics.into_iter().map(|topic| ConfigAlteration {
-        resource: ConfigResource { kind: ConfigResourceKind::Topic, name: topic },
-        changes: [LEADER_REPLICAS, FOLLOWER_REPLICAS]
-            .map(|key| (key.to_owned(), AlterConfigOp::Delete))
-            .to_vec(),
-    });
-    alter(admin, alterations.collect()).await
+    let removal =
+        |topic| alteration(ConfigResourceKind::Topic, topic, &REPLICAS, &AlterConfigOp::Delete);
+    Ok(alter(admin, &topics.into_iter().map(removal).collect::<Vec<_>>()).await?)
 }
 
-fn of_brokers(
+async fn alter_brokers(
+    admin: &Admin,
     brokers: BTreeSet<i32>,
-    changes: impl Fn() -> Vec<(String, AlterConfigOp)>,
-) -> Vec<ConfigAlteration> {
-    let alteration = |broker: i32| ConfigAlteration {
-        resource: ConfigResource { kind: ConfigResourceKind::Broker, name: broker.to_string() },
-        changes: changes(),
-    };
-    brokers.into_iter().map(alteration).collect()
-}
-
-async fn alter(admin: &Admin, alterations: Vec<ConfigAlteration>) -> Result<(), Trouble> {
-    for (_, outcome) in admin.alter_configs(&alterations, false).await? {
-        outcome?;
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sources_of_a_move_under_way_stay_sources() {
-        let key = |partition| TopicPartition::new("t", partition);
-        let under_way = [(
-            key(0),
-            PartitionReassignment { replicas: vec![1, 2, 4], adding: vec![4], removing: vec![1] },
-        )];
-        let proposed = vec![(key(0), vec![2, 5]), (key(10), vec![3, 1])];
-        let present = vec![(key(0), vec![1, 2, 4]), (key(10), vec![1])];
-        let moves = moves(&under_way, &proposed, &present);
-        let topic = "t".to_owned();
-        let expected = BTreeMap::from([(topic.clone(), "0:1,0:2,10:1".to_owned())]);
-        assert_eq!(listed(&moves, |one| &one.sources), expected);
-        let expected = BTreeMap::from([(topic, "0:5,10:3".to_owned())]);
-        assert_eq!(listed(&moves, |one| &one.destinations), expected);
-    }
+    keys: &[&str],
+    change: AlterConfigOp,
+) -> Result<(), Error> {
+    let of_broker = |id| alteration(ConfigResourceKind::Broker, id, keys, &change);
+    alter(admin, &brokers.into_iter().map(of_broker).collect::<Vec<_>>()).await
 }

@@ -2,6 +2,7 @@
 
 use ottla_client::{ApiError, Error};
 use ottla_command_line::failure::Failure;
+use ottla_command_line::mode::Mode;
 use ottla_command_line::options::Stop;
 
 /// Reason why the tool stops.
@@ -26,7 +27,10 @@ impl Trouble {
             Self::Failed(message) => format!("Error: {message}"),
             Self::Stopped(stop) => return stop,
         };
-        Stop { out: format!("{told}\n"), err: String::new(), code: 1 }
+        match Mode::current() {
+            Mode::Apache => Stop { out: format!("{told}\n"), err: String::new(), code: 1 },
+            _ => Stop::refused(told),
+        }
     }
 }
 

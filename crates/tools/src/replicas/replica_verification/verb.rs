@@ -153,7 +153,7 @@ impl Verification {
         if queries.is_empty() {
             let told = "No topics found. --topics-include, if specified, is either filtering out all topics or \
                         there is no topic.";
-            output::log_error(told, CLASS);
+            output::logged_error(told, CLASS);
             return Ok(None);
         }
         for (key, found) in admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await? {

@@ -1,0 +1,28 @@
+//! Has the linker pack the program's relocations, where the C library of this machine reads them. Unpacked, they are
+//! nearly 4 MB that each start reads, and that stay in the memory of the process.
+
+use std::env;
+use std::process::Command;
+
+/// Set by `cargo xtask package`: the program has to start on machines with an older C library.
+const PORTABLE: &str = "OTTLA_PORTABLE";
+/// First version of glibc that reads packed relocations.
+const GLIBC_MIN: (u32, u32) = (2, 36);
+
+fn main() {
+    println!("cargo::rerun-if-env-changed={PORTABLE}");
+    let is_for_this_machine = env::var_os(PORTABLE).is_none()
+        && env::var("TARGET")
+            .is_ok_and(|target| target.ends_with("-linux-gnu") && env::var("HOST") == Ok(target));
+    if is_for_this_machine && glibc().is_some_and(|version| version >= GLIBC_MIN) {
+        println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+    }
+}
+
+/// Version of this machine's glibc, from `glibc 2.36`.
+fn glibc() -> Option<(u32, u32)> {
+    let output = Command::new("getconf").arg("GNU_LIBC_VERSION").output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    let mut numbers = text.trim().strip_prefix("glibc ")?.split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}

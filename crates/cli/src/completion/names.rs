@@ -1,0 +1,113 @@
+//! Names of topics and groups, from the cluster that the line being typed names.
+//!
+//! A person waits at a prompt, so every failure is silent and the whole takes less than a second.
+
+use std::time::Duration;
+
+use ottla_command_line::connect;
+use ottla_command_line::options::{Stop, default_server};
+
+/// Longest wait for the cluster.
+const PATIENCE: Duration = Duration::from_millis(700);
+
+const SERVER: &str = "--bootstrap-server";
+const SETTINGS: &str = "--command-config";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Topic,
+    Group,
+}
+
+/// Options whose value is a name.
+const OPTIONS: [(&str, Kind); 3] =
+    [("--topic", Kind::Topic), ("--input-topic", Kind::Topic), ("--group", Kind::Group)];
+
+/// Candidates for the word at the cursor, if it is a name. `line` has all words but the program's.
+pub(super) fn candidates(before: &[String], word: &str, line: &[String]) -> Option<Vec<String>> {
+    let (kind, option) = wanted(before, word)?;
+    let names = listed(kind, line).unwrap_or_default().into_iter();
+    // A group's id may have any character: a line end would split it, and an escape would steer the terminal.
+    let names = names.filter(|name| !name.is_empty() && !name.contains(char::is_control));
+    let words = names.map(|name| format!("{option}{name}"));
+    let mut words: Vec<String> = words.filter(|whole| whole.starts_with(word)).collect();
+    words.sort_unstable();
+    words.dedup();
+    Some(words)
+}
+
+/// The kind of name that the word at the cursor is, and its part before the name, such as `--topic=`.
+fn wanted<'w>(before: &[String], word: &'w str) -> Option<(Kind, &'w str)> {
+    let kind = |option: &str| OPTIONS.iter().find(|(name, _)| *name == option).map(|row| row.1);
+    let (verb, options) = before.split_first()?;
+    if let Some(kind) = options.last().and_then(|option| kind(option)) {
+        return Some((kind, ""));
+    }
+    if word.starts_with('-') {
+        let (option, _) = word.split_once('=')?;
+        return Some((kind(option)?, &word[..=option.len()]));
+    }
+    let names_cluster =
+        |pair: &[String]| pair.len() == 2 && [SERVER, SETTINGS].contains(&&*pair[0]);
+    (verb == "tail" && options.chunks(2).all(names_cluster)).then_some((Kind::Topic, ""))
+}
+
+fn listed(kind: Kind, line: &[String]) -> Result<Vec<String>, Stop> {
+    let line: Vec<String> = line.iter().map(|word| expanded(word)).collect();
+    let properties = connect::command_config(value(&line, SETTINGS))?;
+    let servers = value(&line, SERVER).map_or_else(|| default_server(&line), str::to_owned);
+    connect::block_on(async {
+        let admin = connect::admin(Some(&servers), properties)?;
+        let asked = async {
+            Some(match kind {
+                Kind::Topic => {
+                    let topics = admin.list_topics(true).await.ok()?;
+                    topics.into_iter().map(|topic| topic.name).collect::<Vec<String>>()
+                }
+                Kind::Group => {
+                    let (groups, _) = admin.list_groups(&Default::default()).await.ok()?;
+                    groups.into_iter().map(|group| group.group_id).collect()
+                }
+            })
+        };
+        Ok(tokio::time::timeout(PATIENCE, asked).await.ok().flatten().unwrap_or_default())
+    })
+}
+
+/// The value of `--option VALUE` or `--option=VALUE`.
+fn value<'l>(line: &'l [String], option: &str) -> Option<&'l str> {
+    line.iter().enumerate().find_map(|(at, word)| match word.strip_prefix(option)? {
+        "" => line.get(at + 1).map(String::as_str),
+        joined => joined.strip_prefix('='),
+    })
+}
+
+/// A word with the value of `~` or of an exported `$VARIABLE` at its beginning: shells pass words as they are typed.
+fn expanded(word: &str) -> String {
+    let (first, rest) = word.split_at(word.find(['/', ':']).unwrap_or(word.len()));
+    let variable = if first == "~" { Some("HOME") } else { first.strip_prefix('$') };
+    let value = variable.and_then(|name| std::env::var(name.trim_matches(['{', '}'])).ok());
+    value.map_or_else(|| word.to_owned(), |value| value + rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_wanted_after_their_options_and_first_after_tail() {
+        for (before, word, expected) in [
+            ("topics --topic", "ord", Some((Kind::Topic, ""))),
+            ("consumer-groups --describe", "--group=a=b", Some((Kind::Group, "--group="))),
+            ("tail", "", Some((Kind::Topic, ""))),
+            ("tail --bootstrap-server a:1", "o", Some((Kind::Topic, ""))),
+            ("tail --bootstrap-server", "", None),
+            ("tail orders", "", None),
+            ("tail", "--", None),
+            ("topics", "--topic", None),
+        ] {
+            let before: Vec<String> = before.split(' ').map(str::to_owned).collect();
+            assert_eq!(wanted(&before, word), expected, "{before:?} {word}");
+        }
+    }
+}

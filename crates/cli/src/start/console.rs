@@ -1,0 +1,157 @@
+//! `ottla console`, and the console beside a node.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result};
+use ottla_cluster_view::services::{Service, ServiceKind};
+use ottla_command_line::connect;
+use ottla_command_line::options::{Parser, Stop, end};
+use ottla_console::{ConsoleConfig, ConsoleServer};
+use ottla_http_server::{is_loopback, tls_settings};
+use ottla_tls::ClientTls;
+
+use super::beside::Surroundings;
+use super::http_part::{self, Values};
+use super::output::Output;
+use super::signals::Signals;
+use super::{log_levels, own_client};
+
+/// Key of the server configuration for the console beside a node.
+pub(crate) const LISTENER: &str = "ottla.console.listener";
+/// Its address where no configuration names one.
+pub(super) const USUAL_ADDRESS: &str = "localhost:9021";
+
+const ABOUT: &str = "Serves the web console for any Kafka cluster, at http://localhost:9021/ by default.\n\n\
+                     --listener takes host:port or https://host:port.\n\
+                     Keys of --command-config that begin with ottla.console. are the console's own.\n";
+
+/// Options of the verb, with the console's keys that they set.
+const OPTIONS: [(&str, &str, &str); 5] = [
+    ("listener", LISTENER, "Address of the console."),
+    ("url", "ottla.console.url", "Address under which a proxy offers the console."),
+    ("registry", "ottla.console.registry.url", "Address of the schema registry."),
+    ("connect", "ottla.console.connect.url", "Address of the workers of Kafka Connect."),
+    ("sql", "ottla.console.sql.url", "Address of the SQL server, or of ksqlDB."),
+];
+
+/// Keys of a node that are the console's, beside those of [`OPTIONS`].
+const OTHER_KEYS: [&str; 6] = [
+    "ottla.console.export.enable",
+    "ottla.console.masks",
+    "ottla.console.openid.client.id",
+    "ottla.console.openid.client.secret",
+    "ottla.console.openid.scope",
+    PROVIDER,
+];
+const PROVIDER: &str = "ottla.console.openid.url";
+
+/// Runs the verb.
+pub(crate) fn run(arguments: &[String]) -> ExitCode {
+    match settings(arguments) {
+        Ok(values) => http_part::with_output(|output| serve(values, output)),
+        Err(stop) => end(Err(stop)),
+    }
+}
+
+fn settings(arguments: &[String]) -> Result<Values, Stop> {
+    let mut parser = Parser::new();
+    parser.value("bootstrap-server", "Brokers of the cluster.").described_as("host:port");
+    let about_file = "File with settings of clients and of the console.";
+    parser.value("command-config", about_file).described_as("file");
+    for (name, _, about) in OPTIONS {
+        parser.value(name, about).described_as("address");
+    }
+    let options = parser.parse(arguments)?;
+    options.help_or_version(ABOUT)?;
+    let mut values = connect::command_config(options.text("command-config")?)?;
+    connect::name_servers(&mut values, options.text("bootstrap-server")?, None);
+    for (name, key, _) in OPTIONS {
+        values.extend(options.text(name)?.map(|value| (key.to_owned(), value.to_owned())));
+    }
+    values.entry(LISTENER.to_owned()).or_insert_with(|| USUAL_ADDRESS.to_owned());
+    Ok(values)
+}
+
+fn serve(mut values: Values, output: &Output) -> Result<()> {
+    let _levels = log_levels::begin(output);
+    ottla_config_providers::look_up(&mut values).map_err(anyhow::Error::msg)?;
+    values.retain(|key, _| !key.starts_with("config.providers"));
+    let config = read(&values)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let mut signals = Signals::listen()?;
+        let console = ConsoleServer::start(config).await?;
+        output.print(&format!(
+            "Ottla {} serves the console on {}\n  stop with    Ctrl-C\n",
+            env!("CARGO_PKG_VERSION"),
+            console.url(),
+        ));
+        let signal = signals.stop().await;
+        tracing::info!(signal, "stopping");
+        console.stop().await;
+        Ok(())
+    })
+}
+
+/// Serves the console beside a node that asks for it, with the addresses of the node's other servers. The node is of use
+/// without it, so a failure is only a warning.
+pub(super) async fn beside_node(
+    node: Surroundings<'_>,
+    servers: [(ServiceKind, Option<Vec<String>>); 2],
+) -> Option<ConsoleServer> {
+    node.config.text(LISTENER).filter(|listener| !listener.is_empty())?;
+    let started = async {
+        let mut config = read(&settings_of_node(node)?)?;
+        for (kind, urls) in servers {
+            if let Some(url) = urls.unwrap_or_default().first() {
+                config.add_service(own_service(node, kind, url)?);
+            }
+        }
+        let address = config.listener();
+        if !config.asks_for_login()
+            && !is_loopback(&address.authority)
+            && !own_client::is_open_to_others(node.config, node.listening)
+        {
+            tracing::warn!(
+                "visitors of the console at {address} need no login, and act by a listener that takes clients of this \
+                 machine alone; hint: set {LISTENER}={USUAL_ADDRESS}, or give the node a listener with SASL"
+            );
+        }
+        anyhow::Ok(ConsoleServer::start(config).await?)
+    };
+    let started = started.await.context("the node runs without its console");
+    started.inspect_err(super::beside::warn).ok()
+}
+
+fn settings_of_node(node: Surroundings<'_>) -> Result<Values> {
+    let has_provider = node.config.text(PROVIDER).is_some_and(|url| !url.trim().is_empty());
+    let mut values = own_client::for_users(node.config, node.listening, has_provider)
+        .context(own_client::NO_USERS)?;
+    for key in OPTIONS.map(|(_, key, _)| key).into_iter().chain(OTHER_KEYS) {
+        values.extend(node.config.text(key).map(|value| (key.to_owned(), value.to_owned())));
+    }
+    let mut tls = own_client::tls(node.config, "console");
+    // Browsers have no certificates for brokers: only the console's own key asks for one.
+    if !node.config.values().contains_key("listener.name.console.ssl.client.auth") {
+        tls.remove("ssl.client.auth");
+    }
+    values.extend(
+        tls.into_iter().map(|(key, value)| (format!("listener.name.console.{key}"), value)),
+    );
+    Ok(values)
+}
+
+/// A server of this process.
+fn own_service(node: Surroundings<'_>, kind: ServiceKind, url: &str) -> Result<Service> {
+    let mut trusted: Values = own_client::common_tls(node.config, kind.name()).collect();
+    // The address is one of this machine's, which a certificate need not name.
+    trusted.insert(own_client::HOST_NAMES.to_owned(), String::new());
+    let tls = url.starts_with("https://").then(|| ClientTls::load(&tls_settings(trusted)));
+    Service::new(kind, url, tls.transpose()?).map_err(anyhow::Error::msg)
+}
+
+fn read(values: &Values) -> Result<ConsoleConfig> {
+    let (config, warnings) = ConsoleConfig::from_properties(values)?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    Ok(config)
+}

@@ -1,0 +1,95 @@
+//! `ottla start -daemon`: the same command in the background, with its output in `logs/server.log`.
+//!
+//! Kafka's script returns at once. `ottla start` waits a moment, and prints the node's greeting or its error.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use ottla_command_line::mode::Mode;
+use ottla_command_line::options::Stop;
+use ottla_command_line::output;
+
+use super::signals::BACKGROUND;
+
+/// A line of a node's output that it prints once it serves.
+pub(crate) const SERVES: &str = "  stop with ";
+
+/// Longest wait for the greeting. It is short, because a node of a cluster serves only when others have been started.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Interval between looks at the node.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// Starts a node with these arguments in the background.
+pub(super) fn start(arguments: &[String]) -> Result<(), Stop> {
+    let directory = std::env::var("LOG_DIR").unwrap_or_else(|_| "logs".to_owned());
+    let directory = std::path::absolute(&directory).unwrap_or_else(|_| directory.into());
+    let path = directory.join("server.log");
+    let log = fs::create_dir_all(&directory)
+        .and_then(|()| File::options().create(true).append(true).open(&path));
+    let log = log.map_err(|error| {
+        Stop::refused(format_args!(
+            "error: cannot write {}: {error}\n  hint: LOG_DIR names another folder for the log",
+            path.display()
+        ))
+    })?;
+    let known = log.metadata().map_or(0, |log| log.len());
+    let node = spawn(arguments, log).map_err(|error| {
+        Stop::refused(format_args!("error: cannot start in the background: {error}"))
+    })?;
+    if Mode::current() == Mode::Apache { Ok(()) } else { report(node, &path, known) }
+}
+
+fn spawn(arguments: &[String], log: File) -> io::Result<Child> {
+    let kept = arguments.iter().filter(|argument| argument.trim_start_matches('-') != "daemon");
+    Command::new(std::env::current_exe()?)
+        .arg("start")
+        .args(kept)
+        .env(BACKGROUND, "1")
+        .stdin(Stdio::null())
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        // Ctrl-C in this terminal must not reach the node.
+        .process_group(0)
+        .spawn()
+}
+
+/// Prints how the start went. The log had `known` bytes before it.
+fn report(mut node: Child, path: &Path, known: u64) -> Result<(), Stop> {
+    let (begun, log) = (Instant::now(), path.display());
+    // Several nodes may share a log, so the greeting of this one is known by its process.
+    let last_line = format!("{SERVES}   kill {}\n", node.id());
+    while begun.elapsed() < PATIENCE {
+        let has_ended = node.try_wait().is_ok_and(|status| status.is_some());
+        let said = format!("\n{}", said_since(path, known));
+        if has_ended {
+            let error = said.rsplit_once("\nerror: ").map(|(_, error)| error.trim_end());
+            let error = error.unwrap_or("the node has ended");
+            return Err(Stop::refused(format_args!("error: {error}\n  log: {log}")));
+        }
+        let before = said.split_once(&last_line).map(|(before, _)| before);
+        if let Some((_, greeting)) = before.and_then(|before| before.rsplit_once("\nOttla ")) {
+            return output::text(format_args!("Ottla {greeting}  log in       {log}\n{last_line}"));
+        }
+        std::thread::sleep(LOOK);
+    }
+    output::line(format_args!(
+        "The node, process {}, is still starting; its log is {log}",
+        node.id()
+    ))
+}
+
+/// A node's output behind the first `known` bytes of its file.
+pub(crate) fn said_since(path: &Path, known: u64) -> String {
+    let mut said = Vec::new();
+    // A file that cannot be read has nothing to tell.
+    let _ = File::open(path).and_then(|mut file| {
+        file.seek(SeekFrom::Start(known))?;
+        file.read_to_end(&mut said)
+    });
+    String::from_utf8_lossy(&said).into_owned()
+}

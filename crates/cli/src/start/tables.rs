@@ -1,0 +1,121 @@
+//! Iceberg tables beside a node: their writers, and their catalog.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result};
+use ottla_metadata::image::{MetadataImage, ResourceType};
+use ottla_node::{KnownTopics, Node};
+use ottla_object_store::StoreSettings;
+use ottla_registry_server::RegistryServer;
+use ottla_table_server::{
+    CatalogConfig, CatalogServer, LOOKUP_INTERVAL, TableServer, TableTopic, TablesConfig, Wanted,
+};
+
+use super::beside::{self, Surroundings};
+use super::http_part::{Part, Values};
+use super::{own_client, registry};
+
+const LISTENER: &str = "ottla.iceberg.listener";
+const FILE: &str = "ottla.iceberg.config";
+
+/// The parts that run.
+#[derive(Default)]
+pub(super) struct Tables {
+    writers: Option<TableServer>,
+    pub(super) catalog: Option<CatalogServer>,
+}
+
+impl Part for Tables {
+    const NAME: &'static str = "iceberg";
+    const TITLE: &'static str = "the writer of Iceberg tables";
+    const CLIENT: &'static str = "";
+    const OPTIONS: &'static [&'static str] = &["KAFKA_OPTS"];
+}
+
+impl Tables {
+    /// Starts those that the configuration asks for. The node is of use without them, so a failure is only a warning.
+    pub(super) async fn beside_node(
+        node: &Node,
+        around: Surroundings<'_>,
+        registry: Option<&RegistryServer>,
+    ) -> Self {
+        let text = |key| around.config.text(key).filter(|text| !text.trim().is_empty());
+        let (listener, is_asked) = (text(LISTENER), text(LISTENER).or(text(FILE)).is_some());
+        // A node with wrong settings of its store has not started.
+        let store = ottla_node::store_settings(around.config).ok().flatten();
+        if !is_asked {
+            if store.is_some() && node.serves_clients {
+                tokio::spawn(warn_of_idle_topics(node.topics()));
+            }
+            return Self::default();
+        }
+        let started = async {
+            let store = store.context("there is no store\n  hint: set ottla.remote.storage.url")?;
+            let others = registry::for_clients(around, registry, "schema.registry.");
+            let values = beside::settings::<Self>(around, listener.unwrap_or_default(), others)?;
+            let (config, warnings) = TablesConfig::from_properties(&values, store.clone())?;
+            warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            let topics = node.topics();
+            let writers =
+                TableServer::start(config, node.node_id, move || wanted(&topics.image()))?;
+            let catalog = match listener {
+                Some(_) => catalog(around, &values, store).await.inspect_err(beside::warn).ok(),
+                None => None,
+            };
+            anyhow::Ok(Self { writers: Some(writers), catalog })
+        };
+        let started = started.await.context("the node runs without Iceberg tables");
+        started.inspect_err(beside::warn).unwrap_or_default()
+    }
+
+    pub(super) async fn stop(self) {
+        if let Some(catalog) = self.catalog {
+            catalog.stop().await;
+        }
+        if let Some(writers) = self.writers {
+            writers.stop().await;
+        }
+    }
+}
+
+async fn catalog(
+    node: Surroundings<'_>,
+    values: &Values,
+    store: StoreSettings,
+) -> Result<CatalogServer> {
+    let started = async {
+        let users = own_client::for_users(node.config, node.listening, false);
+        let users = users.context(own_client::NO_USERS)?;
+        let config = CatalogConfig::from_properties(values, store, users)?;
+        anyhow::Ok(CatalogServer::start(config).await?)
+    };
+    started.await.context("the node writes Iceberg tables, and runs without their catalog")
+}
+
+fn wanted(image: &MetadataImage) -> Wanted {
+    let of_topics = image.configs.iter().filter(|(of, _)| of.kind == ResourceType::Topic);
+    let topics = of_topics.filter_map(|(of, values)| {
+        let topic = image.topics.by_name(&of.name)?;
+        let setting = |key: &str| values.get(key).map(String::as_str);
+        TableTopic::read(&of.name, topic.id, topic.partitions.len() as i32, setting)
+    });
+    Wanted { topics: topics.collect(), has_other_brokers: image.brokers.len() > 1 }
+}
+
+/// Warns once of each topic that asks for a table.
+async fn warn_of_idle_topics(topics: KnownTopics) {
+    let mut warned = BTreeSet::new();
+    loop {
+        let names = wanted(&topics.image()).topics.into_iter().map(|topic| topic.name);
+        let names: BTreeSet<String> = names.collect();
+        for topic in names.difference(&warned) {
+            tracing::warn!(
+                topic,
+                "the topic asks for an Iceberg table, and this node writes none; hint: set {LISTENER} or {FILE}, \
+                 unless another node has them"
+            );
+        }
+        warned = names;
+        tokio::time::sleep(LOOKUP_INTERVAL).await;
+    }
+}

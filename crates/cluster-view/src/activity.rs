@@ -1,0 +1,98 @@
+//! Changes, refusals and refused logins, as the brokers remember them. Only Ottla's do (`docs/adr/0009`).
+
+use std::cmp::Reverse;
+
+use ottla_client::Admin;
+use ottla_client::admin::{AclOperation, ResourceType};
+use ottla_client::cluster::MetadataImage;
+use ottla_client::wire::additions::NodeActivity;
+pub use ottla_client::wire::additions::{Event, EventKind};
+
+use crate::traffic::{Untold, ask_brokers};
+
+/// The events of all brokers.
+#[derive(Clone, Debug, Default)]
+pub struct Activity {
+    /// Each with the id of its broker, the latest first.
+    pub events: Vec<(i32, Event)>,
+    /// Time since which no event of the brokers that told is missing.
+    pub complete_since_ms: Option<i64>,
+    /// Brokers that told nothing.
+    pub untold: Vec<(i32, Untold)>,
+}
+
+/// Asks each broker in `image`, and merges their events by time.
+pub async fn activity(admin: &Admin, image: &MetadataImage) -> Activity {
+    let mut all = Activity::default();
+    for (broker, told) in ask_brokers::<NodeActivity>(admin, image).await {
+        match told {
+            Ok(told) => {
+                all.complete_since_ms = all.complete_since_ms.max(Some(told.complete_since_ms));
+                all.events.extend(told.events.into_iter().rev().map(|event| (broker, event)));
+            }
+            Err(untold) => all.untold.push((broker, untold)),
+        }
+    }
+    all.events.sort_by_key(|(_, event)| Reverse(event.last_ms));
+    all
+}
+
+/// The operation for which the authorizer refused a request, and the type of its resource.
+#[must_use]
+pub fn missing_permission(event: &Event) -> Option<(AclOperation, ResourceType)> {
+    let operation = AclOperation::from_code(event.missing_operation?)?;
+    Some((operation, ResourceType::from_code(event.resource_type)?))
+}
+
+/// Arguments of `ottla acls` that allow what the authorizer refused. `None` where a name was cut, and for the name `*`,
+/// which in an ACL stands for all: a client could have an administrator allow it more than it asked for.
+#[must_use]
+pub fn allowing_arguments(event: &Event) -> Option<Vec<String>> {
+    let (operation, resource_type) = missing_permission(event)?;
+    let is_exact =
+        |name: &str| !name.ends_with(Event::CUT) && name.trim() == name && !name.is_empty();
+    let is_wildcard = event.resource == "*" || event.principal == "User:*";
+    if is_wildcard || !is_exact(&event.resource) || !is_exact(&event.principal) {
+        return None;
+    }
+    // With `=`, a name that begins with a dash is not taken for an option.
+    let named = |option: &str| format!("--{option}={}", event.resource);
+    let resource = match resource_type {
+        ResourceType::Topic => named("topic"),
+        ResourceType::Group => named("group"),
+        ResourceType::TransactionalId => named("transactional-id"),
+        ResourceType::DelegationToken => named("delegation-token"),
+        ResourceType::User => named("user-principal"),
+        ResourceType::Cluster => "--cluster".to_owned(),
+    };
+    let operation = format!("{operation:?}");
+    let words: [&str; 6] =
+        ["--add", "--allow-principal", &event.principal, "--operation", &operation, &resource];
+    Some(words.map(str::to_owned).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_allowed_by_an_acl_for_exactly_its_resource() {
+        let arguments = |resource: &str, missing: Option<AclOperation>| {
+            let event = Event {
+                principal: "User:bob".to_owned(),
+                resource_type: ResourceType::Topic.code(),
+                resource: resource.to_owned(),
+                missing_operation: missing.map(AclOperation::code),
+                ..Event::default()
+            };
+            allowing_arguments(&event).map(|words| words.join(" "))
+        };
+        let missing = Some(AclOperation::AlterConfigs);
+        let expected = "--add --allow-principal User:bob --operation AlterConfigs --topic=orders";
+        assert_eq!(arguments("orders", missing).as_deref(), Some(expected));
+        assert_eq!(arguments("orders", None), None);
+        for name in ["*", " *", "", "long…"] {
+            assert_eq!(arguments(name, missing), None, "{name}");
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Numbers, sizes and times for reading. Pure.
+
+use std::fmt::Display;
+
+use jiff::Timestamp;
+
+/// A whole number with commas between thousands: `18,403,129`.
+#[must_use]
+pub fn count(number: impl TryInto<i128>) -> String {
+    let number = number.try_into().unwrap_or(i128::MAX);
+    let digits = number.unsigned_abs().to_string();
+    let mut text = String::from(if number < 0 { "-" } else { "" });
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// A number with its noun, which gets an `s` unless there is one: `1 topic`, `1,204 topics`.
+#[must_use]
+pub fn counted(number: impl TryInto<i128>, noun: &str) -> String {
+    let number = count(number);
+    let plural = if number == "1" { "" } else { "s" };
+    format!("{number} {noun}{plural}")
+}
+
+/// Names with commas between them: the first `names_max`, and the number of the others.
+pub fn first_of(names: impl IntoIterator<Item = impl Display>, names_max: usize) -> String {
+    let mut names = names.into_iter();
+    let first: Vec<String> = names.by_ref().take(names_max).map(|name| name.to_string()).collect();
+    match names.count() {
+        0 => first.join(", "),
+        others => format!("{} and {} more", first.join(", "), count(others)),
+    }
+}
+
+/// A rate, with a decimal below ten: `0.4`, `1,312`.
+#[must_use]
+pub fn rate(per_second: f64) -> String {
+    match per_second.abs() {
+        size if size > 0.0 && size < 0.05 => "<0.1".to_owned(),
+        size if size > 0.0 && size < 9.95 => format!("{per_second:.1}"),
+        _ => count(per_second.round() as i64),
+    }
+}
+
+/// A size in powers of a thousand: `512 B`, `6.4 GB`, `118 GB`.
+#[must_use]
+pub fn bytes(size: i64) -> String {
+    let (mut scaled, mut unit) = (size as f64, "B");
+    for larger in ["KB", "MB", "GB", "TB", "PB"] {
+        if scaled.abs() < 999.5 {
+            break;
+        }
+        (scaled, unit) = (scaled / 1000.0, larger);
+    }
+    let decimals = usize::from(unit != "B" && scaled.abs() < 99.95);
+    format!("{scaled:.decimals$} {unit}")
+}
+
+/// A span of time in its two largest units: `18 ms`, `3.1 s`, `2 h 10 min`, `7 d`.
+#[must_use]
+pub fn duration(ms: i64) -> String {
+    const UNITS: [(i64, &str); 4] = [(86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")];
+    let seconds = ms / 1000;
+    match ms {
+        ..1000 => return format!("{} ms", ms.max(0)),
+        1000..10_000 if ms % 1000 >= 100 => return format!("{seconds}.{} s", ms % 1000 / 100),
+        _ => {}
+    }
+    let largest = UNITS.iter().position(|(length, _)| seconds >= *length).unwrap_or_default();
+    let (length, unit) = UNITS[largest];
+    let whole = format!("{} {unit}", count(seconds / length));
+    match UNITS.get(largest + 1).map(|(shorter, unit)| (seconds % length / shorter, unit)) {
+        Some((rest @ 1.., unit)) => format!("{whole} {rest} {unit}"),
+        _ => whole,
+    }
+}
+
+/// A moment in UTC: `2026-03-01T14:31:07.912Z`. `None` for milliseconds outside the calendar, which records may carry.
+#[must_use]
+pub fn moment(epoch_ms: i64) -> Option<String> {
+    Timestamp::from_millisecond(epoch_ms).ok().map(|moment| format!("{moment:.3}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_are_exact_with_commas() {
+        let counts = [0, 999, -1000, i64::MAX].map(count);
+        assert_eq!(counts, ["0", "999", "-1,000", "9,223,372,036,854,775,807"]);
+        assert_eq!([1, 2000].map(|number| counted(number, "topic")), ["1 topic", "2,000 topics"]);
+        assert_eq!([0.0, 0.01, 0.44, 9.97, 1312.2].map(rate), ["0", "<0.1", "0.4", "10", "1,312"]);
+    }
+
+    #[test]
+    fn sizes_have_three_digits_at_most() {
+        let sizes = [0, 999, 1000, 999_999, 6_400_000_000, 118_000_000_000].map(bytes);
+        assert_eq!(sizes, ["0 B", "999 B", "1.0 KB", "1.0 MB", "6.4 GB", "118 GB"]);
+    }
+
+    #[test]
+    fn durations_have_two_units_at_most() {
+        let spans = [-5, 18, 3000, 3140, 38_900, 7_830_000, 604_800_000].map(duration);
+        assert_eq!(spans, ["0 ms", "18 ms", "3 s", "3.1 s", "38 s", "2 h 10 min", "7 d"]);
+    }
+
+    #[test]
+    fn moments_outside_the_calendar_have_no_text() {
+        assert_eq!(moment(1500).as_deref(), Some("1970-01-01T00:00:01.500Z"));
+        assert_eq!(moment(i64::MAX), None);
+    }
+}

@@ -1,0 +1,171 @@
+//! Writers and readers of a topic: groups, queries and connectors, with the topics on their other side.
+//!
+//! # Layout
+//! - `sources`: asks brokers, workers and the SQL server; `way`: the fate of one record with each reader
+//! - `backlog`: records that wait for a sink or a query; `derived`: records that came of one
+
+mod backlog;
+mod derived;
+mod sources;
+mod way;
+
+pub use self::backlog::{backlog, waiting};
+pub use self::derived::{Derived, DerivedRecords, Evidence};
+pub use self::way::Fate;
+use crate::groups::{Group, Position};
+use crate::services::connect::{Connector, FAILED, Failure};
+use crate::services::sql::{Catalog, Query};
+
+/// The neighbours of a topic.
+#[derive(Debug, Default)]
+pub struct Flow {
+    pub writers: Vec<Neighbour>,
+    pub readers: Vec<Neighbour>,
+    /// Contents of the SQL server, if it has answered.
+    pub catalog: Catalog,
+    /// Reasons why some may be missing.
+    pub gaps: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NeighbourKind {
+    Group,
+    Query,
+    Connector,
+}
+
+/// A writer or reader of a topic.
+#[derive(Clone, Debug)]
+pub struct Neighbour {
+    pub kind: NeighbourKind,
+    pub name: String,
+    pub state: String,
+    pub has_failed: bool,
+    /// Topics that it reads; not known of a group.
+    pub inputs: Vec<String>,
+    /// Topics that it writes; not known of a group.
+    pub outputs: Vec<String>,
+    /// Places of a reader in the topic.
+    pub positions: Vec<Position>,
+    /// Failures of a connector's tasks.
+    failures: Vec<Failure>,
+    /// The group by which a query or a sink reads.
+    group: Option<String>,
+}
+
+impl Flow {
+    /// Sorts out the neighbours of `topic`. `groups` are its readers; each connector comes with the topics that it has
+    /// used. The group of a query or a sink is not listed beside it.
+    fn of(
+        topic: &str,
+        mut groups: Vec<Group>,
+        connectors: &[(Connector, Vec<String>)],
+        catalog: Catalog,
+    ) -> Self {
+        let mut flow = Self::default();
+        let queries = catalog.queries.iter().map(Neighbour::of_query);
+        for mut one in
+            queries.chain(connectors.iter().map(|(one, used)| Neighbour::of_connector(one, used)))
+        {
+            if one.outputs.iter().any(|output| output == topic) {
+                flow.writers.push(one.clone());
+            }
+            let own = groups.iter().position(|group| one.group.as_ref() == Some(&group.id));
+            if one.inputs.iter().any(|input| input == topic) {
+                one.positions = own.map(|index| groups.remove(index).positions).unwrap_or_default();
+                flow.readers.push(one);
+            }
+        }
+        flow.readers.splice(..0, groups.into_iter().map(Neighbour::of_group));
+        Self { catalog, ..flow }
+    }
+}
+
+impl Neighbour {
+    /// Records of the topic that wait for it, in partitions where it has an offset.
+    #[must_use]
+    pub fn lag(&self) -> Option<i64> {
+        self.positions.iter().filter_map(Position::lag).reduce(i64::saturating_add)
+    }
+
+    fn new(kind: NeighbourKind, name: &str, state: &str) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+            state: state.to_owned(),
+            has_failed: false,
+            inputs: Vec::new(),
+            outputs: Vec::new(),
+            positions: Vec::new(),
+            failures: Vec::new(),
+            group: None,
+        }
+    }
+
+    fn of_group(group: Group) -> Self {
+        Self {
+            positions: group.positions,
+            ..Self::new(NeighbourKind::Group, &group.id, &group.state)
+        }
+    }
+
+    fn of_query(query: &Query) -> Self {
+        Self {
+            has_failed: query.has_failed(),
+            inputs: query.topics(),
+            outputs: query.sinks.iter().map(|sink| sink.topic.clone()).collect(),
+            group: Some(query.group.clone()),
+            ..Self::new(NeighbourKind::Query, &query.id, &query.state)
+        }
+    }
+
+    fn of_connector(connector: &Connector, used: &[String]) -> Self {
+        let failures: Vec<_> = connector.failures().map(|(_, failure)| failure.clone()).collect();
+        let (inputs, outputs) = match connector.group {
+            Some(_) => {
+                (connector.read_topics(used), connector.dead_letters.iter().cloned().collect())
+            }
+            None => (Vec::new(), used.to_vec()),
+        };
+        Self {
+            has_failed: connector.state() == FAILED,
+            inputs,
+            outputs,
+            failures,
+            group: connector.group.clone(),
+            ..Self::new(NeighbourKind::Connector, &connector.name, connector.state())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::TopicPartition;
+
+    use super::*;
+    use crate::groups::GroupKind;
+
+    #[test]
+    fn sinks_stand_in_place_of_their_groups() {
+        let group = |id: &str| {
+            let place = Position::new(TopicPartition::new("t", 0));
+            let positions = vec![Position { committed: Some(1), log: Some(0..5), ..place }];
+            Group { positions, ..Group::new(id.to_owned(), GroupKind::Classic) }
+        };
+        let named = |name: &str| Connector { name: name.to_owned(), ..Connector::default() };
+        let sink = Connector {
+            group: Some("connect-out".to_owned()),
+            topics: vec!["t".to_owned()],
+            ..named("out")
+        };
+        let connectors =
+            [(sink, Vec::new()), (named("in"), vec!["t".to_owned()]), (named("other"), Vec::new())];
+        let flow =
+            Flow::of("t", vec![group("connect-out"), group("g")], &connectors, Catalog::default());
+        let told = |all: &[Neighbour]| {
+            all.iter().map(|one| (one.name.clone(), one.lag())).collect::<Vec<_>>()
+        };
+        assert_eq!(told(&flow.writers), [("in".to_owned(), None)]);
+        assert_eq!(told(&flow.readers), [("g".to_owned(), Some(4)), ("out".to_owned(), Some(4))]);
+    }
+}

@@ -1,0 +1,41 @@
+//! Records that wait for a sink or a query, also in partitions where it has committed nothing yet.
+
+use futures_util::future::try_join;
+use ottla_client::cluster::Topics;
+use ottla_client::{Admin, Error};
+
+use crate::groups::{self, Position};
+use crate::patience::within;
+use crate::topics::{led_partitions, offsets};
+
+/// Positions of a group in all partitions of these topics.
+///
+/// # Errors
+/// The cluster does not answer in time.
+pub async fn backlog(
+    admin: &Admin,
+    group: &str,
+    topics: &[String],
+) -> Result<Vec<Position>, Error> {
+    let names: Vec<&str> = topics.iter().map(String::as_str).collect();
+    let logs = async {
+        let image = admin.cluster().refresh(Topics::Named { names: &names, create: false }).await?;
+        let known = names.iter().filter_map(|name| image.topic(name));
+        let partitions: Vec<_> = known.flat_map(led_partitions).collect();
+        offsets(admin, &partitions).await
+    };
+    let (group, logs) = try_join(groups::one(admin, group), within("ListOffsets", logs)).await?;
+    let known = group.map(|group| group.positions).unwrap_or_default();
+    let position =
+        |(partition, log)| match known.binary_search_by(|one| one.partition.cmp(&partition)) {
+            Ok(index) => Position { log: Some(log), ..known[index].clone() },
+            Err(_) => Position { log: Some(log), ..Position::new(partition) },
+        };
+    Ok(logs.into_iter().map(position).collect())
+}
+
+/// Records that wait for a reader which begins at the oldest, as a sink does.
+#[must_use]
+pub fn waiting(position: &Position) -> Option<i64> {
+    position.lag().or_else(|| position.log.as_ref().map(|log| log.end - log.start))
+}

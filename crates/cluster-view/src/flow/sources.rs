@@ -1,0 +1,70 @@
+//! Asks for the neighbours of a topic. A source that is silent leaves a gap, and the others are there.
+
+use futures_util::future::join3;
+use futures_util::{StreamExt as _, stream};
+use ottla_client::Admin;
+use ottla_http_client::HttpError;
+use tokio::time::timeout;
+
+use super::Flow;
+use crate::groups;
+use crate::patience::PATIENCE;
+use crate::services::connect::{self, Connector};
+use crate::services::{Service, ServiceError, ServiceKind, Services, sql};
+
+/// Requests to a worker that are under way at a time.
+const REQUESTS_MAX: usize = 8;
+
+impl Flow {
+    /// The neighbours of a topic that the user may see.
+    pub async fn ask(admin: &Admin, services: &Services, topic: &str) -> Self {
+        let (groups, connectors, catalog) = join3(
+            groups::of_topic(admin, topic),
+            answer(services.get(ServiceKind::Connect).map(connectors)),
+            answer(services.get(ServiceKind::Sql).map(sql::catalog)),
+        )
+        .await;
+        let mut gaps = Vec::new();
+        let groups = or_gap(groups.map_err(|error| error.to_string()), "Groups", &mut gaps);
+        for (broker, error) in &groups.silent {
+            gaps.push(format!("Groups of broker {broker} are missing: {error}."));
+        }
+        let connectors = or_gap(connectors, "Connectors", &mut gaps);
+        let catalog = or_gap(catalog, "Queries", &mut gaps);
+        Self { gaps, ..Self::of(topic, groups.groups, &connectors, catalog) }
+    }
+}
+
+fn or_gap<T: Default>(answer: Result<T, String>, things: &str, gaps: &mut Vec<String>) -> T {
+    answer
+        .map_err(|reason| gaps.push(format!("{things} are missing: {reason}.")))
+        .unwrap_or_default()
+}
+
+/// The answer of a server; empty where there is none to ask.
+async fn answer<T: Default>(
+    asking: Option<impl Future<Output = Result<T, ServiceError>>>,
+) -> Result<T, String> {
+    let Some(asking) = asking else { return Ok(T::default()) };
+    match timeout(PATIENCE, asking).await {
+        // The worker's address has a default, and most clusters have no worker.
+        Ok(Err(ServiceError::Away {
+            kind: ServiceKind::Connect,
+            source: HttpError::Connect { .. },
+        })) => Ok(T::default()),
+        Ok(answer) => answer.map_err(|error| error.to_string()),
+        Err(_) => Err("their server does not answer in time".to_owned()),
+    }
+}
+
+/// Connectors with the topics that they have used, where their configuration names none.
+async fn connectors(service: &Service) -> Result<Vec<(Connector, Vec<String>)>, ServiceError> {
+    let mut asking = Vec::new();
+    for connector in connect::connectors(service).await? {
+        asking.push(async move {
+            let used = connect::used_topics(service, &connector).await;
+            (connector, used)
+        });
+    }
+    Ok(stream::iter(asking).buffered(REQUESTS_MAX).collect().await)
+}

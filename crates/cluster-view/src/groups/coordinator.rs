@@ -1,0 +1,212 @@
+//! The groups of one broker, with members and offsets: hundreds of them in each request.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_client::admin::{fetch_offsets, fetched_offsets};
+use ottla_client::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use ottla_client::wire::messages::list_groups_response::ListedGroup;
+use ottla_client::wire::messages::{
+    DescribeShareGroupOffsetsRequest, ListGroupsRequest, OffsetFetchRequest, OffsetFetchResponse,
+};
+use ottla_client::{ApiError, Cluster, Error, ErrorCode, Target, TopicPartition};
+
+use super::group::{Group, GroupKind, Position};
+use super::members;
+use crate::patience::{PATIENCE, within};
+
+/// Groups in one request: few enough for a busy broker to describe within the time limit.
+const BATCH_MAX: usize = 250;
+/// Versions of OffsetFetch that take several groups (KIP-709) and name topics.
+const SEVERAL_GROUPS_FROM: i16 = 8;
+const NAMES_UP_TO: i16 = 9;
+
+/// Groups of one broker that are asked for together.
+pub(super) struct Batch<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) broker: i32,
+    groups: BTreeMap<String, Group>,
+}
+
+/// The groups that a broker coordinates, or `only` the one of an id. Their positions lack the logs.
+pub(super) async fn groups(
+    cluster: &Cluster,
+    broker: i32,
+    only: Option<&str>,
+) -> Result<Vec<Group>, Error> {
+    let mut listed = within("ListGroups", list(cluster, broker)).await?;
+    listed.retain(|group| only.is_none_or(|id| group.group_id == id));
+    let mut groups = Vec::new();
+    for listed in listed.chunks(BATCH_MAX) {
+        let by_id =
+            listed.iter().map(|group| (group.group_id.clone(), from_listing(group, broker)));
+        let batch = Batch { cluster, broker, groups: by_id.collect() };
+        groups.extend(within("DescribeGroups", batch.describe()).await?);
+    }
+    Ok(groups)
+}
+
+async fn list(cluster: &Cluster, broker: i32) -> Result<Vec<ListedGroup>, Error> {
+    let mut retry = cluster.retry_within("ListGroups", PATIENCE);
+    loop {
+        let response = cluster.call(broker, &ListGroupsRequest::default()).await?;
+        match ApiError::check(response.error_code, None) {
+            Ok(()) => return Ok(response.groups),
+            // A coordinator loads its groups after a start or an election.
+            Err(refusal) => retry.again(refusal.into()).await?,
+        }
+    }
+}
+
+fn from_listing(listed: &ListedGroup, coordinator: i32) -> Group {
+    let mut kinds = [GroupKind::Consumer, GroupKind::Share, GroupKind::Streams].into_iter();
+    let kind = kinds.find(|kind| kind.name().eq_ignore_ascii_case(&listed.group_type));
+    Group {
+        protocol: listed.protocol_type.clone(),
+        state: listed.group_state.clone(),
+        coordinator,
+        ..Group::new(listed.group_id.clone(), kind.unwrap_or_default())
+    }
+}
+
+impl Batch<'_> {
+    async fn describe(mut self) -> Result<Vec<Group>, Error> {
+        members::of_classic_groups(&mut self).await?;
+        members::of_consumer_groups(&mut self).await?;
+        members::of_share_groups(&mut self).await?;
+        members::of_streams_groups(&mut self).await?;
+        self.fetch_committed_offsets().await?;
+        self.fetch_start_offsets().await?;
+        Ok(self.groups.into_values().map(with_assignments).collect())
+    }
+
+    pub(super) fn ids(&self, is_wanted: fn(&Group) -> bool) -> Vec<String> {
+        self.groups
+            .values()
+            .filter(|group| is_wanted(group))
+            .map(|group| group.id.clone())
+            .collect()
+    }
+
+    pub(super) fn group(&mut self, id: &str) -> Option<&mut Group> {
+        self.groups.get_mut(id)
+    }
+
+    /// The group that an answer is about, unless the answer is a refusal, which is noted.
+    pub(super) fn answered(
+        &mut self,
+        id: &str,
+        code: i16,
+        message: Option<String>,
+    ) -> Option<&mut Group> {
+        let group = self.groups.get_mut(id)?;
+        match ApiError::check(code, message) {
+            Ok(()) => Some(group),
+            // It was deleted after it was listed.
+            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => None,
+            Err(refusal) => {
+                group.refusal = Some(refusal);
+                None
+            }
+        }
+    }
+
+    /// Fetches the offsets that did not come with an explanation.
+    async fn fetch_committed_offsets(&mut self) -> Result<(), Error> {
+        let ids = self.ids(|group| group.kind != GroupKind::Share && group.history.is_none());
+        let (target, versions) = (Target::Node(self.broker), 2..=NAMES_UP_TO);
+        let mut rest = ids.as_slice();
+        while let Some((first, others)) = rest.split_first() {
+            let build = |version| offset_fetch(version, rest);
+            let (response, version) =
+                self.cluster.attempt(&target, &versions, &build, None).await?;
+            if version < SEVERAL_GROUPS_FROM {
+                self.add_offsets(first, response, version);
+                rest = others;
+                continue;
+            }
+            for group in response.groups {
+                let id = group.group_id.clone();
+                let alone =
+                    OffsetFetchResponse { groups: vec![group], ..OffsetFetchResponse::default() };
+                self.add_offsets(&id, alone, version);
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    fn add_offsets(&mut self, id: &str, response: OffsetFetchResponse, version: i16) {
+        let Some(group) = self.group(id) else { return };
+        match fetched_offsets(response, version) {
+            Ok(offsets) => {
+                group.positions.extend(offsets.into_iter().filter_map(|(partition, offset)| {
+                    Some(Position {
+                        committed: Some(offset.ok()??.offset),
+                        ..Position::new(partition)
+                    })
+                }))
+            }
+            Err(error) => group.refusal = error.code().map(ApiError::new),
+        }
+    }
+
+    async fn fetch_start_offsets(&mut self) -> Result<(), Error> {
+        let whole = |group_id| DescribeShareGroupOffsetsRequestGroup {
+            group_id,
+            topics: None,
+            ..Default::default()
+        };
+        let groups: Vec<_> =
+            self.ids(|group| group.kind == GroupKind::Share).into_iter().map(whole).collect();
+        if groups.is_empty() {
+            return Ok(());
+        }
+        let request = DescribeShareGroupOffsetsRequest { groups, ..Default::default() };
+        for answer in self.cluster.call(self.broker, &request).await?.groups {
+            let Some(group) =
+                self.answered(&answer.group_id, answer.error_code, answer.error_message)
+            else {
+                continue;
+            };
+            for topic in answer.topics {
+                let name: Arc<str> = topic.topic_name.into();
+                let begun = topic
+                    .partitions
+                    .iter()
+                    .filter(|one| one.error_code == 0 && one.start_offset >= 0);
+                group.positions.extend(begun.map(|one| Position {
+                    committed: Some(one.start_offset),
+                    unfinished: Some(one.lag).filter(|lag| *lag >= 0),
+                    ..Position::new(TopicPartition::new(Arc::clone(&name), one.partition_index))
+                }));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Asks for all offsets of these groups, or of the first where the version takes only one.
+fn offset_fetch(version: i16, ids: &[String]) -> OffsetFetchRequest {
+    let mut requests = ids.iter().map(|id| fetch_offsets(version, id, None, false));
+    let mut request = requests.next().unwrap_or_default();
+    if version >= SEVERAL_GROUPS_FROM {
+        request.groups.extend(requests.flat_map(|other| other.groups));
+    }
+    request
+}
+
+/// Sorts the positions, names their members, and adds those of partitions that have a member and no offset.
+fn with_assignments(mut group: Group) -> Group {
+    let by_partition =
+        group.positions.drain(..).map(|position| (position.partition.clone(), position));
+    let mut positions: BTreeMap<_, _> = by_partition.collect();
+    group.members.sort_by(|left, right| (left.name(), &left.id).cmp(&(right.name(), &right.id)));
+    for (index, member) in group.members.iter().enumerate() {
+        for partition in &member.partitions {
+            let new = || Position::new(partition.clone());
+            positions.entry(partition.clone()).or_insert_with(new).member = Some(index);
+        }
+    }
+    Group { positions: positions.into_values().collect(), ..group }
+}

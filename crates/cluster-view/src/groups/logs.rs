@@ -1,0 +1,132 @@
+//! Offsets and rates of the partitions that groups read, and lag in time.
+//!
+//! Each leader is asked by itself, so one that is silent leaves only its own partitions unknown.
+
+use std::collections::{BTreeSet, HashMap};
+
+use futures_util::future::join;
+use ottla_client::admin::{IsolationLevel, OffsetSpec, ResolvedOffset};
+use ottla_client::cluster::Topics;
+use ottla_client::{Admin, TopicPartition};
+
+use super::group::{Group, Position};
+use crate::patience::{list_offsets, within};
+use crate::{topics, traffic};
+
+/// Bounds of the search for the age of a record: a second, and thirty years.
+const AGE_MS_MIN: f64 = 1e3;
+const AGE_MS_MAX: f64 = 1e12;
+/// Halvings of that range, which leave an error of two in a hundred.
+const SEARCH_STEPS: usize = 10;
+
+/// Adds the logs and their write rates to the positions of groups.
+pub(super) async fn add_to(admin: &Admin, groups: &mut [Group]) {
+    let positions = groups.iter().flat_map(|group| &group.positions);
+    let partitions: BTreeSet<_> = positions.map(|position| position.partition.clone()).collect();
+    let partitions: Vec<_> = partitions.into_iter().collect();
+    let mut names: Vec<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
+    names.dedup();
+    let named = Topics::Named { names: &names, create: false };
+    if names.is_empty() || within("Metadata", admin.cluster().refresh(named)).await.is_err() {
+        return;
+    }
+    let (logs, rates) =
+        join(topics::offsets_in_time(admin, &partitions), traffic::rates(admin, &partitions)).await;
+    for position in groups.iter_mut().flat_map(|group| &mut group.positions) {
+        position.log = logs.get(&position.partition).cloned();
+        position.write_rate = rates.get(&position.partition).map(|rates| rates.records_in);
+    }
+}
+
+/// The first record of each partition whose timestamp is at least the given one; offset -1 where there is none.
+pub(crate) async fn offsets_at(
+    admin: &Admin,
+    times_ms: Vec<(TopicPartition, i64)>,
+) -> HashMap<TopicPartition, ResolvedOffset> {
+    // Negative timestamps have other meanings.
+    let query = |(partition, time_ms): (TopicPartition, i64)| {
+        (partition, OffsetSpec::Timestamp(time_ms.max(0)))
+    };
+    list_offsets(admin, times_ms.into_iter().map(query).collect(), IsolationLevel::ReadUncommitted)
+        .await
+}
+
+/// Lag in time: the age in milliseconds of the first record that waits, for each of these positions of one group.
+///
+/// It is searched by timestamps, for all partitions at once. That transfers no record, takes no permission to read, and
+/// works with any broker.
+pub async fn waiting_times(admin: &Admin, positions: &[Position]) -> HashMap<TopicPartition, i64> {
+    let now_ms = admin.cluster().now_ms();
+    let mut searches: HashMap<_, _> = positions.iter().filter_map(Search::of).collect();
+    let mut ages = HashMap::new();
+    for _ in 0..SEARCH_STEPS {
+        let times = searches
+            .iter()
+            .map(|(key, search)| (key.clone(), now_ms - search.guess_ms() as i64))
+            .collect();
+        let found = offsets_at(admin, times).await;
+        searches.retain(|partition, search| {
+            let Some(found) = found.get(partition) else { return false };
+            if found.offset == search.offset {
+                ages.insert(partition.clone(), now_ms.saturating_sub(found.timestamp).max(0));
+                return false;
+            }
+            search.narrow(found.offset);
+            true
+        });
+    }
+    ages.extend(
+        searches.into_iter().map(|(partition, search)| (partition, search.guess_ms() as i64)),
+    );
+    ages
+}
+
+/// The range in which the age of the record at an offset lies.
+struct Search {
+    offset: i64,
+    least_ms: f64,
+    most_ms: f64,
+}
+
+impl Search {
+    fn of(position: &Position) -> Option<(TopicPartition, Self)> {
+        let offset = position.committed?.max(position.log.as_ref()?.start);
+        let search = Self { offset, least_ms: AGE_MS_MIN, most_ms: AGE_MS_MAX };
+        (position.lag()? > 0).then(|| (position.partition.clone(), search))
+    }
+
+    fn guess_ms(&self) -> f64 {
+        (self.least_ms * self.most_ms).sqrt()
+    }
+
+    /// Takes the offset of the first record that is not older than the guess.
+    fn narrow(&mut self, found: i64) {
+        match (0..self.offset).contains(&found) {
+            true => self.most_ms = self.guess_ms(),
+            false => self.least_ms = self.guess_ms(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_comes_close_to_the_age_of_a_record() {
+        // A record every millisecond, the last one just now.
+        const END: i64 = 1_000_000_000_000;
+        for age_ms in [5_000, 400_000, 90_000_000] {
+            let mut search =
+                Search { offset: END - age_ms, least_ms: AGE_MS_MIN, most_ms: AGE_MS_MAX };
+            for _ in 0..SEARCH_STEPS {
+                search.narrow(END - search.guess_ms() as i64);
+            }
+            assert!(
+                (search.guess_ms() / age_ms as f64 - 1.0).abs() < 0.02,
+                "{}",
+                search.guess_ms()
+            );
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Members of groups, by the request that each kind has for them, and the explanations of Ottla's coordinators.
+
+use std::sync::Arc;
+
+use ottla_client::wire::codec::RawTaggedField;
+use ottla_client::wire::messages::streams_group_describe_response::{Subtopology, TaskIds};
+use ottla_client::wire::messages::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest,
+    StreamsGroupDescribeRequest,
+};
+use ottla_client::wire::{GroupExplanation, Message as _};
+use ottla_client::{Error, Target, TopicPartition};
+use ottla_client_core::members::assignment;
+
+use super::coordinator::Batch;
+use super::group::{Group, GroupKind, History, Member, Position};
+use crate::rights::Rights;
+
+/// The first version of DescribeGroups with authorized operations.
+const OPERATIONS_FROM: i16 = 3;
+
+/// Also explains streams groups, whose own request has no explanation.
+pub(super) async fn of_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+    let ids = batch.ids(|group| matches!(group.kind, GroupKind::Classic | GroupKind::Streams));
+    if ids.is_empty() {
+        return Ok(());
+    }
+    let build = |version| DescribeGroupsRequest {
+        groups: ids.clone(),
+        include_authorized_operations: version >= OPERATIONS_FROM,
+        unknown_tagged_fields: match DescribeGroupsRequest::is_flexible(version) {
+            true => vec![GroupExplanation::question()],
+            false => Vec::new(),
+        },
+    };
+    let (target, versions) = (Target::Node(batch.broker), DescribeGroupsRequest::VERSIONS);
+    for answer in batch.cluster.attempt(&target, &versions, &build, None).await?.0.groups {
+        if let Some(group) = batch.group(&answer.group_id) {
+            explain(group, &answer.unknown_tagged_fields);
+        }
+        let group = batch.answered(&answer.group_id, answer.error_code, answer.error_message);
+        let Some(group) = group.filter(|group| group.kind == GroupKind::Classic) else { continue };
+        describe(group, answer.group_state, answer.protocol_data, answer.authorized_operations);
+        let is_of_consumers = answer.protocol_type == "consumer";
+        group.members.extend(answer.members.into_iter().map(|member| Member {
+            id: member.member_id,
+            instance_id: member.group_instance_id,
+            client_id: member.client_id,
+            host: member.client_host,
+            partitions: match is_of_consumers {
+                true => assignment(&member.member_assignment).unwrap_or_default(),
+                false => Vec::new(),
+            },
+        }));
+    }
+    Ok(())
+}
+
+pub(super) async fn of_consumer_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+    let request = ConsumerGroupDescribeRequest {
+        group_ids: batch.ids(|group| group.kind == GroupKind::Consumer),
+        include_authorized_operations: true,
+        unknown_tagged_fields: vec![GroupExplanation::question()],
+    };
+    if request.group_ids.is_empty() {
+        return Ok(());
+    }
+    for answer in batch.cluster.call(batch.broker, &request).await?.groups {
+        let Some(group) = batch.answered(&answer.group_id, answer.error_code, answer.error_message)
+        else {
+            continue;
+        };
+        explain(group, &answer.unknown_tagged_fields);
+        describe(group, answer.group_state, answer.assignor_name, answer.authorized_operations);
+        group.members.extend(answer.members.into_iter().map(|member| Member {
+            id: member.member_id,
+            instance_id: member.instance_id,
+            client_id: member.client_id,
+            host: member.client_host,
+            partitions: assigned(&member.assignment.topic_partitions, |topic| {
+                (&topic.topic_name, &topic.partitions)
+            }),
+        }));
+    }
+    Ok(())
+}
+
+pub(super) async fn of_share_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+    let request = ShareGroupDescribeRequest {
+        group_ids: batch.ids(|group| group.kind == GroupKind::Share),
+        include_authorized_operations: true,
+        ..ShareGroupDescribeRequest::default()
+    };
+    if request.group_ids.is_empty() {
+        return Ok(());
+    }
+    for answer in batch.cluster.call(batch.broker, &request).await?.groups {
+        let Some(group) = batch.answered(&answer.group_id, answer.error_code, answer.error_message)
+        else {
+            continue;
+        };
+        describe(group, answer.group_state, answer.assignor_name, answer.authorized_operations);
+        group.members.extend(answer.members.into_iter().map(|member| Member {
+            id: member.member_id,
+            instance_id: None,
+            client_id: member.client_id,
+            host: member.client_host,
+            partitions: assigned(&member.assignment.topic_partitions, |topic| {
+                (&topic.topic_name, &topic.partitions)
+            }),
+        }));
+    }
+    Ok(())
+}
+
+pub(super) async fn of_streams_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+    let request = StreamsGroupDescribeRequest {
+        group_ids: batch.ids(|group| group.kind == GroupKind::Streams),
+        include_authorized_operations: true,
+        ..StreamsGroupDescribeRequest::default()
+    };
+    if request.group_ids.is_empty() {
+        return Ok(());
+    }
+    for answer in batch.cluster.call(batch.broker, &request).await?.groups {
+        let Some(group) = batch.answered(&answer.group_id, answer.error_code, answer.error_message)
+        else {
+            continue;
+        };
+        let assignor = answer.assignor_name.unwrap_or_default();
+        describe(group, answer.group_state, assignor, answer.authorized_operations);
+        let topology =
+            answer.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+        group.members.extend(answer.members.into_iter().map(|member| Member {
+            id: member.member_id,
+            instance_id: member.instance_id,
+            client_id: member.client_id,
+            host: member.client_host,
+            partitions: inputs(&topology, &member.assignment.active_tasks),
+        }));
+    }
+    Ok(())
+}
+
+fn describe(group: &mut Group, state: String, assignor: String, operations: i32) {
+    (group.state, group.assignor) = (state, assignor);
+    group.rights = Rights(Some(operations).filter(|bits| *bits >= 0));
+}
+
+/// Takes history and offsets from an explanation. One that cannot be read counts as none.
+fn explain(group: &mut Group, fields: &[RawTaggedField]) {
+    let Ok(Some(explanation)) = GroupExplanation::find(fields) else { return };
+    let (since_ms, rebalances) = (explanation.known_since_ms, explanation.rebalances);
+    group.history = Some(History { since_ms, rebalances });
+    for topic in explanation.topics {
+        let name: Arc<str> = topic.name.into();
+        group.positions.extend(topic.offsets.iter().filter(|one| one.offset >= 0).map(|one| {
+            Position {
+                committed: Some(one.offset),
+                committed_at_ms: Some(one.committed_at_ms),
+                expires_at_ms: Some(one.expires_at_ms).filter(|at| *at >= 0),
+                read_rate: Some(one.rate_millis as f64 / 1e3),
+                ..Position::new(TopicPartition::new(Arc::clone(&name), one.partition))
+            }
+        }));
+    }
+}
+
+/// Partitions that tasks of Kafka Streams read.
+fn inputs(topology: &[Subtopology], tasks: &[TaskIds]) -> Vec<TopicPartition> {
+    let mut inputs = Vec::new();
+    for task in tasks {
+        for part in topology.iter().filter(|part| part.subtopology_id == task.subtopology_id) {
+            let repartitioned = part.repartition_source_topics.iter().map(|topic| &topic.name);
+            let topics = part.source_topics.iter().chain(repartitioned);
+            inputs.extend(topics.flat_map(|topic| partitions(topic, &task.partitions)));
+        }
+    }
+    inputs
+}
+
+/// Partitions of an assignment. Each kind of group has a type of its own for the topics, which `parts` takes apart.
+fn assigned<T>(topics: &[T], parts: fn(&T) -> (&String, &Vec<i32>)) -> Vec<TopicPartition> {
+    topics.iter().map(parts).flat_map(|(topic, indexes)| partitions(topic, indexes)).collect()
+}
+
+fn partitions(topic: &str, indexes: &[i32]) -> Vec<TopicPartition> {
+    let topic: Arc<str> = topic.into();
+    indexes.iter().map(|index| TopicPartition::new(Arc::clone(&topic), *index)).collect()
+}

@@ -1,0 +1,176 @@
+//! Changes of a group without members: new offsets, and the deletion of offsets.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use ottla_client::admin::OffsetAndMetadata;
+use ottla_client::{Admin, ApiError, Error, ErrorCode, PerItem, TopicPartition};
+
+use super::group::{Group, GroupKind, Position};
+use super::logs::{add_to, offsets_at};
+use crate::records::epoch_ms;
+
+/// The place from which a group shall go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    Oldest,
+    Newest,
+    /// The first record with this timestamp or a later one, in milliseconds since the epoch.
+    Time(i64),
+    /// This offset, or the end of the log that is nearest to it.
+    Offset(i64),
+}
+
+impl Place {
+    /// The place at a time in ISO 8601, which is in UTC unless it has an offset.
+    #[must_use]
+    pub fn at(time: &str) -> Option<Self> {
+        epoch_ms(time.trim()).map(Self::Time)
+    }
+}
+
+/// New offsets, and their effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    pub offsets: Vec<(TopicPartition, i64)>,
+    /// Records that will be read once more.
+    pub again: i64,
+    /// Records that will never be read.
+    pub skipped: i64,
+}
+
+/// The positions that a reset hits: all that have an offset, or those in all partitions of a `topic`.
+pub async fn scope(admin: &Admin, group: &Group, topic: Option<&str>) -> Vec<Position> {
+    let mut positions = group.positions.clone();
+    let Some(topic) = topic else {
+        positions.retain(|position| position.committed.is_some());
+        return positions;
+    };
+    positions.retain(|position| *position.partition.topic == *topic);
+    let partitions = admin.cluster().metadata().partitions_of(topic).into_iter();
+    let unread = partitions
+        .filter(|key| positions.binary_search_by(|known| known.partition.cmp(key)).is_err());
+    let mut unread = [Group {
+        positions: unread.map(Position::new).collect(),
+        ..Group::new(String::new(), group.kind)
+    }];
+    add_to(admin, &mut unread).await;
+    positions.append(&mut unread[0].positions);
+    positions.sort_by(|left, right| left.partition.cmp(&right.partition));
+    positions
+}
+
+/// Plans a reset of these positions.
+///
+/// # Errors
+/// The leader of one of them does not answer: a reset of the others alone would surprise.
+pub async fn plan(admin: &Admin, positions: &[Position], place: Place) -> Result<Plan, Error> {
+    let found = match place {
+        Place::Time(time_ms) => {
+            let queries =
+                positions.iter().map(|position| (position.partition.clone(), time_ms)).collect();
+            offsets_at(admin, queries)
+                .await
+                .into_iter()
+                .map(|(key, found)| (key, found.offset))
+                .collect()
+        }
+        _ => HashMap::new(),
+    };
+    Ok(plan_with(positions, place, &found)?)
+}
+
+/// Sets the offsets of a plan.
+///
+/// # Errors
+/// The group has members, or the user may not.
+pub async fn apply(admin: &Admin, group: &Group, plan: &Plan) -> Result<(), Error> {
+    if group.kind == GroupKind::Share {
+        return all_done(admin.alter_share_group_offsets(&group.id, &plan.offsets).await??);
+    }
+    let commit = |(partition, offset): &(TopicPartition, i64)| {
+        (partition.clone(), OffsetAndMetadata { offset: *offset, ..OffsetAndMetadata::default() })
+    };
+    let commits: Vec<_> = plan.offsets.iter().map(commit).collect();
+    all_done(admin.alter_group_offsets(&group.id, &commits).await?)
+}
+
+/// Deletes the offsets that a group has in a topic.
+///
+/// # Errors
+/// A member subscribes to the topic, or the user may not.
+pub async fn delete_offsets(admin: &Admin, group: &Group, topic: &str) -> Result<(), Error> {
+    if group.kind == GroupKind::Share {
+        return all_done(admin.delete_share_group_offsets(&group.id, &[topic.to_owned()]).await??);
+    }
+    let partitions = group.positions.iter().map(|position| position.partition.clone());
+    let partitions: Vec<_> = partitions.filter(|partition| *partition.topic == *topic).collect();
+    all_done(admin.delete_group_offsets(&group.id, &partitions).await??)
+}
+
+fn all_done<K>(results: PerItem<K, ()>) -> Result<(), Error> {
+    Ok(results.into_iter().try_for_each(|(_, result)| result)?)
+}
+
+/// `found` has the answers of ListOffsets for [`Place::Time`].
+fn plan_with(
+    positions: &[Position],
+    place: Place,
+    found: &HashMap<TopicPartition, i64>,
+) -> Result<Plan, ApiError> {
+    let mut plan = Plan::default();
+    for Position { partition, committed, log, .. } in positions {
+        let unanswered = || ApiError {
+            code: ErrorCode::LeaderNotAvailable,
+            message: Some(format!("the leader of {partition} does not tell its offsets")),
+        };
+        let Range { start, end } = log.clone().ok_or_else(unanswered)?;
+        let wanted = match place {
+            Place::Oldest => start,
+            Place::Newest => end,
+            Place::Offset(offset) => offset,
+            // No record is as late as that.
+            Place::Time(_) => match *found.get(partition).ok_or_else(unanswered)? {
+                ..0 => end,
+                offset => offset,
+            },
+        };
+        let new = wanted.clamp(start, end);
+        let old = committed.unwrap_or(end).clamp(start, end);
+        plan.again += (old - new).max(0);
+        plan.skipped += (new - old).max(0);
+        plan.offsets.push((partition.clone(), new));
+    }
+    Ok(plan)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn position(partition: i32, committed: i64, log: Range<i64>) -> Position {
+        let new = Position::new(TopicPartition::new("t", partition));
+        Position { committed: Some(committed), log: Some(log), ..new }
+    }
+
+    #[test]
+    fn plans_stay_within_the_logs_and_count_both_directions() {
+        let (first, second) = (position(0, 50, 10..100), position(1, 2, 5..20));
+        let found = HashMap::from([(first.partition.clone(), 30), (second.partition.clone(), -1)]);
+        let planned = |place| {
+            let plan = plan_with(&[first.clone(), second.clone()], place, &found).unwrap();
+            (plan.offsets[0].1, plan.offsets[1].1, plan.again, plan.skipped)
+        };
+        assert_eq!(planned(Place::Oldest), (10, 5, 40, 0));
+        assert_eq!(planned(Place::Newest), (100, 20, 0, 65));
+        assert_eq!(planned(Place::Offset(40)), (40, 20, 10, 15));
+        assert_eq!(planned(Place::Time(0)), (30, 20, 20, 15));
+    }
+
+    #[test]
+    fn partition_without_an_answer_refuses_the_whole_plan() {
+        let (led, lost) = (position(0, 1, 0..9), Position { log: None, ..position(1, 1, 0..9) });
+        assert!(plan_with(&[led.clone(), lost], Place::Oldest, &HashMap::new()).is_err());
+        assert!(plan_with(&[led], Place::Time(0), &HashMap::new()).is_err());
+    }
+}

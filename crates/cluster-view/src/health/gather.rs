@@ -1,0 +1,288 @@
+//! Asks all sources at once, each with a time limit.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, join3, join4};
+use ottla_client::admin::{
+    ConfigResource, ConfigResourceKind, DescribeClusterOptions, DescribeConfigsOptions, QuorumInfo,
+};
+use ottla_client::cluster::{MetadataImage, Node, Topics};
+use ottla_client::{Admin, Cluster, Error, TopicPartition};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::facts::{Deletion, Facts, Gap, NodeFacts};
+use super::{Sources, servers};
+use crate::figures::counted;
+use crate::groups::{self, Group};
+use crate::patience::{for_controllers, within};
+use crate::topics::led_partitions;
+use crate::traffic::{self, DAY_MS, Untold};
+use crate::{activity, transactions};
+
+/// Time for the first answer, which has all topics and may take a connection and a login.
+const CONTACT: Duration = Duration::from_secs(4);
+const CONTACT_PAUSE: Duration = Duration::from_millis(250);
+/// Retention counts as near in its last quarter, and a day before at most.
+const RETENTION_SHARE: i64 = 4;
+
+/// Facts of a cluster and of its servers.
+pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts, Error> {
+    let image = metadata(admin.cluster()).await?;
+    let blank = || Facts {
+        now_ms: admin.cluster().now_ms(),
+        image: Arc::clone(&image),
+        ..Facts::default()
+    };
+    let [mut facts, mut of_replicas, mut of_groups, mut of_servers] = [(); 4].map(|()| blank());
+    let led = image.topics.values().flat_map(led_partitions).collect();
+    let (((), (), (), has_workers), open, activity) = join3(
+        join4(
+            add_nodes(admin, &mut facts),
+            add_replication(admin, &mut of_replicas),
+            add_groups(admin, &mut of_groups),
+            servers::add(admin, sources, &mut of_servers),
+        ),
+        transactions::quiet(admin, led),
+        activity::activity(admin, &image),
+    )
+    .await;
+    (facts.quorum, facts.moving, facts.min_in_sync) =
+        (of_replicas.quorum, of_replicas.moving, of_replicas.min_in_sync);
+    (facts.groups, facts.deletions) = (of_groups.groups, of_groups.deletions);
+    (facts.connectors, facts.queries) = (of_servers.connectors, of_servers.queries);
+    facts.passed_over = of_servers.passed_over;
+    facts.gaps.extend([of_replicas.gaps, of_groups.gaps, of_servers.gaps].into_iter().flatten());
+    facts.events = activity.events.into_iter().map(|(_, event)| event).collect();
+    let (quiet, gap) =
+        open.map_or_else(|error| (Vec::new(), Some(error)), |open| (open.transactions, open.gap));
+    facts.transactions = quiet;
+    facts.gaps.extend(gap.map(|error| Gap::of("open transactions", &error)));
+    if let Some(Ok(quorum)) = &facts.quorum {
+        for voter in &quorum.voters {
+            facts.nodes.entry(voter.id).or_default();
+        }
+    }
+    servers::note_unasked_workers(&mut facts, has_workers);
+    facts.gaps.dedup();
+    Ok(facts)
+}
+
+/// Metadata of all topics. The error is that of the last attempt, which says more than a timeout.
+async fn metadata(cluster: &Cluster) -> Result<Arc<MetadataImage>, Error> {
+    let deadline = Instant::now() + CONTACT;
+    let timeout_ms = CONTACT.as_secs() * 1000;
+    let mut last = Error::Timeout { operation: "Metadata".to_owned(), timeout_ms, last: None };
+    while let Ok(answer) = timeout_at(deadline, cluster.refresh_once(Topics::All)).await {
+        match answer {
+            Err(error) if error.is_retriable() && Instant::now() + CONTACT_PAUSE < deadline => {
+                last = error
+            }
+            answer => return answer,
+        }
+        sleep(CONTACT_PAUSE).await;
+    }
+    Err(last)
+}
+
+async fn add_nodes(admin: &Admin, facts: &mut Facts) {
+    let image = Arc::clone(&facts.image);
+    let brokers: Vec<i32> = image.nodes.keys().copied().collect();
+    let options = DescribeClusterOptions { include_fenced_brokers: true };
+    let (registered, reports, directories) = join3(
+        within("DescribeCluster", admin.describe_cluster(options)),
+        traffic::reports(admin, &image),
+        // Without partitions: their sizes are not needed.
+        join_all(
+            brokers
+                .chunks(1)
+                .map(|one| within("DescribeLogDirs", admin.describe_log_dirs(one, Some(&[])))),
+        ),
+    )
+    .await;
+    let new = |node: &Node| NodeFacts {
+        address: Some(node.address()),
+        rack: node.rack.clone(),
+        ..NodeFacts::default()
+    };
+    for ((id, report), directories) in reports.into_iter().zip(directories) {
+        let mut node = new(&image.node(id));
+        let part = "rates, trends and certificates";
+        match report {
+            Ok(report) => node.report = Some(report),
+            Err(Untold::Away(reason)) => node.silence = Some(reason),
+            Err(untold) => facts.gaps.push(Gap::limit(part, untold)),
+        }
+        match directories
+            .and_then(|mut answers| answers.pop().map_or(Ok(Vec::new()), |(_, answer)| answer))
+        {
+            Ok(directories) => node.directories = directories,
+            Err(_) if node.silence.is_some() => {}
+            Err(error) => facts.gaps.push(Gap::of("disks", &error)),
+        }
+        facts.nodes.insert(id, node);
+    }
+    facts.gaps.sort_by(|left, right| left.part.cmp(&right.part));
+    match registered {
+        Ok(cluster) => {
+            for fenced in cluster.nodes.iter().filter(|node| node.is_fenced) {
+                facts
+                    .nodes
+                    .insert(fenced.node.id, NodeFacts { is_fenced: true, ..new(&fenced.node) });
+            }
+        }
+        Err(error) => facts.gaps.push(Gap::of("fenced brokers", &error)),
+    }
+    // Brokers before Kafka 4.0 name a fenced one only as a replica.
+    for id in image
+        .topics
+        .values()
+        .flat_map(|topic| &topic.partitions)
+        .flat_map(|partition| &partition.replicas)
+    {
+        let fenced =
+            || NodeFacts { address: Some(String::new()), is_fenced: true, ..NodeFacts::default() };
+        facts.nodes.entry(*id).or_insert_with(fenced);
+    }
+}
+
+async fn add_replication(admin: &Admin, facts: &mut Facts) {
+    let lacking = facts
+        .partitions()
+        .filter(|(_, partition)| partition.in_sync.len() < partition.replicas.len());
+    let lacking: BTreeSet<String> = lacking.map(|(topic, _)| topic.name.to_string()).collect();
+    let asks_moves = !lacking.is_empty();
+    let settings = settings(admin, lacking, &["min.insync.replicas"], &mut facts.gaps).await;
+    let least = |(topic, values): (String, BTreeMap<String, String>)| {
+        Some((topic, values.into_values().next()?.parse().ok()?))
+    };
+    facts.min_in_sync = settings.into_iter().filter_map(least).collect();
+    facts.quorum = match ask_controllers(admin, asks_moves).await {
+        Ok((quorum, moving)) => {
+            facts.moving = moving.into_iter().collect();
+            Some(Ok(quorum))
+        }
+        Err(error) => match Gap::of("controllers", &error) {
+            Gap { is_fault: true, reason, .. } => Some(Err(reason)),
+            gap => {
+                facts.gaps.push(gap);
+                None
+            }
+        },
+    };
+}
+
+/// The quorum, and the partitions that are being reassigned.
+async fn ask_controllers(
+    shared: &Admin,
+    asks_moves: bool,
+) -> Result<(QuorumInfo, Vec<TopicPartition>), Error> {
+    let admin = for_controllers(shared).await;
+    let quorum = within("DescribeQuorum", admin.describe_metadata_quorum()).await?;
+    if !asks_moves {
+        return Ok((quorum, Vec::new()));
+    }
+    // Without an answer, replicas that are being added count as out of sync.
+    let moves =
+        within("ListPartitionReassignments", admin.list_partition_reassignments(None)).await;
+    Ok((quorum, moves.unwrap_or_default().into_iter().map(|(partition, _)| partition).collect()))
+}
+
+async fn add_groups(admin: &Admin, facts: &mut Facts) {
+    let found = match groups::all(admin).await {
+        Ok(found) => found,
+        Err(error) => return facts.gaps.push(Gap::of("groups", &error)),
+    };
+    let of_broker =
+        |(broker, error): &(i32, Error)| Gap::of(format_args!("groups of broker {broker}"), error);
+    facts.gaps.extend(found.silent.iter().map(of_broker));
+    let mut refusals = found.groups.iter().filter_map(|group| group.refusal.clone());
+    if let Some(first) = refusals.next() {
+        facts.gaps.push(Gap::of(counted(refusals.count() + 1, "group"), &first.into()));
+    }
+    let is_there = |partition: &TopicPartition| {
+        facts.image.partition(&partition.topic, partition.partition).is_some()
+    };
+    let positions = found.groups.iter().flat_map(|group| &group.positions);
+    let unknown =
+        positions.filter(|position| position.log.is_none() && is_there(&position.partition));
+    let unknown: BTreeSet<_> = unknown.map(|position| &position.partition).collect();
+    if !unknown.is_empty() {
+        let part = format!("lag in {}", counted(unknown.len(), "partition"));
+        facts.gaps.push(Gap::fault(part, "no leader tells the offsets"));
+    }
+    facts.deletions = deletions(admin, &found.groups, facts.now_ms, &mut facts.gaps).await;
+    facts.groups = found.groups;
+}
+
+/// The records that retention will delete soon, in partitions for which a member lags.
+async fn deletions(
+    admin: &Admin,
+    groups: &[Group],
+    now_ms: i64,
+    gaps: &mut Vec<Gap>,
+) -> HashMap<TopicPartition, Deletion> {
+    let mut ends = HashMap::new();
+    for position in groups.iter().flat_map(|group| &group.positions) {
+        if let Some(log) =
+            position.log.as_ref().filter(|_| position.member.is_some() && position.lag() > Some(0))
+        {
+            ends.insert(position.partition.clone(), log.end);
+        }
+    }
+    let topics = ends.keys().map(|partition| partition.topic.to_string()).collect();
+    let settings = settings(admin, topics, &["cleanup.policy", "retention.ms"], gaps).await;
+    let near = |(partition, end): (TopicPartition, i64)| {
+        let values = settings.get(&*partition.topic)?;
+        let retention_ms: i64 = values.get("retention.ms")?.parse().ok()?;
+        let within_ms = (retention_ms / RETENTION_SHARE).min(DAY_MS);
+        let deletes = retention_ms > 0 && values.get("cleanup.policy")?.contains("delete");
+        deletes.then_some((partition, Deletion { before_offset: end, within_ms, retention_ms }))
+    };
+    let mut deletions: HashMap<_, _> = ends.into_iter().filter_map(near).collect();
+    let times = deletions
+        .iter()
+        .map(|(key, near)| (key.clone(), now_ms - near.retention_ms + near.within_ms))
+        .collect();
+    let kept = groups::offsets_at(admin, times).await;
+    deletions.retain(|partition, deletion| {
+        let Some(kept) = kept.get(partition) else { return false };
+        if kept.offset >= 0 {
+            deletion.before_offset = kept.offset;
+        }
+        true
+    });
+    deletions
+}
+
+/// Values of keys, by topic.
+async fn settings(
+    admin: &Admin,
+    topics: BTreeSet<String>,
+    keys: &[&str],
+    gaps: &mut Vec<Gap>,
+) -> HashMap<String, BTreeMap<String, String>> {
+    let resource = |name| ConfigResource { kind: ConfigResourceKind::Topic, name };
+    let resources: Vec<_> = topics.into_iter().map(resource).collect();
+    let options = DescribeConfigsOptions {
+        keys: Some(keys.iter().map(ToString::to_string).collect()),
+        ..Default::default()
+    };
+    let answers = within("DescribeConfigs", admin.describe_configs(&resources, &options)).await;
+    let (mut values, mut failure) = (HashMap::new(), answers.as_ref().err().cloned());
+    for (resource, entries) in answers.unwrap_or_default() {
+        match entries {
+            Ok(entries) => {
+                let entries =
+                    entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?)));
+                values.insert(resource.name, entries.collect());
+            }
+            Err(refusal) => failure = Some(refusal.into()),
+        }
+    }
+    gaps.extend(
+        failure.map(|error| Gap::of(format_args!("{} of topics", keys.join(" and ")), &error)),
+    );
+    values
+}

@@ -1,0 +1,52 @@
+//! The rules, in the order in which their findings are shown within one urgency. Pure.
+
+mod clients;
+mod groups;
+mod nodes;
+mod partitions;
+mod servers;
+
+use std::fmt::Display;
+
+use super::facts::Facts;
+use super::finding::Finding;
+use crate::figures::first_of;
+
+/// Names that a text lists at most.
+const NAMES_MAX: usize = 5;
+
+const RULES: [fn(&Facts) -> Vec<Finding>; 21] = [
+    nodes::controllers,
+    nodes::offline_directories,
+    nodes::disks,
+    partitions::without_leader,
+    partitions::short_of_replicas,
+    servers::failed_connectors,
+    servers::failed_queries,
+    clients::stuck_transactions,
+    nodes::absent_brokers,
+    partitions::out_of_sync,
+    groups::falling_back,
+    groups::unstable,
+    groups::overtaken_by_retention,
+    groups::expiring,
+    nodes::certificates,
+    groups::stopped,
+    servers::passed_records,
+    clients::throttled,
+    clients::refused,
+    partitions::single_replicas,
+    nodes::idle_keys,
+];
+
+/// All findings, the most urgent first.
+pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = RULES.iter().flat_map(|rule| rule(facts)).collect();
+    findings.sort_by_key(|finding| finding.urgency);
+    findings
+}
+
+/// The first few names, and the number of the others.
+fn listed(names: impl IntoIterator<Item = impl Display>) -> String {
+    first_of(names, NAMES_MAX)
+}

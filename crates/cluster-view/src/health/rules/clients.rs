@@ -1,0 +1,218 @@
+//! Rules about transactions, quotas and refusals. Pure.
+
+use std::collections::BTreeMap;
+
+use ottla_client::admin::{AclOperation, ResourceType};
+
+use crate::activity::{Event, EventKind};
+use crate::figures::{count, counted, duration};
+use crate::health::{Facts, Finding, Subject, Urgency};
+use crate::traffic::MINUTE_MS;
+use crate::transactions::{ALL_IDS, QuietTransaction};
+
+/// Time that a coordinator may take to abort a transaction: it looks every ten seconds.
+const ABORT_GRACE_MS: i64 = 30_000;
+/// A client is refused often after this many times, if the last was not long ago.
+const REFUSALS_MIN: i64 = 20;
+const REFUSAL_AGE_MS_MAX: i64 = 10 * MINUTE_MS;
+
+pub(super) fn stuck_transactions(facts: &Facts) -> Vec<Finding> {
+    let finding = |open: &QuietTransaction| {
+        let (partition, offset) = (&open.part.partition, open.part.start_offset);
+        let (name, cause, next_step) = match &open.coordinated {
+            Some(whole) if !whole.is_overdue(facts.now_ms - ABORT_GRACE_MS) => return None,
+            Some(whole) if whole.is_ongoing() => (
+                whole.transactional_id.clone(),
+                format!(
+                    "it began {} ago, and is not aborted after its timeout",
+                    duration(whole.age_ms(facts.now_ms))
+                ),
+                "abort it in the console, or with ottla transactions forceTerminateTransaction"
+                    .to_owned(),
+            ),
+            // An abort in one partition would tear a transaction that commits in the others.
+            Some(whole) => (
+                whole.transactional_id.clone(),
+                format!(
+                    "its end is decided ({}), and its coordinator has not written that here",
+                    whole.state
+                ),
+                format!(
+                    "see that {partition} has enough replicas in sync, and read the log of broker {}",
+                    whole.coordinator
+                ),
+            ),
+            None => (
+                format!("of producer {}", open.part.producer.producer_id),
+                format!(
+                    "its last write was {} ago, and no coordinator has it open",
+                    duration(open.part.quiet_ms(facts.now_ms))
+                ),
+                format!(
+                    "run ottla transactions abort --topic {} --partition {} --start-offset {offset}",
+                    partition.topic, partition.partition
+                ),
+            ),
+        };
+        Some(Finding {
+            urgency: Urgency::Now,
+            rule: "transaction-stuck",
+            subject: Subject::Transaction(name),
+            summary: format!("holds back readers of {partition}"),
+            cause,
+            stake: format!(
+                "read_committed consumers do not get {}",
+                counted(open.end_offset - offset, "record")
+            ),
+            next_step,
+            record: Some((partition.clone(), offset)),
+        })
+    };
+    facts.transactions.iter().filter_map(finding).collect()
+}
+
+pub(super) fn throttled(facts: &Facts) -> Vec<Finding> {
+    let mut longest = BTreeMap::new();
+    for client in facts
+        .nodes
+        .values()
+        .filter_map(|node| node.report.as_ref())
+        .flat_map(|report| &report.throttled)
+    {
+        let names = [client.user.as_str(), client.client_id.as_str()];
+        let name = names.into_iter().filter(|name| !name.is_empty()).collect::<Vec<_>>().join("/");
+        let delay_ms: &mut i64 = longest.entry((name, client.quota.as_str())).or_default();
+        *delay_ms = client.delay_ms.max(*delay_ms);
+    }
+    let finding = |((name, quota), delay_ms): ((String, &str), i64)| Finding {
+        urgency: Urgency::Look,
+        rule: "throttled",
+        subject: Subject::Client(name),
+        summary: "is held back by a quota".to_owned(),
+        cause: format!("it is above its {quota}"),
+        stake: format!("its requests wait for up to {}", duration(delay_ms)),
+        next_step: "raise the quota if that traffic is wanted".to_owned(),
+        record: None,
+    };
+    longest.into_iter().map(finding).collect()
+}
+
+pub(super) fn refused(facts: &Facts) -> Vec<Finding> {
+    let is_recent = |event: &&Event| {
+        event.kind != EventKind::Change && facts.now_ms - event.last_ms < REFUSAL_AGE_MS_MAX
+    };
+    // The console asks these for each of its users.
+    let is_look = |event: &Event| {
+        let is_general = match ResourceType::from_code(event.resource_type) {
+            Some(ResourceType::TransactionalId) => event.resource == ALL_IDS,
+            kind => kind == Some(ResourceType::Cluster),
+        };
+        is_general && event.missing_operation == Some(AclOperation::Describe.code())
+    };
+    let mut clients: BTreeMap<&str, (i64, &Event)> = BTreeMap::new();
+    // Events have the latest first.
+    for event in facts.events.iter().filter(is_recent).filter(|event| !is_look(event)) {
+        let name = if event.principal.is_empty() { &event.address } else { &event.principal };
+        clients.entry(name).or_insert((0, event)).0 += event.count;
+    }
+    let finding = |(name, (times, last)): (&str, (i64, &Event))| Finding {
+        urgency: Urgency::Look,
+        rule: "refused",
+        subject: Subject::Client(name.to_owned()),
+        summary: format!("was refused {} times", count(times)),
+        cause: match last.kind {
+            EventKind::RefusedLogin => format!("the last was a login from {}", last.address),
+            _ => format!("the last was {} on {}", last.request, last.resource),
+        },
+        stake: "an application does not work, or someone tries what they may not".to_owned(),
+        next_step: "see Activity in the console, or the log lines of ottla_audit".to_owned(),
+        record: None,
+    };
+    clients.into_iter().filter(|(_, (times, _))| *times >= REFUSALS_MIN).map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ottla_client::TopicPartition;
+    use ottla_client::admin::ActiveProducer;
+
+    use super::*;
+    use crate::health::facts::examples::{NOW_MS, cluster, lines, node};
+    use crate::traffic::{NodeReport, ThrottledClient};
+    use crate::transactions::{OpenTransaction, Part};
+
+    #[test]
+    fn only_a_transaction_without_a_coordinator_is_to_be_aborted_in_its_partition() {
+        let next_step = |coordinated: Option<(&str, i64)>| {
+            let producer = ActiveProducer {
+                producer_id: 7,
+                producer_epoch: 0,
+                last_sequence: 0,
+                last_timestamp: 0,
+                coordinator_epoch: None,
+                transaction_start_offset: Some(5),
+            };
+            let whole = |(state, overdue_ms): (&str, i64)| OpenTransaction {
+                transactional_id: "pay".to_owned(),
+                coordinator: 1,
+                state: state.to_owned(),
+                producer_id: 7,
+                start_ms: NOW_MS - 1000 - overdue_ms,
+                timeout_ms: 1000,
+                partitions: Vec::new(),
+            };
+            let open = QuietTransaction {
+                part: Part { partition: TopicPartition::new("t", 0), producer, start_offset: 5 },
+                end_offset: 9,
+                coordinated: coordinated.map(whole).map(Arc::new),
+            };
+            let facts = Facts { transactions: vec![open], ..cluster(1) };
+            stuck_transactions(&facts).pop().map(|finding| finding.next_step)
+        };
+        assert_eq!(next_step(Some(("Ongoing", 5000))), None);
+        assert!(next_step(Some(("Ongoing", MINUTE_MS))).unwrap().contains("forceTerminate"));
+        assert!(!next_step(Some(("PrepareCommit", MINUTE_MS))).unwrap().contains("abort"));
+        assert!(next_step(None).unwrap().ends_with("--topic t --partition 0 --start-offset 5"));
+    }
+
+    #[test]
+    fn client_that_several_brokers_throttle_is_named_once() {
+        let mut facts = cluster(2);
+        let client = ThrottledClient {
+            user: "bob".to_owned(),
+            quota: "producer_byte_rate".to_owned(),
+            ..Default::default()
+        };
+        for id in [1, 2] {
+            node(&mut facts, id).report =
+                Some(NodeReport { throttled: vec![client.clone()], ..NodeReport::default() });
+        }
+        assert_eq!(
+            lines(&facts),
+            ["look client bob is held back by a quota: it is above its producer_byte_rate"]
+        );
+    }
+
+    #[test]
+    fn only_frequent_and_recent_refusals_are_named() {
+        let event = |principal: &str, count, last_ms| Event {
+            kind: EventKind::Refusal,
+            principal: principal.to_owned(),
+            request: "Produce".to_owned(),
+            resource: "t".to_owned(),
+            count,
+            last_ms,
+            ..Event::default()
+        };
+        let events = vec![
+            event("a", 15, NOW_MS),
+            event("b", 3, NOW_MS),
+            event("a", 10, NOW_MS),
+            event("c", 99, 0),
+        ];
+        let expected = "look client a was refused 25 times: the last was Produce on t";
+        assert_eq!(lines(&Facts { events, ..cluster(1) }), [expected]);
+    }
+}

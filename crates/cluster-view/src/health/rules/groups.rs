@@ -1,0 +1,330 @@
+//! Rules about groups. Pure.
+
+use std::collections::BTreeMap;
+
+use ottla_client::wire::group_explanation::Cause;
+
+use super::listed;
+use crate::figures::{count, counted, duration, rate};
+use crate::groups::{Group, Position, Trend};
+use crate::health::{Facts, Finding, Subject, Urgency};
+use crate::traffic::{DAY_MS, MINUTE_MS};
+
+/// Seconds for which a group must have fallen back at today's rates to have its lag.
+const FALLING_SECONDS_MIN: f64 = 300.0;
+/// Seconds of writes that must wait, so that a late commit is not taken for lag.
+const WAITING_SECONDS_MIN: f64 = 60.0;
+/// Time in which departures of members are counted.
+const UNSTABLE_WINDOW_MS: i64 = 10 * MINUTE_MS;
+/// Times that members must have been removed in it, or that one client must have left.
+const REMOVALS_MIN: usize = 3;
+const DEPARTURES_MIN: usize = 5;
+
+pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
+    let finding = |group: &Group| {
+        // The rate of commits says little in the first minute after a rebalance.
+        let latest = group.history.as_ref()?.rebalances.last();
+        if latest.is_some_and(|latest| facts.now_ms - latest.began_at_ms < MINUTE_MS) {
+            return None;
+        }
+        let falling: Vec<&Position> =
+            group.positions.iter().filter(|position| falls_back(position)).collect();
+        let Trend::FallsBack(growth) = Trend::of(falling.iter().copied())? else { return None };
+        let read: f64 = falling.iter().filter_map(|position| position.read_rate).sum();
+        let mut members: Vec<&str> =
+            falling.iter().filter_map(|one| Some(group.member_of(one)?.name())).collect();
+        members.sort_unstable();
+        members.dedup();
+        let readers = if members.is_empty() { "its consumers".to_owned() } else { listed(members) };
+        let partitions = listed(falling.iter().map(|position| &position.partition));
+        Some(Finding {
+            urgency: Urgency::Behind,
+            rule: "falls-back",
+            subject: Subject::Group(group.id.clone()),
+            summary: format!("falls back by {}/s", rate(growth)),
+            cause: format!(
+                "{}/s are written to {partitions}, {}/s read by {readers}",
+                rate(read + growth),
+                rate(read)
+            ),
+            stake: waiting(group),
+            next_step: match read > 0.0 {
+                true => "add members, or make them faster",
+                false => "read the application's log: it commits nothing",
+            }
+            .to_owned(),
+            record: None,
+        })
+    };
+    facts.groups.iter().filter_map(finding).collect()
+}
+
+/// Offsets that a group has left behind in a topic that it reads no more do not count.
+fn falls_back(position: &Position) -> bool {
+    let Some(Trend::FallsBack(growth)) = Trend::of([position]) else { return false };
+    let is_read = position.member.is_some() || position.read_rate > Some(0.0);
+    let least = (growth * FALLING_SECONDS_MIN)
+        .max(position.write_rate.unwrap_or_default() * WAITING_SECONDS_MIN);
+    is_read && position.lag().is_some_and(|lag| lag as f64 >= least)
+}
+
+pub(super) fn unstable(facts: &Facts) -> Vec<Finding> {
+    let finding = |group: &Group| {
+        let rebalances = group.history.as_ref().filter(|_| group.is_active())?.rebalances.iter();
+        let recent = rebalances
+            .filter(|rebalance| facts.now_ms - rebalance.began_at_ms < UNSTABLE_WINDOW_MS);
+        let (mut removals, mut departures) = (Vec::new(), BTreeMap::<_, Vec<&Cause>>::new());
+        // Members that go at the same time count once.
+        for cause in
+            recent.filter_map(|rebalance| rebalance.causes.iter().find(|cause| is_departure(cause)))
+        {
+            match cause.kind == "member-left" && !cause.reason.contains("poll") {
+                true => departures.entry((&cause.client_id, &cause.host)).or_default().push(cause),
+                false => removals.push(cause),
+            }
+        }
+        let causes = match removals.len() >= REMOVALS_MIN {
+            true => removals,
+            false => departures.into_values().find(|causes| causes.len() >= DEPARTURES_MIN)?,
+        };
+        let last = causes.last()?;
+        let reason = if last.reason.is_empty() { &last.kind } else { &last.reason };
+        Some(Finding {
+            urgency: Urgency::Behind,
+            rule: "unstable",
+            subject: Subject::Group(group.id.clone()),
+            summary: format!(
+                "lost members {} times in {}",
+                causes.len(),
+                duration(UNSTABLE_WINDOW_MS)
+            ),
+            cause: format!(
+                "the last was {} at {} ({reason})",
+                last.client_id,
+                last.host.trim_start_matches('/')
+            ),
+            stake: "each rebalance pauses reading, and records are read twice".to_owned(),
+            next_step: "see whether that client crashes, or takes longer than max.poll.interval.ms"
+                .to_owned(),
+            record: None,
+        })
+    };
+    facts.groups.iter().filter_map(finding).collect()
+}
+
+fn is_departure(cause: &Cause) -> bool {
+    matches!(
+        cause.kind.as_str(),
+        "member-left" | "session-expired" | "rebalance-timed-out" | "sync-timed-out"
+    )
+}
+
+pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
+    let at_risk = |position: &Position| {
+        let deletion =
+            facts.deletions.get(&position.partition).filter(|_| position.member.is_some())?;
+        let doomed = deletion.before_offset - position.committed?.max(position.log.as_ref()?.start);
+        // Without a rate, a group that reads old records quickly cannot be told from one that is stuck.
+        let read = position.read_rate? * deletion.within_ms as f64 / 1e3;
+        // The marker of a transaction stays unread for good with some clients.
+        (doomed > 1 && doomed as f64 > read)
+            .then(|| (position.partition.clone(), doomed, *deletion))
+    };
+    let finding = |group: &Group| {
+        let risks: Vec<_> = group.positions.iter().filter_map(at_risk).collect();
+        let (partition, _, deletion) = risks.first()?;
+        let doomed: i64 = risks.iter().map(|(_, doomed, _)| doomed).sum();
+        Some(Finding {
+            urgency: Urgency::Soon,
+            rule: "retention",
+            subject: Subject::Group(group.id.clone()),
+            summary: "reads more slowly than retention deletes".to_owned(),
+            cause: format!(
+                "{} keeps records for {}",
+                partition.topic,
+                duration(deletion.retention_ms)
+            ),
+            stake: format!(
+                "{} may be deleted unread within {}",
+                counted(doomed, "record"),
+                duration(deletion.within_ms)
+            ),
+            next_step: format!(
+                "raise retention.ms of {} until the group has caught up",
+                partition.topic
+            ),
+            record: None,
+        })
+    };
+    facts.groups.iter().filter_map(finding).collect()
+}
+
+pub(super) fn expiring(facts: &Facts) -> Vec<Finding> {
+    let finding = |group: &Group| {
+        let left_ms = group.expires_at_ms()?.saturating_sub(facts.now_ms);
+        let summary = match left_ms {
+            ..=0 => "is about to lose its offsets".to_owned(),
+            1..DAY_MS => format!("loses its offsets in {}", duration(left_ms)),
+            _ => return None,
+        };
+        Some(Finding {
+            // Without records that wait, nothing is lost yet.
+            urgency: if group.lag() > Some(0) { Urgency::Soon } else { Urgency::Look },
+            rule: "offsets-expire",
+            subject: Subject::Group(group.id.clone()),
+            summary,
+            cause: "without members they are kept for offsets.retention.minutes".to_owned(),
+            stake: format!("{}; it would begin anew by auto.offset.reset", waiting(group)),
+            next_step: "run a member, or delete the group if it is not needed".to_owned(),
+            record: None,
+        })
+    };
+    facts.groups.iter().filter(|group| is_resting(group)).filter_map(finding).collect()
+}
+
+/// A group may have been stopped on purpose, so this needs no person.
+pub(super) fn stopped(facts: &Facts) -> Vec<Finding> {
+    let finding = |group: &Group| {
+        let quiet_ms =
+            facts.now_ms - group.positions.iter().filter_map(|one| one.committed_at_ms).max()?;
+        let Trend::FallsBack(growth) = group.trend()? else { return None };
+        (5 * MINUTE_MS..DAY_MS).contains(&quiet_ms).then(|| Finding {
+            urgency: Urgency::Look,
+            rule: "no-members",
+            subject: Subject::Group(group.id.clone()),
+            summary: format!("has no members while {}/s are written", rate(growth)),
+            cause: format!("its last commit was {} ago", duration(quiet_ms)),
+            stake: waiting(group),
+            next_step: "start its application, or delete the group if it is not needed".to_owned(),
+            record: None,
+        })
+    };
+    facts.groups.iter().filter(|group| is_resting(group)).filter_map(finding).collect()
+}
+
+/// True for a group without members, unless a tool made it up for one run.
+fn is_resting(group: &Group) -> bool {
+    !group.is_active()
+        && !["console-consumer-", "perf-consumer-"].iter().any(|made| group.id.starts_with(made))
+}
+
+fn waiting(group: &Group) -> String {
+    match group.lag().unwrap_or_default() {
+        1 => "1 record waits".to_owned(),
+        lag => format!("{} records wait", count(lag)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::TopicPartition;
+    use ottla_client::wire::group_explanation::Rebalance;
+
+    use super::*;
+    use crate::groups::{GroupKind, History, Member};
+    use crate::health::facts::Deletion;
+    use crate::health::facts::examples::{NOW_MS, cluster, lines};
+
+    /// A cluster whose group has one member, and a partition that gets 100 records a second.
+    fn reading(lag: i64, read_rate: f64) -> Facts {
+        let position = Position {
+            committed: Some(0),
+            committed_at_ms: Some(NOW_MS),
+            log: Some(0..lag),
+            member: Some(0),
+            read_rate: Some(read_rate),
+            write_rate: Some(100.0),
+            ..Position::new(TopicPartition::new("t", 0))
+        };
+        let group = Group {
+            members: vec![Member { client_id: "app".to_owned(), ..Member::default() }],
+            positions: vec![position],
+            history: Some(History::default()),
+            ..Group::new("g".to_owned(), GroupKind::Classic)
+        };
+        Facts { groups: vec![group], ..cluster(1) }
+    }
+
+    fn abandoned(lag: i64, days: f64) -> Facts {
+        let mut facts = reading(lag, 0.0);
+        let group = &mut facts.groups[0];
+        let left_ms = NOW_MS - (days * DAY_MS as f64) as i64;
+        group.members.clear();
+        let position = &mut group.positions[0];
+        (position.member, position.committed_at_ms) = (None, Some(left_ms));
+        position.expires_at_ms = Some(left_ms + 7 * DAY_MS);
+        facts
+    }
+
+    fn rebalanced(mut facts: Facts, kind: &str, clients: &[&str], ago_ms: i64) -> Facts {
+        let rebalance = |client: &&str| Rebalance {
+            began_at_ms: NOW_MS - ago_ms,
+            causes: vec![Cause {
+                kind: kind.to_owned(),
+                client_id: (*client).to_owned(),
+                ..Cause::default()
+            }],
+            ..Rebalance::default()
+        };
+        facts.groups[0].history =
+            Some(History { since_ms: 0, rebalances: clients.iter().map(rebalance).collect() });
+        facts
+    }
+
+    #[test]
+    fn group_is_behind_once_its_lag_is_five_minutes_of_falling_back() {
+        let expected =
+            "behind group g falls back by 40/s: 100/s are written to t-0, 60/s read by app";
+        assert_eq!(lines(&reading(12_000, 60.0)), [expected]);
+        assert!(lines(&reading(11_000, 60.0)).is_empty());
+        assert!(lines(&reading(1_000_000, 150.0)).is_empty(), "it catches up");
+        assert!(
+            lines(&rebalanced(reading(1_000_000, 0.0), "member-joined", &["app"], 5000)).is_empty()
+        );
+    }
+
+    #[test]
+    fn abandoned_group_needs_a_person_only_before_offsets_with_lag_expire() {
+        assert!(lines(&abandoned(1_000_000, 3.0)).is_empty());
+        assert!(
+            lines(&abandoned(1_000_000, 0.5))[0]
+                .starts_with("look group g has no members while 100/s")
+        );
+        assert!(lines(&abandoned(9, 6.5))[0].starts_with("soon group g loses its offsets in 12 h"));
+        assert!(lines(&abandoned(0, 6.5))[0].starts_with("look"));
+        let mut facts = abandoned(9, 6.5);
+        facts.groups[0].id = "console-consumer-17".to_owned();
+        assert!(lines(&facts).is_empty());
+    }
+
+    #[test]
+    fn members_that_go_again_and_again_differ_from_a_rolling_restart() {
+        let found = |kind, clients: &[&str], ago_ms| {
+            lines(&rebalanced(reading(0, 100.0), kind, clients, ago_ms))
+        };
+        assert!(
+            found("session-expired", &["a", "b", "a"], 0)[0]
+                .starts_with("behind group g lost members 3 times")
+        );
+        assert_eq!(found("member-left", &["a"; 5], 0).len(), 1);
+        assert!(found("member-left", &["a", "b", "c", "d", "e", "f"], 0).is_empty());
+        assert!(found("session-expired", &["a"; 3], UNSTABLE_WINDOW_MS).is_empty());
+    }
+
+    #[test]
+    fn retention_is_named_if_the_group_will_not_get_there_in_time() {
+        let found = |before_offset| {
+            let deletion =
+                Deletion { before_offset, within_ms: MINUTE_MS, retention_ms: 4 * MINUTE_MS };
+            lines(&Facts {
+                deletions: [(TopicPartition::new("t", 0), deletion)].into(),
+                ..reading(20_000, 100.0)
+            })
+        };
+        assert!(found(5000).is_empty());
+        assert_eq!(
+            found(7000),
+            ["soon group g reads more slowly than retention deletes: t keeps records for 4 min"]
+        );
+    }
+}

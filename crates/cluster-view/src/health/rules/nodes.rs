@@ -1,0 +1,284 @@
+//! Rules about controllers, brokers and their disks. Pure.
+
+use super::listed;
+use crate::figures::{bytes, counted, duration};
+use crate::health::{Facts, Finding, Subject, Urgency};
+use crate::traffic::{DAY_MS, full_in_ms};
+
+/// A volume is full with less room than this, and than a hundredth of its size.
+const ROOM_BYTES_MIN: i64 = 256_000_000;
+const CERTIFICATE_NOTICE_MS: i64 = 14 * DAY_MS;
+
+pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
+    let no_majority = |cause: String| Finding {
+        urgency: Urgency::Now,
+        rule: "no-majority",
+        subject: Subject::Quorum,
+        summary: "has no majority that answers".to_owned(),
+        cause,
+        stake:
+            "topics and settings cannot change, and no replica takes over from a broker that fails"
+                .to_owned(),
+        next_step: "start the controllers that are down".to_owned(),
+        record: None,
+    };
+    let (voters, absent) = match &facts.quorum {
+        None => return Vec::new(),
+        Some(Err(reason)) => return vec![no_majority(reason.clone())],
+        Some(Ok(quorum)) => (quorum.voters.len(), facts.absent_voters()),
+    };
+    if absent.is_empty() {
+        return Vec::new();
+    }
+    let finding = no_majority(format!(
+        "the active controller does not hear from controller {}",
+        listed(&absent)
+    ));
+    let present = voters - absent.len();
+    let Some(spare) = present.checked_sub(voters / 2 + 1) else { return vec![finding] };
+    vec![Finding {
+        urgency: Urgency::Soon,
+        rule: "controller-away",
+        summary: format!("has {present} of its {voters} voters"),
+        stake: match spare {
+            0 => "there is no spare: one more failure ends the majority".to_owned(),
+            spare => format!("the majority outlasts {}", counted(spare, "more failure")),
+        },
+        ..finding
+    }]
+}
+
+pub(super) fn absent_brokers(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, node) in facts.nodes.iter().filter(|(_, node)| node.is_down()) {
+        let held =
+            facts.partitions().filter(|(_, partition)| partition.replicas.contains(id)).count();
+        let unheard = facts
+            .unheard_ms(*id)
+            .filter(|ms| *ms >= 1000)
+            .map(|ms| format!(" for {}", duration(ms)));
+        let cause = node.silence.clone().unwrap_or_else(|| match unheard {
+            Some(unheard) => format!("the controllers have not heard from it{unheard}"),
+            None => "it is down, is starting, has a full disk, or does not reach the controllers"
+                .to_owned(),
+        });
+        findings.push(Finding {
+            urgency: Urgency::Behind,
+            rule: "broker-away",
+            subject: Subject::Broker(*id),
+            summary: if node.is_fenced { "is fenced" } else { "does not answer" }.to_owned(),
+            cause,
+            stake: match held {
+                0 => "it holds no replicas, and gets none".to_owned(),
+                held => format!("a replica is missing in {}", counted(held, "partition")),
+            },
+            next_step: match held {
+                0 => format!(
+                    "start it; if it is gone for good, run ottla cluster unregister --id {id}"
+                ),
+                _ => "start it, or read its log".to_owned(),
+            },
+            record: None,
+        });
+    }
+    findings
+}
+
+pub(super) fn offline_directories(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, node) in &facts.nodes {
+        for (path, directory) in &node.directories {
+            findings.extend(directory.as_ref().err().map(|error| Finding {
+                urgency: Urgency::Now,
+                rule: "directory-offline",
+                subject: Subject::Broker(*id),
+                summary: "has a log directory offline".to_owned(),
+                cause: format!("{path} has failed ({})", error.code.name()),
+                stake: "the replicas in it are neither read nor written".to_owned(),
+                next_step: "mend or replace the disk, and start the broker again".to_owned(),
+                record: None,
+            }));
+        }
+    }
+    findings
+}
+
+pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, node) in &facts.nodes {
+        let Some((free, total)) = node.room() else { continue };
+        let (urgency, rule, summary) = match node.report.as_ref().and_then(full_in_ms) {
+            _ if free < ROOM_BYTES_MIN.min(total / 100) => {
+                (Urgency::Now, "disk-full", "has a full disk".to_owned())
+            }
+            Some(ms @ ..DAY_MS) => (
+                Urgency::Soon,
+                "disk-filling",
+                format!("fills its disk in {} at today's rate", duration(ms)),
+            ),
+            _ => continue,
+        };
+        findings.push(Finding {
+            urgency,
+            rule,
+            subject: Subject::Broker(*id),
+            summary,
+            cause: format!("{} of {} are free", bytes(free), bytes(total)),
+            stake: "its partitions take no writes once the room is gone".to_owned(),
+            next_step: "lower retention.ms or retention.bytes of the largest topics, or add room"
+                .to_owned(),
+            record: None,
+        });
+    }
+    findings
+}
+
+pub(super) fn certificates(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, node) in &facts.nodes {
+        for certificate in node.report.iter().flat_map(|report| &report.certificates) {
+            let (urgency, summary) = match certificate.expires_at_ms.saturating_sub(facts.now_ms) {
+                ..=0 => (Urgency::Now, "has a certificate that has expired".to_owned()),
+                left @ 1..=CERTIFICATE_NOTICE_MS => {
+                    (Urgency::Soon, format!("has a certificate that expires in {}", duration(left)))
+                }
+                _ => continue,
+            };
+            findings.push(Finding {
+                urgency,
+                rule: "certificate",
+                subject: Subject::Broker(*id),
+                summary,
+                cause: format!("it is that of listener {}", certificate.listener),
+                stake: "clients refuse an expired certificate, so new connections fail".to_owned(),
+                next_step: "replace the key store's file; the node reads it without a restart"
+                    .to_owned(),
+                record: None,
+            });
+        }
+    }
+    findings
+}
+
+pub(super) fn idle_keys(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, node) in &facts.nodes {
+        let keys =
+            node.report.as_ref().map(|report| &report.idle_keys).filter(|keys| !keys.is_empty());
+        findings.extend(keys.map(|keys| Finding {
+            urgency: Urgency::Look,
+            rule: "idle-keys",
+            subject: Subject::Broker(*id),
+            summary: format!(
+                "has {} without effect in its configuration",
+                counted(keys.len(), "key")
+            ),
+            cause: listed(keys),
+            stake: "the node may not do what the file suggests".to_owned(),
+            next_step: "correct or remove them; the log of its start says why".to_owned(),
+            record: None,
+        }));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::ErrorCode;
+    use ottla_client::admin::LogDirDescription;
+
+    use crate::health::Facts;
+    use crate::health::facts::examples::{NOW_MS, cluster, lines, node};
+    use crate::traffic::{Certificate, DAY_MS, NodeReport, Point};
+
+    fn silence(facts: &mut Facts, index: usize) {
+        let Some(Ok(quorum)) = &mut facts.quorum else { panic!("no quorum") };
+        quorum.voters[index].last_fetch_ms = Some(NOW_MS - 60_000);
+    }
+
+    #[test]
+    fn healthy_clusters_of_any_size_have_no_finding() {
+        assert!([1, 2, 3].iter().all(|nodes| lines(&cluster(*nodes)).is_empty()));
+    }
+
+    #[test]
+    fn absent_controllers_cost_the_spare_and_then_the_majority() {
+        let mut facts = cluster(3);
+        silence(&mut facts, 2);
+        assert!(lines(&facts)[0].starts_with("soon quorum of controllers has 2 of its 3 voters"));
+        silence(&mut facts, 1);
+        assert!(
+            lines(&facts)[0].starts_with("now quorum")
+                && lines(&facts)[0].ends_with("controller 2, 3")
+        );
+        facts.quorum = Some(Err("timeout".to_owned()));
+        assert_eq!(
+            lines(&facts),
+            ["now quorum of controllers has no majority that answers: timeout"]
+        );
+    }
+
+    #[test]
+    fn silent_and_fenced_brokers_are_named() {
+        let mut facts = cluster(3);
+        silence(&mut facts, 2);
+        node(&mut facts, 2).silence = Some("refused".to_owned());
+        node(&mut facts, 3).is_fenced = true;
+        let fenced = "behind broker 3 is fenced: the controllers have not heard from it for 1 min";
+        assert_eq!(lines(&facts)[..2], ["behind broker 2 does not answer: refused", fenced]);
+        assert_eq!(facts.role(3), "broker, controller, fenced");
+    }
+
+    #[test]
+    fn disks_are_named_when_offline_full_or_filling() {
+        let with_room = |free: i64, grown_a_day: i64| {
+            let mut facts = cluster(1);
+            let (total_bytes, usable_bytes) = (Some(1_000_000_000_000), Some(free));
+            let directory = LogDirDescription {
+                path: "/a".into(),
+                total_bytes,
+                usable_bytes,
+                is_cordoned: false,
+                replicas: Vec::new(),
+            };
+            let then = Point { free_bytes: free + grown_a_day, ..Point::default() };
+            let now = Point { at_ms: DAY_MS, stored_bytes: grown_a_day, free_bytes: free, ..then };
+            node(&mut facts, 1).directories = vec![("/a".into(), Ok(directory))];
+            node(&mut facts, 1).report =
+                Some(NodeReport { history: vec![then, now], ..NodeReport::default() });
+            lines(&facts)
+        };
+        assert!(with_room(2_000_000_000, 1_000_000_000).is_empty());
+        assert!(
+            with_room(2_000_000_000, 4_000_000_000)[0]
+                .starts_with("soon broker 1 fills its disk in 12 h")
+        );
+        assert_eq!(with_room(5000, 0), ["now broker 1 has a full disk: 5.0 KB of 1.0 TB are free"]);
+        let mut facts = cluster(1);
+        node(&mut facts, 1).directories =
+            vec![("/b".into(), Err(ErrorCode::KafkaStorageError.into()))];
+        assert_eq!(
+            lines(&facts),
+            ["now broker 1 has a log directory offline: /b has failed (KAFKA_STORAGE_ERROR)"]
+        );
+    }
+
+    #[test]
+    fn certificates_are_named_two_weeks_ahead_and_idle_keys_can_wait() {
+        let mut facts = cluster(1);
+        let certificate = |days: i64| Certificate {
+            listener: "SSL".to_owned(),
+            expires_at_ms: NOW_MS + days * DAY_MS,
+        };
+        let (certificates, idle_keys) =
+            ([15, 3, -1].map(certificate).into(), vec!["num.io.threads".to_owned()]);
+        node(&mut facts, 1).report =
+            Some(NodeReport { certificates, idle_keys, ..NodeReport::default() });
+        let expected = [
+            "now broker 1 has a certificate that has expired: it is that of listener SSL",
+            "soon broker 1 has a certificate that expires in 3 d: it is that of listener SSL",
+            "look broker 1 has 1 key without effect in its configuration: num.io.threads",
+        ];
+        assert_eq!(lines(&facts), expected);
+    }
+}

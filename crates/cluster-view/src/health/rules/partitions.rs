@@ -1,0 +1,178 @@
+//! Rules about leaders and replicas. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_client::cluster::{PartitionMetadata, TopicMetadata};
+
+use super::listed;
+use crate::figures::counted;
+use crate::health::{Facts, Finding, Subject, Urgency};
+
+pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
+    let finding = |(topic, partitions): (&str, Vec<&PartitionMetadata>)| {
+        let holders: BTreeSet<i32> =
+            partitions.iter().flat_map(|one| one.replicas.iter().copied()).collect();
+        let is_down = |id: &i32| facts.nodes.get(id).is_none_or(|node| node.is_down());
+        let down: Vec<i32> = holders.into_iter().filter(is_down).collect();
+        let (cause, next_step) = match down.is_empty() {
+            true => (
+                "no replica that was in sync is online".to_owned(),
+                "bring back the disk that had it; an unclean election gives up the records that only it has".to_owned(),
+            ),
+            false => (format!("broker {} is away", listed(&down)), format!("start broker {}", listed(&down))),
+        };
+        Finding {
+            urgency: Urgency::Now,
+            rule: "no-leader",
+            subject: Subject::Topic(topic.to_owned()),
+            summary: format!("has {} without a leader", counted(partitions.len(), "partition")),
+            cause,
+            stake: match topic {
+                "__consumer_offsets" => {
+                    "the groups that are kept there cannot read, and are not listed".to_owned()
+                }
+                _ => format!(
+                    "partition {} can be neither written nor read",
+                    listed(partitions.iter().map(|one| one.partition))
+                ),
+            },
+            next_step,
+            record: None,
+        }
+    };
+    by_topic(facts, |_, partition| partition.leader.is_none()).into_iter().map(finding).collect()
+}
+
+pub(super) fn short_of_replicas(facts: &Facts) -> Vec<Finding> {
+    let is_short = |topic: &TopicMetadata, partition: &PartitionMetadata| {
+        // Brokers ask for no more replicas than a partition has.
+        let least = facts
+            .min_in_sync
+            .get(&*topic.name)
+            .map_or(1, |least| partition.replicas.len().min(*least));
+        partition.leader.is_some() && partition.in_sync.len() < least
+    };
+    let finding = |(topic, partitions): (&str, Vec<&PartitionMetadata>)| {
+        let mut missing = BTreeSet::new();
+        for partition in &partitions {
+            missing.extend(
+                partition.replicas.iter().copied().filter(|id| !partition.in_sync.contains(id)),
+            );
+        }
+        Finding {
+            urgency: Urgency::Now,
+            rule: "under-min-in-sync",
+            subject: Subject::Topic(topic.to_owned()),
+            summary: format!(
+                "has {} short of min.insync.replicas",
+                counted(partitions.len(), "partition")
+            ),
+            cause: format!("broker {} is not in sync", listed(&missing)),
+            stake: "writes with acks=all are refused, and readers see no new records".to_owned(),
+            next_step: format!("bring back broker {}", listed(&missing)),
+            record: None,
+        }
+    };
+    by_topic(facts, is_short).into_iter().map(finding).collect()
+}
+
+/// A broker that is away has a finding of its own.
+pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
+    let present = facts.nodes.iter().filter(|(_, node)| !node.is_down());
+    let lagging =
+        present.map(|(id, _)| (*id, facts.out_of_sync(*id))).filter(|(_, replicas)| *replicas > 0);
+    let finding = |(id, replicas): (i32, usize)| Finding {
+        urgency: Urgency::Behind,
+        rule: "out-of-sync",
+        subject: Subject::Broker(id),
+        summary: format!("has {} out of sync", counted(replicas, "replica")),
+        cause: "it catches up after a start, or copies more slowly than leaders write".to_owned(),
+        stake: "those partitions outlast one failure less".to_owned(),
+        next_step: "if the number does not fall, look at its disk, its network and its log"
+            .to_owned(),
+        record: None,
+    };
+    lagging.map(finding).collect()
+}
+
+pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
+    let brokers = facts.nodes.values().filter(|node| node.address.is_some()).count();
+    let finding = |topic: &str| Finding {
+        urgency: Urgency::Look,
+        rule: "single-replica",
+        subject: Subject::Topic(topic.to_owned()),
+        summary: "has one replica".to_owned(),
+        cause: format!("its replication factor is 1 in a cluster of {brokers} brokers"),
+        stake: "it is away while its broker is, and lost with that broker's disk".to_owned(),
+        next_step: "add replicas with ottla reassign-partitions".to_owned(),
+        record: None,
+    };
+    by_topic(facts, |_, partition| brokers > 1 && partition.replicas.len() == 1)
+        .into_keys()
+        .map(finding)
+        .collect()
+}
+
+/// Partitions that have a fault, by the name of their topic.
+fn by_topic(
+    facts: &Facts,
+    has_fault: impl Fn(&TopicMetadata, &PartitionMetadata) -> bool,
+) -> BTreeMap<&str, Vec<&PartitionMetadata>> {
+    let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for (topic, partition) in
+        facts.partitions().filter(|(topic, partition)| has_fault(topic, partition))
+    {
+        topics.entry(&topic.name).or_default().push(partition);
+    }
+    topics
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::TopicPartition;
+
+    use crate::health::facts::examples::{cluster, lines, node, topic};
+
+    #[test]
+    fn partitions_name_the_broker_that_they_wait_for() {
+        let mut facts = cluster(3);
+        node(&mut facts, 3).is_fenced = true;
+        topic(&mut facts, "lost", &[3], &[]);
+        topic(&mut facts, "short", &[1, 3], &[1]);
+        topic(&mut facts, "enough", &[1, 2, 3], &[1, 2]);
+        facts.min_in_sync = [("short".to_owned(), 2), ("enough".to_owned(), 2)].into();
+        let lines = lines(&facts);
+        assert_eq!(lines[0], "now topic lost has 1 partition without a leader: broker 3 is away");
+        assert_eq!(
+            lines[1],
+            "now topic short has 1 partition short of min.insync.replicas: broker 3 is not in sync"
+        );
+        assert!(
+            lines[2].starts_with("behind broker 3 is fenced") && lines[3].starts_with("look"),
+            "{lines:?}"
+        );
+        assert_eq!(facts.summary()[2], "3 of 3 partitions not in sync");
+    }
+
+    #[test]
+    fn replica_out_of_sync_is_named_unless_it_is_being_added() {
+        let mut facts = cluster(3);
+        topic(&mut facts, "t", &[1, 2], &[1]);
+        assert!(lines(&facts)[0].starts_with("behind broker 2 has 1 replica out of sync"));
+        facts.moving.insert(TopicPartition::new("t", 0));
+        assert!(lines(&facts).is_empty());
+    }
+
+    #[test]
+    fn one_replica_is_worth_a_look_only_among_several_brokers() {
+        for (brokers, findings) in [(1, 0), (3, 1)] {
+            let mut facts = cluster(brokers);
+            topic(&mut facts, "t", &[1], &[1]);
+            facts.min_in_sync = [("t".to_owned(), 2)].into();
+            assert_eq!(lines(&facts).len(), findings);
+            assert!(
+                lines(&facts).iter().all(|line| line.starts_with("look topic t has one replica"))
+            );
+        }
+    }
+}

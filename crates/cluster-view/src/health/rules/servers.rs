@@ -1,0 +1,118 @@
+//! Rules about connectors and queries. Pure.
+
+use ottla_client::TopicPartition;
+
+use crate::figures::{count, counted};
+use crate::groups::Group;
+use crate::health::facts::PassedRecords;
+use crate::health::{Facts, Finding, Subject, Urgency};
+use crate::services::connect::Connector;
+use crate::services::sql::Query;
+
+pub(super) fn failed_connectors(facts: &Facts) -> Vec<Finding> {
+    let finding = |connector: &Connector| {
+        let (task, failure) = connector.failures().next()?;
+        let record = failure.records.first().filter(|_| failure.is_of_one_record());
+        let summary = match (task, connector.failures().count()) {
+            (Some(_), failed) if failed < connector.tasks.len() => {
+                format!("has failed in {failed} of {} tasks", connector.tasks.len())
+            }
+            _ => "has failed".to_owned(),
+        };
+        Some(Finding {
+            urgency: Urgency::Now,
+            rule: "connector-failed",
+            subject: Subject::Connector(connector.name.clone()),
+            summary,
+            cause: failure.cause.clone(),
+            stake: waiting(facts, connector.group.as_deref())
+                .unwrap_or_else(|| "records are not copied".to_owned()),
+            next_step: "remove the cause, then restart the connector with its tasks".to_owned(),
+            record: record.map(|one| {
+                (TopicPartition::new(one.topic.as_str(), one.partition), *one.offsets.start())
+            }),
+        })
+    };
+    facts.connectors.iter().filter_map(finding).collect()
+}
+
+pub(super) fn failed_queries(facts: &Facts) -> Vec<Finding> {
+    let finding = |query: &Query| Finding {
+        urgency: Urgency::Now,
+        rule: "query-failed",
+        subject: Subject::Query(query.id.clone()),
+        summary: "has failed".to_owned(),
+        cause: query
+            .cause
+            .as_deref()
+            .and_then(|cause| cause.lines().next())
+            .unwrap_or("the server gives no reason")
+            .to_owned(),
+        stake: waiting(facts, Some(&query.group))
+            .unwrap_or_else(|| "its results are not written".to_owned()),
+        next_step: "remove the cause: the server tries the query again by itself".to_owned(),
+        record: None,
+    };
+    facts.queries.iter().filter(|query| query.has_failed()).map(finding).collect()
+}
+
+pub(super) fn passed_records(facts: &Facts) -> Vec<Finding> {
+    let finding = |(query, passed): (&String, &PassedRecords)| Finding {
+        urgency: Urgency::Look,
+        rule: "records-passed-over",
+        subject: Subject::Query(query.clone()),
+        summary: format!(
+            "has passed over {} within the last hour",
+            counted(passed.count, "record")
+        ),
+        cause: passed.reason.clone(),
+        stake: "its results lack them".to_owned(),
+        next_step: "correct the producer, or the columns of the stream".to_owned(),
+        record: passed.record.clone(),
+    };
+    facts.passed_over.iter().map(finding).collect()
+}
+
+fn waiting(facts: &Facts, group: Option<&str>) -> Option<String> {
+    let lag =
+        facts.groups.iter().find(|known| Some(known.id.as_str()) == group).and_then(Group::lag)?;
+    (lag > 1).then(|| format!("{} records wait", count(lag)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::facts::examples::{cluster, lines};
+    use crate::services::connect::{FailedRecords, Failure, Status, Task};
+
+    #[test]
+    fn failed_task_names_its_connector_and_record() {
+        let records = vec![FailedRecords { topic: "t".to_owned(), partition: 1, offsets: 8..=8 }];
+        let failure =
+            Some(Failure { cause: "no column".to_owned(), records, trace: String::new() });
+        let tasks =
+            vec![Task::default(), Task { id: 1, status: Status { failure, ..Status::default() } }];
+        let connectors = vec![
+            Connector::default(),
+            Connector { name: "sink".to_owned(), tasks, ..Connector::default() },
+        ];
+        let facts = Facts { connectors, ..cluster(1) };
+        assert_eq!(lines(&facts), ["failed connector sink has failed in 1 of 2 tasks: no column"]);
+        assert_eq!(failed_connectors(&facts)[0].record, Some((TopicPartition::new("t", 1), 8)));
+    }
+
+    #[test]
+    fn failed_query_needs_a_person_and_passed_records_a_look() {
+        let query = |id: &str, state: &str| Query {
+            id: id.to_owned(),
+            state: state.to_owned(),
+            ..Query::default()
+        };
+        let failed = Query { cause: Some("no topic\ntrace".to_owned()), ..query("A", "ERROR") };
+        let passed = PassedRecords { count: 2, reason: "no JSON".to_owned(), record: None };
+        let queries = vec![failed, query("B", "RUNNING"), query("C", "PAUSED")];
+        let facts = Facts { queries, passed_over: [("B".to_owned(), passed)].into(), ..cluster(1) };
+        let look = "look query B has passed over 2 records within the last hour: no JSON";
+        assert_eq!(lines(&facts), ["failed query A has failed: no topic", look]);
+    }
+}

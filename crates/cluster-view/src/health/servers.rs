@@ -1,0 +1,105 @@
+//! Asks Kafka Connect for its connectors, and the SQL server for its queries.
+
+use futures_util::future::join;
+use ottla_client::{Admin, Error};
+use ottla_http_client::HttpError;
+use tokio::time::timeout;
+
+use super::Sources;
+use super::facts::{Facts, Gap, PassedRecords};
+use crate::patience::PATIENCE;
+use crate::services::sql::{self, Catalog};
+use crate::services::{Service, ServiceError, ServiceKind, connect};
+use crate::traffic::MINUTE_MS;
+
+/// Age up to which a record that was passed over is named.
+const PASSED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
+const CONNECTORS: &str = "connectors";
+
+/// Adds connectors and queries. Returns false if there is no worker to ask.
+pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts) -> bool {
+    let (worker, server) =
+        (sources.services.get(ServiceKind::Connect), sources.services.get(ServiceKind::Sql));
+    let (connectors, catalog) = join(
+        ask(sources, CONNECTORS, worker.map(|worker| (worker, connect::connectors(worker)))),
+        ask(sources, "queries", server.map(|server| (server, sql::catalog(server)))),
+    )
+    .await;
+    let has_workers = connectors.is_some();
+    match connectors {
+        Some(Ok(connectors)) => facts.connectors = connectors,
+        Some(Err(gap)) => facts.gaps.push(gap),
+        None => {}
+    }
+    match catalog {
+        Some(Ok(catalog)) => {
+            if let Err(error) = add_passed_records(admin, sources, &catalog, facts).await {
+                // These never need a person, so their absence does not either.
+                facts.gaps.push(Gap {
+                    is_fault: false,
+                    ..Gap::of("records that queries passed over", &error)
+                });
+            }
+            facts.queries = catalog.queries;
+        }
+        Some(Err(gap)) => facts.gaps.push(gap),
+        None => {}
+    }
+    has_workers
+}
+
+/// Leaves a gap if workers run in the cluster and none was asked.
+pub(super) fn note_unasked_workers(facts: &mut Facts, has_workers: bool) {
+    let workers =
+        facts.groups.iter().find(|group| group.protocol == "connect" && group.is_active());
+    if let Some(workers) = workers.filter(|_| !has_workers) {
+        let reason = format!("workers run in group {}, and none is at a known address", workers.id);
+        facts.gaps.push(Gap::limit(CONNECTORS, reason));
+    }
+}
+
+/// The answer of a server; `None` if none is known, or none runs at a default address.
+async fn ask<T>(
+    sources: &Sources<'_>,
+    part: &str,
+    question: Option<(&Service, impl Future<Output = Result<T, ServiceError>>)>,
+) -> Option<Result<T, Gap>> {
+    let (service, answer) = question?;
+    let is_optional = sources.optional.contains(&service.kind());
+    let (reason, is_fault) = match timeout(PATIENCE, answer).await {
+        Ok(Ok(answer)) => return Some(Ok(answer)),
+        Ok(Err(ServiceError::Away { source: HttpError::Connect { .. }, .. })) if is_optional => {
+            return None;
+        }
+        Ok(Err(error @ ServiceError::LoginNeeded { .. })) => {
+            (error.to_string(), sources.has_logins)
+        }
+        Ok(Err(error)) => (error.to_string(), true),
+        Err(_) => {
+            (format!("{} does not answer within {} s", service.kind(), PATIENCE.as_secs()), true)
+        }
+    };
+    // Any program may listen at a default address.
+    Some(Err(Gap {
+        is_fault: is_fault && !is_optional,
+        ..Gap::fault(format!("{part} at {}", service.urls()), reason)
+    }))
+}
+
+async fn add_passed_records(
+    admin: &Admin,
+    sources: &Sources<'_>,
+    catalog: &Catalog,
+    facts: &mut Facts,
+) -> Result<(), Error> {
+    if catalog.queries.is_empty() {
+        return Ok(());
+    }
+    let entries = sql::passed_over(admin, sources.client, catalog).await?.unwrap_or_default();
+    let since_ms = facts.now_ms - PASSED_AGE_MS_MAX;
+    for entry in entries.into_iter().filter(|entry| entry.time_ms > since_ms) {
+        let latest = PassedRecords { count: 0, reason: entry.reason, record: entry.record };
+        facts.passed_over.entry(entry.query).or_insert(latest).count += 1;
+    }
+    Ok(())
+}

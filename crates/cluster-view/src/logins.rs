@@ -1,0 +1,95 @@
+//! Logins of the users of a server in front of a cluster, which are tried at the cluster itself.
+
+mod brake;
+
+use ottla_client::cluster::Topics;
+use ottla_client::{Cluster, Error, ErrorCode, ErrorKind};
+
+pub use self::brake::Brake;
+use crate::Properties;
+
+/// The mechanism of SASL that takes bearer tokens.
+pub const BEARER: &str = "OAUTHBEARER";
+
+/// Mechanisms of SASL that take a name and a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mechanism {
+    ScramSha512,
+    ScramSha256,
+    Plain,
+}
+
+impl Mechanism {
+    /// All of them, the strongest first.
+    pub const ALL: [Self; 3] = [Self::ScramSha512, Self::ScramSha256, Self::Plain];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::ScramSha512 => "SCRAM-SHA-512",
+            Self::ScramSha256 => "SCRAM-SHA-256",
+            Self::Plain => "PLAIN",
+        }
+    }
+
+    /// Settings of a client that logs in by this mechanism.
+    #[must_use]
+    pub fn settings(
+        self,
+        client: &Properties,
+        user: &str,
+        password: &str,
+        is_token: bool,
+    ) -> Properties {
+        let module = match self {
+            Self::Plain => "plain.PlainLoginModule",
+            _ => "scram.ScramLoginModule",
+        };
+        let token = if is_token { " tokenauth=\"true\"" } else { "" };
+        let (user, password) = (quoted(user), quoted(password));
+        let login = format!(
+            "org.apache.kafka.common.security.{module} required username={user} password={password}{token};"
+        );
+        let mut settings = client.clone();
+        settings.insert("sasl.mechanism".to_owned(), self.name().to_owned());
+        settings.insert("sasl.jaas.config".to_owned(), login);
+        settings
+    }
+}
+
+/// Settings of a client that logs in by this token.
+#[must_use]
+pub fn bearer_settings(client: &Properties, token: &str) -> Properties {
+    const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+    let login = format!("{MODULE} required ottlaAccessToken={};", quoted(token));
+    let mut settings = client.clone();
+    settings.insert("sasl.mechanism".to_owned(), BEARER.to_owned());
+    settings.insert("sasl.jaas.config".to_owned(), login);
+    settings
+}
+
+/// True for a text that can be sent as a bearer token. Other signs would end it within the message of the login.
+#[must_use]
+pub fn is_bearer_token(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+/// True if the cluster takes the login of a client.
+///
+/// # Errors
+/// No broker answers.
+pub async fn is_let_in(client: &Cluster) -> Result<bool, Error> {
+    match client.refresh(Topics::None).await {
+        Ok(_) => Ok(true),
+        Err(error @ Error::Tls { .. }) => Err(error),
+        Err(error) if error.kind() == ErrorKind::Authentication => Ok(false),
+        Err(error) if error.code() == Some(ErrorCode::UnsupportedSaslMechanism) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// A value in the syntax of JAAS.
+fn quoted(text: &str) -> String {
+    let text = text.replace('\\', r"\\").replace('"', r#"\""#);
+    format!("\"{}\"", text.replace('\n', r"\n").replace('\r', r"\r"))
+}

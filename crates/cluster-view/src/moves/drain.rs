@@ -1,0 +1,175 @@
+//! The steps of a drain, from one look at the cluster to the next. Pure.
+//!
+//! A drain goes in rounds: it plans for all that the broker has, waits for those moves, and looks again, for topics may
+//! have been created meanwhile. Brokers hear of a move's end after the controller, so nothing is concluded from the first
+//! looks after a round.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_client::TopicPartition;
+
+use super::{Obstacle, Partition, Placement, Plan, Progress};
+
+/// Looks without a move after which a broker counts as empty, and after which the replicas that it still has are planned.
+const LOOKS_UNTIL_DONE: u32 = 2;
+const LOOKS_UNTIL_PLANNED: u32 = 6;
+
+/// A drain of one broker.
+#[derive(Debug)]
+pub struct Drain {
+    broker: i32,
+    /// Bytes of each partition that the broker has had, when it was last seen there.
+    sizes: BTreeMap<TopicPartition, i64>,
+    /// Partitions on the broker whose moves off it were started or seen.
+    started: BTreeSet<TopicPartition>,
+    /// Looks in a row at which nothing was leaving the broker; `None` before the first look.
+    calm_looks: Option<u32>,
+}
+
+/// The answer to a look.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Start this plan and look again. That of a drain which is repeated has no moves: those are under way.
+    Start(Plan),
+    /// Look again.
+    Wait,
+    /// The broker holds no replica.
+    Done,
+}
+
+impl Drain {
+    #[must_use]
+    pub fn new(broker: i32) -> Self {
+        Self { broker, sizes: BTreeMap::new(), started: BTreeSet::new(), calm_looks: None }
+    }
+
+    /// Takes in a look at the cluster. The first one is answered by [`Step::Start`].
+    ///
+    /// # Errors
+    /// There is no plan, a move was cancelled, or all that is left has no leader.
+    pub fn look(&mut self, placement: &Placement) -> Result<Step, Obstacle> {
+        let held: BTreeMap<_, _> = placement.on_broker(self.broker).collect();
+        self.started.retain(|key| held.contains_key(key));
+        let mut is_leaving = false;
+        for (key, partition) in &held {
+            let size = self.sizes.entry((*key).clone()).or_default();
+            *size = placement.size(key).unwrap_or(*size);
+            if partition.removing.contains(&self.broker) {
+                self.started.insert((*key).clone());
+                is_leaving |= partition.leader.is_some();
+            }
+        }
+        let is_first = self.calm_looks.is_none();
+        let calm_looks = if is_leaving { 0 } else { self.calm_looks.unwrap_or_default() + 1 };
+        self.calm_looks = Some(calm_looks);
+        match calm_looks {
+            0 if is_first => Ok(Step::Start(Plan::default())),
+            _ if is_first => Plan::drain(placement, self.broker).map(|plan| self.start(plan)),
+            LOOKS_UNTIL_DONE.. if held.is_empty() => Ok(Step::Done),
+            LOOKS_UNTIL_PLANNED.. => self.next_round(placement),
+            _ => Ok(Step::Wait),
+        }
+    }
+
+    /// Partitions that the broker has had since the first look.
+    #[must_use]
+    pub fn partitions(&self) -> BTreeSet<TopicPartition> {
+        self.sizes.keys().cloned().collect()
+    }
+
+    /// Progress over all replicas that the broker has had since the first look.
+    #[must_use]
+    pub fn progress(&self, placement: &Placement) -> Progress {
+        let of_partition = |(key, size): (&TopicPartition, &i64)| {
+            let holds = |partition: &&Partition| partition.replicas.contains(&self.broker);
+            let copied_bytes = placement.partitions.get(key).filter(holds).map_or(*size, |held| {
+                let copies = held.adding.len().max(1) as i64;
+                placement.progress(key, held).copied_bytes / copies
+            });
+            Progress { copied_bytes, total_bytes: *size }
+        };
+        self.sizes.iter().map(of_partition).sum()
+    }
+
+    fn next_round(&mut self, placement: &Placement) -> Result<Step, Obstacle> {
+        let plan = Plan::drain(placement, self.broker)?;
+        let again = plan.moves.iter().map(|one| &one.partition);
+        let again: Vec<_> = again.filter(|key| self.started.contains(key)).cloned().collect();
+        if !again.is_empty() {
+            Err(Obstacle::Cancelled(again))
+        } else if !plan.is_empty() {
+            Ok(self.start(plan))
+        } else if plan.awaited.is_empty() {
+            Err(Obstacle::Leaderless(plan.leaderless))
+        } else {
+            self.calm_looks = Some(0);
+            Ok(Step::Wait)
+        }
+    }
+
+    fn start(&mut self, plan: Plan) -> Step {
+        self.started.extend(plan.moves.iter().map(|one| one.partition.clone()));
+        self.calm_looks = Some(0);
+        Step::Start(plan)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::moves::fixture::{begin, broker, cluster, key, partition, place};
+
+    /// Looks until there is more to do than to wait; returns the partitions that are to move, or `None` at the end.
+    fn next(drain: &mut Drain, placement: &Placement) -> Result<Option<Vec<i32>>, Obstacle> {
+        for _ in 0..LOOKS_UNTIL_PLANNED {
+            match drain.look(placement)? {
+                Step::Start(plan) => {
+                    return Ok(Some(
+                        plan.moves.iter().map(|one| one.partition.partition).collect(),
+                    ));
+                }
+                Step::Done => return Ok(None),
+                Step::Wait => {}
+            }
+        }
+        panic!("the drain still waits");
+    }
+
+    #[test]
+    fn a_partition_that_came_meanwhile_gets_a_round_of_its_own() {
+        let (mut placement, mut drain) = (cluster(&[""; 2], &[("t", &[&[2]])]), Drain::new(2));
+        assert_eq!(next(&mut drain, &placement), Ok(Some(vec![0])));
+        begin(&mut placement, &key(0), 2, 1);
+        broker(&mut placement, 1).sizes.insert(key(0), 40);
+        assert_eq!(
+            (drain.look(&placement), drain.progress(&placement).percent()),
+            (Ok(Step::Wait), 40)
+        );
+
+        place(&mut placement, &key(0), &[1]);
+        place(&mut placement, &key(1), &[2]);
+        assert_eq!(next(&mut drain, &placement), Ok(Some(vec![1])));
+        assert_eq!(drain.progress(&placement).percent(), 50);
+        place(&mut placement, &key(1), &[1]);
+        assert_eq!(next(&mut drain, &placement), Ok(None));
+    }
+
+    #[test]
+    fn a_repeated_drain_waits_for_the_moves_under_way_and_ends_when_one_is_cancelled() {
+        let (mut placement, mut drain) = (cluster(&[""; 2], &[("t", &[&[2]])]), Drain::new(2));
+        begin(&mut placement, &key(0), 2, 1);
+        assert_eq!(next(&mut drain, &placement), Ok(Some(Vec::new())));
+        place(&mut placement, &key(0), &[2]);
+        assert_eq!(next(&mut drain, &placement), Err(Obstacle::Cancelled(vec![key(0)])));
+    }
+
+    #[test]
+    fn partitions_without_a_leader_fail_the_drain_after_the_others_have_moved() {
+        let (mut placement, mut drain) =
+            (cluster(&[""; 2], &[("t", &[&[2], &[2]])]), Drain::new(2));
+        partition(&mut placement, &key(0)).leader = None;
+        assert_eq!(next(&mut drain, &placement), Ok(Some(vec![1])));
+        place(&mut placement, &key(1), &[1]);
+        assert_eq!(next(&mut drain, &placement), Err(Obstacle::Leaderless(vec![key(0)])));
+    }
+}

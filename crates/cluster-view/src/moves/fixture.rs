@@ -1,0 +1,76 @@
+//! Clusters for tests.
+
+use ottla_client::TopicPartition;
+use ottla_client::admin::LogDirDescription;
+use ottla_client::cluster::Node;
+
+use super::{Broker, BrokerState, Partition, Placement};
+
+/// Bytes of each log, and free bytes of each broker.
+pub(super) const LOG_BYTES: i64 = 100;
+const FREE_BYTES: i64 = 10_000;
+
+/// Live brokers from id 1 on in these racks, and topics with the replicas of their partitions.
+pub(super) fn cluster(racks: &[&str], topics: &[(&str, &[&[i32]])]) -> Placement {
+    let mut placement = Placement::default();
+    for (id, rack) in (1..).zip(racks) {
+        let rack = (!rack.is_empty()).then(|| (*rack).to_owned());
+        let mut broker = Broker::new(Node { rack, ..Node::unreachable(id) }, BrokerState::Live);
+        let directory = LogDirDescription {
+            path: "/data".to_owned(),
+            total_bytes: None,
+            usable_bytes: Some(FREE_BYTES),
+            is_cordoned: false,
+            replicas: Vec::new(),
+        };
+        broker.directories.push((directory.path.clone(), Ok(directory)));
+        placement.brokers.insert(id, broker);
+    }
+    for (topic, partitions) in topics {
+        for (index, replicas) in (0..).zip(*partitions) {
+            place(&mut placement, &TopicPartition::new(*topic, index), replicas);
+        }
+    }
+    placement
+}
+
+/// Gives a partition these replicas, all in sync and led by the first.
+pub(super) fn place(placement: &mut Placement, key: &TopicPartition, replicas: &[i32]) {
+    for id in replicas {
+        broker(placement, *id).sizes.insert(key.clone(), LOG_BYTES);
+    }
+    let partition = Partition {
+        leader: replicas.first().copied(),
+        replicas: replicas.to_vec(),
+        in_sync: replicas.to_vec(),
+        ..Partition::default()
+    };
+    placement.partitions.insert(key.clone(), partition);
+}
+
+/// Has a move of one replica be under way.
+pub(super) fn begin(placement: &mut Placement, key: &TopicPartition, from: i32, to: i32) {
+    let partition = partition(placement, key);
+    partition.replicas.push(to);
+    (partition.adding, partition.removing) = (vec![to], vec![from]);
+}
+
+pub(super) fn broker(placement: &mut Placement, id: i32) -> &mut Broker {
+    placement.brokers.get_mut(&id).expect("a broker")
+}
+
+pub(super) fn directory(placement: &mut Placement, id: i32) -> &mut LogDirDescription {
+    broker(placement, id).directories[0].1.as_mut().expect("online")
+}
+
+pub(super) fn partition<'p>(
+    placement: &'p mut Placement,
+    key: &TopicPartition,
+) -> &'p mut Partition {
+    placement.partitions.get_mut(key).expect("a partition")
+}
+
+/// A partition of the topic `t`.
+pub(super) fn key(index: i32) -> TopicPartition {
+    TopicPartition::new("t", index)
+}

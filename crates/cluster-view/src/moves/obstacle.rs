@@ -1,0 +1,79 @@
+//! Reasons why replicas cannot be moved, each with the next step. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use ottla_client::TopicPartition;
+
+use crate::figures::{bytes, first_of};
+
+/// Names in one message.
+const NAMES_MAX: usize = 20;
+
+/// A reason why there is no plan, or why a drain cannot end.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Obstacle {
+    #[error("the cluster has no broker {0}")]
+    UnknownBroker(i32),
+    #[error("there is no partition {0}")]
+    UnknownPartition(TopicPartition),
+    #[error(
+        "too few brokers are left for the replication factor of {}{}",
+        factors(topics),
+        reasons(hindered)
+    )]
+    TooFewBrokers {
+        /// Topics with their replication factors.
+        topics: BTreeMap<Arc<str>, usize>,
+        /// Brokers that take no replicas, with the reason.
+        hindered: Vec<(i32, &'static str)>,
+    },
+    #[error("broker {broker} would get {}, and has {} free", bytes(*needed_bytes), bytes(*free_bytes))]
+    NoRoom { broker: i32, needed_bytes: i64, free_bytes: i64 },
+    #[error("another move is under way for {}", some_of(.0))]
+    Moving(Vec<TopicPartition>),
+    #[error("there is no leader to copy from for {}", some_of(.0))]
+    Leaderless(Vec<TopicPartition>),
+    #[error("the move of {} was cancelled", some_of(.0))]
+    Cancelled(Vec<TopicPartition>),
+    #[error("this user may not describe {}, which may have replicas on the broker", some_of(.0))]
+    Hidden(Vec<Arc<str>>),
+}
+
+impl Obstacle {
+    /// The next step.
+    #[must_use]
+    pub fn hint(&self) -> &'static str {
+        match self {
+            Self::UnknownBroker(_) => "`ottla cluster list-endpoints` lists the brokers",
+            Self::UnknownPartition(_) => "`ottla topics --describe` lists the partitions",
+            Self::TooFewBrokers { .. } => {
+                "add a broker, or give these topics fewer replicas with `ottla reassign-partitions`"
+            }
+            Self::NoRoom { .. } => "add a broker or a disk, or cordon that broker",
+            Self::Moving(_) => "wait for its end, or cancel it",
+            Self::Leaderless(_) => {
+                "start a broker that had them in sync, or accept a loss with `ottla leader-election \
+                 --election-type unclean`, or delete their topics; then repeat this"
+            }
+            Self::Cancelled(_) => "repeat the drain to move them after all",
+            Self::Hidden(_) => "repeat this as a user with Describe on all topics",
+        }
+    }
+}
+
+/// Names with commas between them; of many, the first ones and the number of the others.
+pub fn some_of(names: impl IntoIterator<Item = impl Display>) -> String {
+    first_of(names, NAMES_MAX)
+}
+
+fn factors(topics: &BTreeMap<Arc<str>, usize>) -> String {
+    some_of(topics.iter().map(|(topic, factor)| format!("{topic} ({factor})")))
+}
+
+fn reasons(hindered: &[(i32, &str)]) -> String {
+    let reasons = some_of(hindered.iter().map(|(id, reason)| format!("broker {id} {reason}")));
+    if reasons.is_empty() { reasons } else { format!("; {reasons}") }
+}

@@ -1,0 +1,60 @@
+//! Bytes that moves have copied. Pure.
+
+use std::collections::BTreeSet;
+use std::iter::Sum;
+
+use ottla_client::TopicPartition;
+
+use super::{BrokerState, Partition, Placement};
+
+/// Progress of moves that have not ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    pub copied_bytes: i64,
+    /// Grows while the partitions are written to.
+    pub total_bytes: i64,
+}
+
+impl Progress {
+    /// Percent of the bytes, 99 at most: a move ends when the controller says so.
+    #[must_use]
+    pub fn percent(self) -> i64 {
+        (self.copied_bytes.saturating_mul(100) / self.total_bytes.max(1)).min(99)
+    }
+}
+
+impl Sum for Progress {
+    fn sum<I: Iterator<Item = Self>>(parts: I) -> Self {
+        parts.fold(Self::default(), |sum, part| Self {
+            copied_bytes: sum.copied_bytes + part.copied_bytes,
+            total_bytes: sum.total_bytes + part.total_bytes,
+        })
+    }
+}
+
+impl Placement {
+    /// Progress of a partition's move, over all replicas that it adds.
+    #[must_use]
+    pub fn progress(&self, key: &TopicPartition, partition: &Partition) -> Progress {
+        let total_bytes = self.size(key).unwrap_or_default();
+        let of_replica = |id: &i32| {
+            let copied_bytes = match partition.in_sync.contains(id) {
+                true => total_bytes,
+                false => self.size_on(*id, key).unwrap_or_default().min(total_bytes),
+            };
+            Progress { copied_bytes, total_bytes }
+        };
+        partition.adding.iter().map(of_replica).sum()
+    }
+
+    /// Brokers that are to get a replica of these partitions and are down. The moves wait for them.
+    pub fn absent_destinations<'p>(
+        &self,
+        partitions: impl IntoIterator<Item = &'p Partition>,
+    ) -> BTreeSet<i32> {
+        let is_down =
+            |id: &i32| self.brokers.get(id).is_none_or(|broker| broker.state != BrokerState::Live);
+        let destinations = partitions.into_iter().flat_map(|partition| &partition.adding);
+        destinations.copied().filter(is_down).collect()
+    }
+}

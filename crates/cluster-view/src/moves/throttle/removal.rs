@@ -1,0 +1,95 @@
+//! The settings that go when a throttle ends, and those that others still need. Pure.
+
+use std::collections::BTreeSet;
+
+use ottla_client::TopicPartition;
+use ottla_client::admin::{AlterConfigOp, ConfigAlteration, ConfigResourceKind};
+
+use super::alteration;
+
+/// A list of throttled replicas as a topic has it.
+pub(super) struct List {
+    pub(super) topic: String,
+    pub(super) key: String,
+    /// `partition:broker` with commas between them, or `*` for all.
+    pub(super) value: String,
+}
+
+/// Changes of lists.
+#[derive(Debug, Default)]
+pub(super) struct Removal {
+    /// One for each topic that has a change.
+    pub(super) topics: Vec<ConfigAlteration>,
+    /// Brokers that the remaining lists name.
+    named: BTreeSet<i32>,
+    /// True if a topic throttles all its replicas, which no move has asked for.
+    has_wildcard: bool,
+}
+
+impl Removal {
+    /// Takes the partitions that `go` out of lists, among which those of a topic stand together.
+    pub(super) fn of(lists: &[List], go: impl Fn(&TopicPartition) -> bool) -> Self {
+        let mut removal = Self::default();
+        for List { topic, key, value } in lists {
+            let entries: Vec<&str> = value.split(',').map(str::trim).collect();
+            let goes = |entry: &str| {
+                replica(entry)
+                    .is_some_and(|(index, _)| go(&TopicPartition::new(topic.as_str(), index)))
+            };
+            let kept: Vec<&str> = entries.iter().copied().filter(|entry| !goes(entry)).collect();
+            removal.has_wildcard |= kept.contains(&"*");
+            removal.named.extend(kept.iter().filter_map(|entry| Some(replica(entry)?.1)));
+            let change = match kept.len() {
+                left if left == entries.len() => continue,
+                0 => AlterConfigOp::Delete,
+                _ => AlterConfigOp::Set(kept.join(",")),
+            };
+            match removal.topics.last_mut().filter(|last| last.resource.name == *topic) {
+                Some(last) => last.changes.push((key.clone(), change)),
+                None => removal.topics.push(alteration(
+                    ConfigResourceKind::Topic,
+                    topic,
+                    &[key.as_str()],
+                    &change,
+                )),
+            }
+        }
+        removal
+    }
+
+    /// True if a broker's rate still limits a replica afterwards.
+    pub(super) fn needs_rate(&self, broker: i32) -> bool {
+        self.has_wildcard || self.named.contains(&broker)
+    }
+}
+
+/// Partition and broker of an entry.
+fn replica(entry: &str) -> Option<(i32, i32)> {
+    let (partition, broker) = entry.split_once(':')?;
+    partition.parse().ok().zip(broker.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(topic: &str, key: &str, value: &str) -> List {
+        List { topic: topic.to_owned(), key: key.to_owned(), value: value.to_owned() }
+    }
+
+    #[test]
+    fn other_partitions_keep_their_entries_and_their_brokers_their_rates() {
+        let lists = [list("t", "a", "0:1,1:2"), list("t", "b", "0:3"), list("u", "a", "0:4")];
+        let removal = Removal::of(&lists, |key| *key == TopicPartition::new("t", 0));
+        let [topic] = &removal.topics[..] else { panic!("{removal:?}") };
+        let changes: Vec<_> = topic.changes.iter().map(|(_, change)| change.clone()).collect();
+        assert_eq!(changes, [AlterConfigOp::Set("1:2".to_owned()), AlterConfigOp::Delete]);
+        assert_eq!([1, 2, 3, 4].map(|id| removal.needs_rate(id)), [false, true, false, true]);
+    }
+
+    #[test]
+    fn a_topic_that_throttles_all_replicas_keeps_its_list_and_all_rates() {
+        let removal = Removal::of(&[list("t", "a", "0:1"), list("u", "a", "*")], |_| true);
+        assert!(removal.topics.len() == 1 && removal.needs_rate(1));
+    }
+}

@@ -1,0 +1,109 @@
+//! Facts of single partitions: the cause of an outage, and the producers that write to them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use ottla_client::admin::PartitionDescription;
+use ottla_client::cluster::{Node, PartitionMetadata};
+use ottla_client::{Admin, Error, TopicPartition};
+
+/// An idempotent or transactional producer, over all partitions that were asked for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Writer {
+    pub producer_id: i64,
+    pub partitions: Vec<i32>,
+    /// The timestamp of its latest record.
+    pub last_ms: Option<i64>,
+    pub is_in_transaction: bool,
+}
+
+/// True if a partition's first replica could lead it, and does not.
+#[must_use]
+pub fn awaits_preferred_leader(partition: &PartitionMetadata) -> bool {
+    let (Some(leader), Some(preferred)) = (partition.leader, partition.replicas.first()) else {
+        return false;
+    };
+    leader != *preferred && partition.in_sync.contains(preferred)
+}
+
+/// The reason why a partition has no leader, and the step that brings it back.
+#[must_use]
+pub fn outage(partition: &PartitionDescription) -> String {
+    let eligible = partition.eligible_leaders.iter().flatten();
+    let mut complete: Vec<&Node> = partition.in_sync.iter().chain(eligible).collect();
+    if complete.is_empty() {
+        complete.extend(partition.last_known_eligible_leaders.iter().flatten());
+    }
+    let is_offline = |node: &Node| partition.offline.iter().any(|offline| offline.id == node.id);
+    let step = |node: &&Node| match (node.host.is_empty(), is_offline(node)) {
+        (true, _) => format!("broker {} is down: start it", node.id),
+        (false, true) => format!(
+            "broker {} has it in a log directory that has failed: mend the disk, and restart the broker",
+            node.id
+        ),
+        (false, false) => format!("broker {} is back, and is about to lead", node.id),
+    };
+    let steps: Vec<String> = complete.iter().map(step).collect();
+    let mut words = match steps.is_empty() {
+        true => "No replica is known to have all its records.".to_owned(),
+        false => format!("It needs one replica that has all its records; {}.", steps.join("; ")),
+    };
+    let is_behind = |node: &&Node| {
+        !node.host.is_empty() && !is_offline(node) && complete.iter().all(|one| one.id != node.id)
+    };
+    if let Some(behind) = partition.replicas.iter().find(is_behind) {
+        words += &format!(
+            " As a last resort, an unclean election has a replica lead that is behind, such as that of broker {}: \
+             the records that it lacks are lost.",
+            behind.id
+        );
+    }
+    words
+}
+
+/// The producers that the leaders of these partitions remember, the latest first. It takes Read on the topic.
+///
+/// # Errors
+/// The cluster does not answer, or refuses a partition.
+pub async fn writers(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<Writer>, Error> {
+    let mut writers: BTreeMap<i64, Writer> = BTreeMap::new();
+    for (key, producers) in admin.describe_producers(partitions, None).await? {
+        for producer in producers? {
+            let writer = writers.entry(producer.producer_id).or_default();
+            writer.producer_id = producer.producer_id;
+            writer.partitions.push(key.partition);
+            writer.last_ms =
+                writer.last_ms.max(Some(producer.last_timestamp).filter(|ms| *ms >= 0));
+            writer.is_in_transaction |= producer.transaction_start_offset.is_some();
+        }
+    }
+    let mut writers: Vec<Writer> = writers.into_values().collect();
+    writers.sort_by_key(|writer| Reverse(writer.last_ms));
+    Ok(writers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_names_each_complete_replica_and_the_price_of_another() {
+        let alive = |id| Node { id, host: "host".to_owned(), port: 1, rack: None };
+        let mut partition = PartitionDescription {
+            partition: 0,
+            leader: None,
+            leader_epoch: 4,
+            replicas: vec![Node::unreachable(1), alive(2), alive(3)],
+            in_sync: Vec::new(),
+            offline: vec![Node::unreachable(1), alive(2)],
+            eligible_leaders: Some(vec![Node::unreachable(1), alive(2)]),
+            last_known_eligible_leaders: None,
+        };
+        let words = outage(&partition);
+        for part in ["broker 1 is down", "broker 2 has it in a log directory", "that of broker 3"] {
+            assert!(words.contains(part), "{words}");
+        }
+        partition.replicas.pop();
+        assert!(!outage(&partition).contains("unclean"));
+    }
+}

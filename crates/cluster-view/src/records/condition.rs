@@ -1,0 +1,283 @@
+//! A condition in the language of SQL's `WHERE`, over records without declared columns. Pure.
+//!
+//! Each path is a column whose type is that of its value, so the condition is compiled for each set of types that
+//! records have. A comparison that cannot be made for a record is false, and the first reason is kept for the user.
+
+use std::cell::OnceCell;
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use ottla_sql::datum::Datum;
+use ottla_sql::expression::{Compiler, Scope, Settings, Typed};
+use ottla_sql::functions::{Functions, Surroundings};
+use ottla_sql::parser::syntax::{Comparison, Expr, Query, Statement};
+use ottla_sql::parser::{NamedTypes, parse};
+use ottla_sql::types::SqlType;
+
+use super::path::{self, Path};
+use super::record::Record;
+
+/// Sets of types for which the compiled condition is kept.
+const COMPILED_MAX: usize = 256;
+/// Brackets and `CASE`s of a condition. Each may nest, and the condition is tested on every record.
+const NESTINGS_MAX: usize = 64;
+/// Times that a condition may name parts of a record. Each may be a copy of the whole value, as in `CONCAT`.
+const MENTIONS_MAX: usize = 64;
+/// Functions that a filter may call. Each reader of a topic may filter, so none of them can make much of little.
+const FUNCTIONS: [&str; 22] = [
+    "ABS",
+    "ARRAY_CONTAINS",
+    "ARRAY_LENGTH",
+    "CEIL",
+    "COALESCE",
+    "CONCAT",
+    "EXTRACTJSONFIELD",
+    "FLOOR",
+    "FROM_UNIXTIME",
+    "IFNULL",
+    "INSTR",
+    "JSON_ARRAY_CONTAINS",
+    "LCASE",
+    "LEN",
+    "PARSE_TIMESTAMP",
+    "REGEXP_EXTRACT",
+    "SUBSTRING",
+    "TIMESTAMPADD",
+    "TIMESTAMPSUB",
+    "TRIM",
+    "UCASE",
+    "UNIX_TIMESTAMP",
+];
+
+/// A parsed condition.
+pub(super) struct Condition {
+    expression: Expr,
+    paths: Vec<Path>,
+    /// True for each path that a record had.
+    found: Vec<bool>,
+    functions: Functions,
+    compiled: HashMap<Vec<Option<SqlType>>, Option<Typed>>,
+    /// Reason why a comparison could not be made although its fields were there.
+    problem: Option<String>,
+}
+
+impl Condition {
+    /// `now_ms` is the result of `UNIX_TIMESTAMP()`.
+    pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
+        if text.matches(['(', '[']).count() + text.to_uppercase().matches("CASE").count()
+            > NESTINGS_MAX
+        {
+            return Err(format!("it has more than {NESTINGS_MAX} brackets and CASEs"));
+        }
+        let (mut paths, mut mentions) = (Vec::<Path>::new(), 0);
+        let expression = expression(&with_quoted_paths(text))?.replace(&mut |part| {
+            let Some(path) = checked(part)? else { return Ok::<_, String>(None) };
+            mentions += 1;
+            if mentions > MENTIONS_MAX {
+                return Err(format!(
+                    "it names more than {MENTIONS_MAX} fields; IN (…) compares one with many values"
+                ));
+            }
+            let column = Expr::column(&path.text);
+            if paths.iter().all(|known| known.text != path.text) {
+                paths.push(path);
+            }
+            Ok(Some(column))
+        })?;
+        let functions = Functions::new(&Surroundings {
+            now: Arc::new(move || now_ms),
+            ..Surroundings::default()
+        });
+        let found = vec![false; paths.len()];
+        Ok(Self { expression, paths, found, functions, compiled: HashMap::new(), problem: None })
+    }
+
+    pub(super) fn holds(&mut self, record: &Record) -> bool {
+        let mut row = Vec::with_capacity(2 * self.paths.len());
+        for (path, was_found) in self.paths.iter().zip(&mut self.found) {
+            let value = path.find(record);
+            *was_found |= value.is_some();
+            let value = value.unwrap_or_default();
+            let converted = path::converted(&value);
+            row.extend([value, converted]);
+        }
+        let types: Vec<_> = row.iter().map(path::type_of).collect();
+        if !self.compiled.contains_key(&types) {
+            if self.compiled.len() == COMPILED_MAX {
+                self.compiled.clear();
+            }
+            let compiled = self.compile(&types);
+            self.compiled.insert(types.clone(), compiled);
+        }
+        let Some(Some(compiled)) = self.compiled.get(&types) else { return false };
+        let problem = OnceCell::new();
+        let note = |text: &str| {
+            problem.get_or_init(|| text.to_owned());
+        };
+        let scope =
+            Scope { row: row[..].into(), variables: &[], place: None, problems: Some(&note) };
+        let holds = matches!((compiled.eval)(scope), Ok(Datum::Boolean(true)));
+        if self.problem.is_none() && types.iter().all(Option::is_some) {
+            self.problem = problem.into_inner();
+        }
+        holds
+    }
+
+    /// Paths that no record had.
+    pub(super) fn missing(&self) -> impl Iterator<Item = &str> {
+        self.paths
+            .iter()
+            .zip(&self.found)
+            .filter(|(_, found)| !**found)
+            .map(|(path, _)| path.text.as_str())
+    }
+
+    pub(super) fn problem(&self) -> Option<&str> {
+        self.problem.as_deref()
+    }
+
+    /// Compiles for rows that have each path twice: as it is, and [converted](path::converted).
+    fn compile(&mut self, types: &[Option<SqlType>]) -> Option<Typed> {
+        let names = self
+            .paths
+            .iter()
+            .flat_map(|path| [path.text.clone(), format!("converted {}", path.text)]);
+        let columns: Vec<_> = names
+            .zip(types)
+            .map(|(name, kind)| (name, kind.clone().unwrap_or(SqlType::String)))
+            .collect();
+        let settings = Settings::new();
+        let mut compiler = Compiler::new(&columns, &self.functions, &settings);
+        let bound = |test: &Expr, reading: usize| {
+            replaced(test, |part| {
+                let Expr::Column(_, name, _) = part else { return None };
+                let place = columns.iter().position(|(column, _)| column == name)? + reading;
+                Some(
+                    types[place]
+                        .as_ref()
+                        .map_or(Expr::Literal(Datum::Null), |_| Expr::column(&columns[place].0)),
+                )
+            })
+        };
+        let whole = replaced(&self.expression, |test| {
+            if matches!(test, Expr::And(..) | Expr::Or(..) | Expr::Not(_)) {
+                return None;
+            }
+            let own = bound(test, 0);
+            let has_null = nulls(&own) > nulls(test);
+            Some(match guarded(&mut compiler, own) {
+                Ok(guarded) => guarded,
+                Err(problem) => guarded(&mut compiler, bound(test, 1)).unwrap_or_else(|_| {
+                    if !has_null {
+                        self.problem.get_or_insert(problem);
+                    }
+                    Expr::Literal(Datum::Boolean(false))
+                }),
+            })
+        });
+        compiler.compile(&whole).ok()
+    }
+}
+
+/// A test that is false where it would fail or be null.
+fn guarded(compiler: &mut Compiler<'_>, test: Expr) -> Result<Expr, String> {
+    let kind = compiler.compile(&test).map_err(|error| error.message.replace('\n', ". "))?.kind;
+    if kind != Some(SqlType::Boolean) {
+        return Err(format!("{test} is neither true nor false."));
+    }
+    let (test, truth) =
+        (Expr::Cast(Box::new(test), SqlType::Boolean), Expr::Literal(Datum::Boolean(true)));
+    Ok(Expr::Compare(Comparison::NotDistinct, Box::new(test), Box::new(truth)))
+}
+
+fn replaced(expression: &Expr, mut by: impl FnMut(&Expr) -> Option<Expr>) -> Expr {
+    let Ok(replaced) = expression.replace::<Infallible>(&mut |part| Ok(by(part)));
+    replaced
+}
+
+fn nulls(expression: &Expr) -> usize {
+    let mut count = 0;
+    expression.visit(&mut |part| count += usize::from(matches!(part, Expr::Literal(Datum::Null))));
+    count
+}
+
+/// Makes one quoted name of each path with steps: SQL's own names have two parts at most, and no reserved words.
+fn with_quoted_paths(text: &str) -> String {
+    let (mut result, mut rest) = (String::new(), text);
+    while let Some(first) = rest.chars().next() {
+        if let Some(path) = Path::at_start(rest).filter(Path::has_steps) {
+            result.push_str(&format!("`{}`", path.text.replace('`', "``")));
+            rest = &rest[path.text.len()..];
+        } else {
+            let behind = path::quoted(rest).or_else(|| path::word(rest));
+            let behind = behind.map_or(&rest[first.len_utf8()..], |(_, behind)| behind);
+            result.push_str(&rest[..rest.len() - behind.len()]);
+            rest = behind;
+        }
+    }
+    result
+}
+
+fn expression(text: &str) -> Result<Expr, String> {
+    let statement = format!("SELECT * FROM records WHERE {text}\n;");
+    let mut statements =
+        parse(&statement, &mut NamedTypes::new()).map_err(|error| plain(&error.message))?;
+    match statements.pop().map(|parsed| parsed.statement) {
+        Some(Statement::Select(query)) if statements.is_empty() => match *query {
+            Query {
+                filter: Some(filter),
+                group_by: None,
+                partition_by: None,
+                having: None,
+                emit: None,
+                limit: None,
+                ..
+            } => Ok(filter),
+            _ => Err("only the part behind WHERE belongs here".to_owned()),
+        },
+        _ => Err("it has a semicolon".to_owned()),
+    }
+}
+
+/// The parser's message without the statement that the user has not written.
+fn plain(message: &str) -> String {
+    let message = message.split("\nStatement: ").next().unwrap_or_default();
+    let reason = message
+        .lines()
+        .nth(1)
+        .or(message.split_once(": ").map(|(_, reason)| reason))
+        .unwrap_or(message);
+    match reason.split(" at line ").next().unwrap_or_default() {
+        "Syntax error at or near ';'" | "The statement ends too early" => {
+            "it ends too early".to_owned()
+        }
+        reason => reason.replace("Syntax error", "a mistake").replace("'`", "'").replace("`'", "'"),
+    }
+}
+
+/// The path that a part of the condition is. Refuses parts that no record can make right.
+fn checked(part: &Expr) -> Result<Option<Path>, String> {
+    let is_null = |part: &Expr| matches!(part, Expr::Literal(Datum::Null));
+    match part {
+        Expr::Column(source, name, _) => {
+            let path = Path::at_start(name).filter(|path| source.is_none() && path.text == *name);
+            path.map(Some).ok_or_else(|| {
+                let name = source.iter().chain([name]).map(|word| word.to_lowercase()).collect::<Vec<_>>().join(".");
+                format!(
+                    "{name} is unknown: there are value.FIELD, key, headers.NAME, partition, offset and timestamp, \
+                     and texts stand in single quotes"
+                )
+            })
+        }
+        Expr::Call(name, _) if !FUNCTIONS.contains(&name.as_str()) => {
+            Err(format!("filters have no function {name}, only {}", FUNCTIONS.join(", ")))
+        }
+        Expr::Compare(Comparison::Equal | Comparison::NotEqual, one, two)
+            if is_null(one) || is_null(two) =>
+        {
+            Err("nothing is equal to NULL: write IS NULL or IS NOT NULL".to_owned())
+        }
+        _ => Ok(None),
+    }
+}

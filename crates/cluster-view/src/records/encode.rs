@@ -1,0 +1,167 @@
+//! Text into keys and values.
+
+use bytes::Bytes;
+use ottla_client::ConsumerRecord;
+use ottla_java::json::Json;
+use ottla_registry::schema::ParsedSchema;
+use ottla_serializers::{
+    Error, Field, RegistryClientConfig, SerializerConfig, framing, protobuf, resolve,
+};
+
+use super::decode::{self, Format};
+use super::{avro, json_schema, schemas};
+
+/// Failure to find the schema of a topic.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum EncodeError {
+    /// The topic may have no schema at all.
+    #[error("{0}")]
+    RegistryAway(String),
+    #[error("{0}")]
+    Unusable(String),
+}
+
+/// Writes the keys or the values of a topic.
+pub struct Encoder {
+    format: Format,
+    schema: Option<Latest>,
+}
+
+/// The latest version of a subject.
+struct Latest {
+    id: i32,
+    /// Subject and version, for people.
+    name: String,
+    parsed: ParsedSchema,
+}
+
+impl Encoder {
+    /// An encoder without a schema.
+    #[must_use]
+    pub fn plain(format: Format) -> Self {
+        Self { format, schema: None }
+    }
+
+    /// An encoder for the latest schema of the topic's subject; for text if there is no such subject.
+    ///
+    /// # Errors
+    /// The registry cannot be asked, or the schema has rules that would have to run.
+    pub async fn latest(
+        registry: RegistryClientConfig,
+        topic: &str,
+        field: Field,
+    ) -> Result<Self, EncodeError> {
+        let registry = schemas::client(registry).map_err(EncodeError::Unusable)?;
+        let subject = field.subject(topic);
+        let found = async {
+            let latest = registry.latest(&subject).await?;
+            let config = SerializerConfig {
+                auto_register: false,
+                use_latest: true,
+                ..SerializerConfig::new(field)
+            };
+            let (id, parsed) = resolve(&registry, &config, topic, &latest.schema).await?;
+            Ok::<_, Error>(Latest {
+                id,
+                name: format!("version {} of {subject}", latest.version),
+                parsed,
+            })
+        };
+        match found.await {
+            Ok(latest) => Ok(Self { format: Format::Auto, schema: Some(latest) }),
+            Err(error) if schemas::status(&error) == Some(404) => Ok(Self::plain(Format::Text)),
+            Err(error) => Err(match schemas::outage(&error) {
+                Some(reason) => EncodeError::RegistryAway(reason),
+                None => {
+                    EncodeError::Unusable(format!("the schema {subject} cannot be used: {error}"))
+                }
+            }),
+        }
+    }
+
+    /// Subject and version of its schema, within a sentence.
+    #[must_use]
+    pub fn schema(&self) -> Option<&str> {
+        self.schema.as_ref().map(|latest| latest.name.as_str())
+    }
+
+    /// The bytes of a text, which is JSON where there is a schema.
+    ///
+    /// # Errors
+    /// The text does not fit the schema or the format.
+    pub fn encode(&self, text: &str) -> Result<Bytes, String> {
+        let Some(latest) = &self.schema else {
+            return match self.format {
+                Format::Hex => from_hex(text)
+                    .ok_or_else(|| "not hex: each byte has two of 0-9 and a-f".to_owned()),
+                Format::Json => decode::json(text.as_bytes()).map(|_| text.to_owned().into()),
+                Format::Auto | Format::Text => Ok(text.to_owned().into()),
+            };
+        };
+        let mut written = decode::json(text.as_bytes()).and_then(|value| latest.write(value));
+        // Nobody puts quotes around a key whose schema is a string.
+        if written.is_err() && !text.trim_start().starts_with(['{', '[', '"']) {
+            written = latest.write(text.into()).or(written);
+        }
+        written.map_err(|problem| format!("does not fit {}: {problem}", latest.name))
+    }
+}
+
+impl Latest {
+    fn write(&self, value: Json) -> Result<Bytes, String> {
+        let mut out = Vec::new();
+        framing::write_id(self.id, &mut out);
+        let text = format!("{value:#}");
+        match &self.parsed {
+            ParsedSchema::Avro(schema) => avro::write(schema, value, &mut out)?,
+            ParsedSchema::Json(schema) => {
+                json_schema::check(
+                    schema,
+                    &serde_json::from_str(&text).map_err(|error| error.to_string())?,
+                )?;
+                out.extend_from_slice(text.as_bytes());
+            }
+            ParsedSchema::Protobuf(schema) => {
+                framing::write_indexes(&[0], &mut out);
+                let mut source = serde_json::Deserializer::from_str(&text);
+                let message = protobuf::message_at(schema, &[0]);
+                let written =
+                    message.and_then(|message| protobuf::encode(message, &mut source, &mut out));
+                written.map_err(|error| error.to_string())?;
+            }
+        }
+        Ok(out.into())
+    }
+}
+
+/// True if a key or a value names a schema.
+#[must_use]
+pub fn has_schema_id(record: &ConsumerRecord, field: Field) -> bool {
+    let bytes = if field == Field::Key { &record.key } else { &record.value };
+    bytes.as_ref().is_some_and(|bytes| decode::framed(field, &record.headers, bytes).is_some())
+}
+
+fn from_hex(text: &str) -> Option<Bytes> {
+    let digits =
+        text.chars().filter(|digit| !digit.is_whitespace()).map(|digit| digit.to_digit(16));
+    let digits: Vec<u32> = digits.collect::<Option<_>>()?;
+    digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair.get(1)?).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_that_does_not_fit_its_format_is_refused() {
+        let encode = |format, text: &str| {
+            Encoder::plain(format).encode(text).map(|bytes| bytes.to_vec()).ok()
+        };
+        assert_eq!(encode(Format::Hex, "00 fF\n41"), Some(vec![0, 255, 65]));
+        assert_eq!(
+            [encode(Format::Hex, "0"), encode(Format::Hex, "äz"), encode(Format::Json, "{")],
+            [None, None, None]
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! Records as lines of JSON and of CSV. Pure.
+
+use ottla_java::json::Json;
+
+use super::record::{Content, Part, Record};
+use crate::figures::moment;
+use crate::text::visible;
+
+/// First line of a file of [`csv_line`]s.
+pub const CSV_HEAD: &str = "partition,offset,time,key,value,headers\r\n";
+
+/// One line of JSON. Characters that could steer a terminal are escapes.
+///
+/// Bytes are hex, which `key_format` or `value_format` then says; `key_problem` and `value_problem` tell why.
+#[must_use]
+pub fn json_line(record: &Record) -> String {
+    let mut members = vec![
+        ("partition".to_owned(), Json::Integer(record.partition.into())),
+        ("offset".to_owned(), Json::Integer(record.offset)),
+        ("timestamp".to_owned(), Json::Integer(record.timestamp_ms)),
+    ];
+    add_part("key", &record.key, &mut members);
+    add_part("value", &record.value, &mut members);
+    members.push(("headers".to_owned(), headers(record)));
+    let line = format!("{:#}", Json::Object(members));
+    if visible(&line) == line {
+        return line + "\n";
+    }
+    let escaped = line.chars().map(|character| match character.to_string() {
+        text if visible(&text) == text => text,
+        _ => format!("\\u{:04X}", u32::from(character)),
+    });
+    escaped.collect::<String>() + "\n"
+}
+
+/// One record of CSV as in RFC 4180.
+#[must_use]
+pub fn csv_line(record: &Record) -> String {
+    let time = moment(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
+    let [key, value] = [&record.key, &record.value].map(|part| match part.content {
+        Content::Null => String::new(),
+        _ => cell(&part.content.text()),
+    });
+    let headers = cell(&format!("{:#}", headers(record)));
+    format!("{},{},{time},{key},{value},{headers}\r\n", record.partition, record.offset)
+}
+
+fn add_part(name: &str, part: &Part, members: &mut Vec<(String, Json)>) {
+    members.push((name.to_owned(), json(&part.content)));
+    if matches!(part.content, Content::Bytes(_) | Content::Hidden) {
+        members.push((format!("{name}_format"), part.format().into()));
+    }
+    members
+        .extend(part.problem.as_deref().map(|problem| (format!("{name}_problem"), problem.into())));
+}
+
+/// A list, for names may repeat.
+fn headers(record: &Record) -> Json {
+    let headers = record.headers.iter();
+    let headers = headers.map(|header| {
+        Json::object([("key", header.name.as_str().into()), ("value", json(&header.value))])
+    });
+    Json::Array(headers.collect())
+}
+
+fn json(content: &Content) -> Json {
+    match content {
+        Content::Null => Json::Null,
+        Content::Json(json) => json.clone(),
+        other => Json::String(other.text().into_owned()),
+    }
+}
+
+/// A text in quotes. One that a spreadsheet would run as a formula gets an apostrophe.
+fn cell(text: &str) -> String {
+    let is_formula =
+        text.starts_with(['=', '+', '-', '@', '\t', '\r']) && text.parse::<f64>().is_err();
+    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_of_json_are_exact_and_cannot_steer_a_terminal() {
+        let line = json_line(&Record::sample("\u{1b}\u{9b}é", br#"{"id": 88213441870912315}"#));
+        let expected = r#"{"partition":2,"offset":7,"timestamp":1500,"key":"\u001B\u009Bé","value":{"id":88213441870912315},"headers":[{"key":"source","value":"web"}]}"#;
+        assert_eq!(line.trim_end(), expected);
+        assert!(
+            json_line(&Record::sample("", &[255])).contains(r#""value":"ff","value_format":"hex""#)
+        );
+    }
+
+    #[test]
+    fn cells_are_quoted_and_no_formulas() {
+        let line = csv_line(&Record::sample("-1", b"=A1,\"b\""));
+        assert!(
+            line.starts_with(r#"2,7,1970-01-01T00:00:01.500Z,"-1","'=A1,""b""","[{"#),
+            "{line}"
+        );
+    }
+}

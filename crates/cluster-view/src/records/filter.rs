@@ -1,0 +1,243 @@
+//! Filters: words that a record has somewhere, or a condition. Pure.
+//!
+//! Text that looks like a condition is one, so that its mistakes are told. In double quotes it is words.
+
+use super::condition::Condition;
+use super::path::{self, Path};
+use super::record::{Content, Record};
+use crate::figures::{count, counted};
+
+/// Length of the longest filter.
+const BYTES_MAX: usize = 4000;
+/// Signs of which comparisons are made.
+const SIGNS: [char; 4] = ['=', '<', '>', '!'];
+
+/// A test of records. The default lets all pass.
+#[derive(Default)]
+pub struct Filter {
+    /// In lower case.
+    words: Vec<String>,
+    condition: Option<Condition>,
+}
+
+impl Filter {
+    /// Reads words or a condition. `now_ms` is the present time for SQL's functions.
+    ///
+    /// # Errors
+    /// The text looks like a condition, and has a mistake.
+    pub fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
+        if text.len() > BYTES_MAX {
+            return Err(format!("the filter is longer than {} bytes", count(BYTES_MAX)));
+        }
+        let text = text.trim();
+        if !is_condition(text) {
+            return Ok(Self { words: words(text), condition: None });
+        }
+        let behind_where = path::word(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
+        let condition = Condition::parse(behind_where.map_or(text, |(_, rest)| rest), now_ms);
+        let condition =
+            condition.map_err(|reason| format!("the condition is not understood: {reason}"))?;
+        Ok(Self { words: Vec::new(), condition: Some(condition) })
+    }
+
+    /// True if all records pass.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.words.is_empty() && self.condition.is_none()
+    }
+
+    pub(super) fn matches(&mut self, record: &Record) -> bool {
+        match &mut self.condition {
+            Some(condition) => condition.holds(record),
+            None if self.words.is_empty() => true,
+            None => {
+                let text = searched_text(record);
+                self.words.iter().all(|word| text.contains(word))
+            }
+        }
+    }
+
+    /// Sentences on parts of the condition that could not hold for the records so far, of which there were `tested`.
+    pub(super) fn doubts(&self, tested: u64) -> Vec<String> {
+        let Some(condition) = self.condition.as_ref().filter(|_| tested > 0) else {
+            return Vec::new();
+        };
+        let missing = condition
+            .missing()
+            .map(|path| format!("{path} is in none of {}.", counted(tested, "record")));
+        let problem =
+            condition.problem().map(|problem| format!("A part of the condition fails: {problem}"));
+        missing.chain(problem).collect()
+    }
+}
+
+fn is_condition(text: &str) -> bool {
+    // Pieces of JSON and of markup are searched for as they are.
+    if text.starts_with(['"', '{', '[', '<']) {
+        return false;
+    }
+    let mut starts = text.match_indices([' ', '(']).map(|(at, _)| &text[at + 1..]).chain([text]);
+    starts.any(|rest| begins_with_test_of_path(rest) || begins_with_comparison(rest))
+}
+
+/// True for `value.paid`, `key like …` and `offset>…`, but not for `value of …`.
+fn begins_with_test_of_path(text: &str) -> bool {
+    let Some(path) = Path::at_start(text) else { return false };
+    let rest = text[path.text.len()..].trim_start();
+    let is_keyword =
+        |word: &str| ["like", "in", "is", "not", "between"].contains(&word.to_lowercase().as_str());
+    path.has_steps()
+        || rest.starts_with(SIGNS)
+        || path::word(rest).is_some_and(|(word, _)| is_keyword(word))
+}
+
+/// True for `> 200`, `total>200` and `country='AT'`, but not for `user=bob`.
+fn begins_with_comparison(text: &str) -> bool {
+    let rest = text.trim_start_matches(|sign: char| sign.is_alphanumeric() || "_.".contains(sign));
+    let behind = rest.trim_start_matches(SIGNS);
+    let is_order = match &rest[..rest.len() - behind.len()] {
+        "=" | "==" | "!=" | "<>" => false,
+        "<" | "<=" | ">" | ">=" => true,
+        _ => return false,
+    };
+    behind.starts_with([' ', '\''])
+        || is_order && behind.starts_with(|sign: char| sign.is_ascii_digit())
+}
+
+/// Splits at blanks, except for those between double quotes.
+fn words(text: &str) -> Vec<String> {
+    let (mut words, mut rest) = (Vec::new(), text);
+    while !rest.is_empty() {
+        let phrase = rest.strip_prefix('"').and_then(|inner| inner.split_once('"'));
+        let phrase =
+            phrase.filter(|(_, behind)| behind.chars().next().is_none_or(char::is_whitespace));
+        let (word, behind) =
+            phrase.or_else(|| rest.split_once(char::is_whitespace)).unwrap_or((rest, ""));
+        words.push(word.to_lowercase());
+        rest = behind.trim_start();
+    }
+    words
+}
+
+/// Key, value and headers in lower case. Bytes are there as hex and as text.
+fn searched_text(record: &Record) -> String {
+    let mut text = String::new();
+    let headers = record.headers.iter().map(|header| (Some(&header.name), &header.value));
+    for (name, content) in
+        [(None, &record.key.content), (None, &record.value.content)].into_iter().chain(headers)
+    {
+        text.extend(name.iter().flat_map(|name| [name.as_str(), "="]));
+        text.extend([&*content.text(), "\n"]);
+        if let Content::Bytes(bytes) = content {
+            text.extend([&*String::from_utf8_lossy(bytes), "\n"]);
+        }
+    }
+    text.to_lowercase()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ORDER: &str = r#"{"order": 88213441870912315, "Total": 230.10, "country": "AT", "paid": true, "zip": 1010,
+        "note": "Ring twice, user=bob <b>1</b>", "end": {"first-name": "Zoë"}, "gift": null,
+        "tags": ["a", "b"], "items": [{"price": 2}, {"price": 3.5}]}"#;
+
+    fn run(text: &str) -> Result<(bool, String), String> {
+        let mut filter = Filter::parse(text, 2000)?;
+        let matches = filter.matches(&Record::sample("42", ORDER.as_bytes()));
+        Ok((matches, filter.doubts(1).join(" ")))
+    }
+
+    #[test]
+    fn words_are_all_found_in_key_value_or_headers() {
+        for words in [
+            "",
+            "ring 42 WEB",
+            "\"ring twice\" zoë",
+            r#""country":"AT""#,
+            "user=bob",
+            "<b>1</b>",
+            "source=web",
+        ] {
+            assert_eq!(run(words), Ok((true, String::new())), "{words}");
+        }
+        for words in ["ring thrice", "\"twice ring\"", "value of order", "\"value.total > 200\""] {
+            assert_eq!(run(words), Ok((false, String::new())), "{words}");
+        }
+    }
+
+    #[test]
+    fn conditions_hold_for_fields_of_any_case_and_depth() {
+        for condition in [
+            "value.total > 200 and value.country = 'AT'",
+            "WHERE VALUE.TOTAL=230.1",
+            "value.order = 88213441870912315 and value.order <> 88213441870912316",
+            "value.end.`first-name` = 'Zoë' and value->end['first-name'] like 'Z%'",
+            "value.items[2].price * 2 = 7 and array_contains(value.tags, 'b') and array_length(value.items) = 2",
+            "value.paid and value.gift is null and not value.gift > 1",
+            "value.gift like 'a%' or value.gift + 1 > 2 or value.country in ('AT', 'value.x')",
+            "key = '42' and key > 41 and value.zip = '1010'",
+            "headers.source = 'web' and headers['SOURCE'] = 'web' and value like '%twice%'",
+            "partition = 2 and offset between 7 and 8",
+            "timestamp = 1500 and timestamp < '1970-01-02' and timestamp < unix_timestamp()",
+            "lcase(value.country) = 'at'",
+        ] {
+            assert_eq!(run(condition), Ok((true, String::new())), "{condition}");
+            let opposite = format!("not ({})", condition.trim_start_matches("WHERE"));
+            assert_eq!(run(&opposite), Ok((false, String::new())), "{opposite}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_told_and_never_taken_as_words() {
+        for (condition, expected) in [
+            ("value.total >", "ends too early"),
+            ("value.total > 1 value.paid", "near 'value.paid'"),
+            ("value.total == 1", "near '='"),
+            ("value.country = 'AT", "has no end"),
+            ("value.country = \"AT\"", "single quotes"),
+            ("total > 200", "total is unknown"),
+            ("valeu.total>200", "valeu.total is unknown"),
+            ("value.gift = null", "IS NULL"),
+            ("value.paid limit 1", "behind WHERE"),
+            ("value.paid; select * from a where b", "semicolon"),
+            ("lpad(key, 2000000000, 'a') = 'a'", "no function LPAD"),
+            ("cast(key as decimal(2000, 1999)) > 1", "precision"),
+        ] {
+            let told = run(condition);
+            assert!(
+                told.as_ref().is_err_and(|reason| reason.contains(expected)),
+                "{condition}: {told:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn parts_that_cannot_hold_are_named() {
+        for (condition, expected) in [
+            ("value.totl > 200", "value.totl is in none of 1 record"),
+            ("value.country > 200", "Cannot compare"),
+            ("value.country", "neither true nor false"),
+            ("timestamp > 'yesterday'", "yesterday"),
+        ] {
+            let (matches, doubts) = run(condition).expect(condition);
+            assert!(!matches && doubts.contains(expected), "{condition}: {doubts}");
+        }
+    }
+
+    #[test]
+    fn conditions_that_would_exhaust_stack_or_memory_are_refused() {
+        let nested = |open: &str, close: &str, depth| {
+            format!("partition = {}2{}", open.repeat(depth), close.repeat(depth))
+        };
+        assert_eq!(run(&nested("abs(", ")", 64)), Ok((true, String::new())));
+        for (condition, expected) in [
+            (nested("(", ")", 1900), "brackets"),
+            (nested("case when ", "", 300), "brackets"),
+            (format!("concat(key{}) = 'a'", ",value".repeat(600)), "more than 64 fields"),
+        ] {
+            assert!(run(&condition).is_err_and(|reason| reason.contains(expected)), "{condition}");
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Checks a value against a JSON Schema. Pure.
+//!
+//! Types, members, items, bounds, lists of values and combinations are checked. Patterns and formats of texts,
+//! conditions and dependencies are not.
+
+use ottla_registry::schema::json_schema::{
+    ArrayRules, Criterion, JsonSchema, Kind, NodeId, ObjectRules, Rest,
+};
+use serde_json::{Map, Value};
+
+/// Schemas inside each other, and checks of one value: schemas may refer to themselves.
+const DEPTH_MAX: usize = 100;
+const CHECKS_MAX: usize = 1_000_000;
+
+/// Names the first place at which a value breaks a rule.
+pub(super) fn check(schema: &JsonSchema, value: &Value) -> Result<(), String> {
+    Checker { schema, depth: 0, checks: 0 }.check(schema.root(), value, "")
+}
+
+struct Checker<'s> {
+    schema: &'s JsonSchema,
+    depth: usize,
+    checks: usize,
+}
+
+impl Checker<'_> {
+    fn check(&mut self, id: NodeId, value: &Value, place: &str) -> Result<(), String> {
+        self.checks += 1;
+        if self.depth == DEPTH_MAX || self.checks > CHECKS_MAX {
+            return Err("it is too deep or too large to check".to_owned());
+        }
+        self.depth += 1;
+        let fits = self.fits(id, value, place);
+        self.depth -= 1;
+        let place = if place.is_empty() { "/" } else { place };
+        if fits? { Ok(()) } else { Err(format!("{place}: {value} is not allowed")) }
+    }
+
+    /// An error comes from a member or an item.
+    fn fits(&mut self, id: NodeId, value: &Value, place: &str) -> Result<bool, String> {
+        let schema = self.schema;
+        Ok(match (&schema.node(id).1.kind, value) {
+            (Kind::Empty | Kind::Reference(_) | Kind::Conditional(_), _)
+            | (Kind::Null, Value::Null)
+            | (Kind::Boolean, Value::Bool(_)) => true,
+            (Kind::Text(rules), Value::String(text)) => {
+                is_within(text.chars().count() as f64, rules.min_length, rules.max_length)
+            }
+            (Kind::Number(rules), Value::Number(number)) => number.as_f64().is_some_and(|number| {
+                (!rules.integer || number.fract() == 0.0)
+                    && is_within(number, rules.minimum, rules.maximum)
+                    && rules.exclusive_minimum.is_none_or(|bound| number > bound)
+                    && rules.exclusive_maximum.is_none_or(|bound| number < bound)
+            }),
+            (Kind::Object(rules), Value::Object(members)) => self.object(rules, members, place)?,
+            (Kind::Array(rules), Value::Array(items)) => self.array(rules, items, place)?,
+            (Kind::Enum(values), _) => values.contains(value),
+            (Kind::Not(other), _) => self.check(*other, value, place).is_err(),
+            (Kind::Combined(Criterion::All, parts), _) => {
+                parts.iter().try_for_each(|part| self.check(*part, value, place)).map(|()| true)?
+            }
+            (Kind::Combined(_, parts), _) => {
+                parts.iter().any(|part| self.check(*part, value, place).is_ok())
+            }
+            _ => false,
+        })
+    }
+
+    fn object(
+        &mut self,
+        rules: &ObjectRules,
+        members: &Map<String, Value>,
+        place: &str,
+    ) -> Result<bool, String> {
+        if let Some(name) = rules.required.iter().find(|name| !members.contains_key(*name)) {
+            return Err(format!("{place}/{name} is missing"));
+        }
+        for (name, value) in members {
+            let mut patterns = rules.pattern_properties.iter();
+            let by_pattern = patterns.find(|(pattern, _)| pattern.is_match(name).unwrap_or(false));
+            let own = rules.properties.get(name).or(by_pattern.map(|(_, id)| id));
+            self.item(
+                own.map_or(rules.additional, |id| Rest::Schema(*id)),
+                value,
+                &format!("{place}/{name}"),
+            )?;
+        }
+        Ok(is_within(members.len() as f64, rules.min_properties, rules.max_properties))
+    }
+
+    fn array(&mut self, rules: &ArrayRules, items: &[Value], place: &str) -> Result<bool, String> {
+        for (index, value) in items.iter().enumerate() {
+            let own = rules.first.get(index).copied().or(rules.all);
+            self.item(own.map_or(rules.rest, Rest::Schema), value, &format!("{place}/{index}"))?;
+        }
+        Ok(is_within(items.len() as f64, rules.min_items, rules.max_items))
+    }
+
+    fn item(&mut self, rule: Rest, value: &Value, place: &str) -> Result<(), String> {
+        match rule {
+            Rest::Allowed => Ok(()),
+            Rest::Denied => Err(format!("it has no {place}")),
+            Rest::Schema(id) => self.check(id, value, place),
+        }
+    }
+}
+
+fn is_within(number: f64, least: Option<f64>, most: Option<f64>) -> bool {
+    least.is_none_or(|least| number >= least) && most.is_none_or(|most| number <= most)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_first_broken_rule_is_named() {
+        let schema = json!({"type": "object", "required": ["id"], "additionalProperties": false, "properties": {
+            "id": {"type": "integer", "minimum": 1},
+            "tags": {"type": "array", "items": {"type": ["string", "null"]}}}});
+        let schema = JsonSchema::parse(&schema.to_string(), &[]).expect("a schema");
+        let told = |value: Value| check(&schema, &value).err().unwrap_or_default();
+        assert_eq!(told(json!({"id": 1, "tags": ["a", null]})), "");
+        assert_eq!(told(json!({})), "/id is missing");
+        assert_eq!(told(json!({"id": 0})), "/id: 0 is not allowed");
+        assert_eq!(told(json!({"id": 1, "tags": [2]})), "/tags/0: 2 is not allowed");
+        assert_eq!(told(json!({"id": 1, "other": 2})), "it has no /other");
+    }
+}

@@ -1,0 +1,212 @@
+//! One partition of a search: its offsets that are left, and a bounded buffer of their records. Pure.
+//!
+//! Brokers read forward only. So a search from the newest reads windows of offsets, each before the last one. A window
+//! grows while it fits the buffer, which also takes it over the gaps of compaction and of transactions.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use bytes::Bytes;
+use ottla_client::{ConsumerRecord, RecordHeader};
+
+/// Offsets in the first window.
+const FIRST_WINDOW: i64 = 128;
+
+/// A partition that is being searched.
+pub(super) struct Lane {
+    is_backward: bool,
+    /// Offsets that are neither in the buffer nor taken.
+    unread: Range<i64>,
+    /// Offsets that are being read. The buffer is not in order until they are.
+    window: Option<Range<i64>>,
+    window_length: i64,
+    /// Records by offset.
+    buffer: VecDeque<ConsumerRecord>,
+    bytes: usize,
+    /// Bound of `bytes`, which one record alone may pass.
+    bytes_max: usize,
+}
+
+impl Lane {
+    pub(super) fn new(unread: Range<i64>, is_backward: bool, bytes_max: usize) -> Self {
+        let buffer = VecDeque::new();
+        Self {
+            is_backward,
+            unread,
+            window: None,
+            window_length: FIRST_WINDOW,
+            buffer,
+            bytes: 0,
+            bytes_max,
+        }
+    }
+
+    /// Begins the next window if the buffer is empty, and returns the offset from which to read.
+    pub(super) fn open_window(&mut self) -> Option<i64> {
+        if self.window.is_some() || !self.buffer.is_empty() || self.unread.is_empty() {
+            return None;
+        }
+        let Range { start, end } = self.unread;
+        let start = if self.is_backward {
+            start.max(end.saturating_sub(self.window_length))
+        } else {
+            start
+        };
+        self.window = Some(start..end);
+        self.window_length = self.window_length.saturating_mul(4);
+        Some(start)
+    }
+
+    /// Takes a record that was read. Of a window that does not fit, the part stays that is needed first.
+    pub(super) fn add(&mut self, record: ConsumerRecord) {
+        let Some(window) = self.window.as_mut().filter(|window| window.contains(&record.offset))
+        else {
+            return;
+        };
+        // After a truncation the consumer may go back.
+        if self.buffer.back().is_some_and(|last| last.offset >= record.offset) {
+            return;
+        }
+        if !self.is_backward && self.bytes >= self.bytes_max {
+            window.end = record.offset;
+            return;
+        }
+        self.bytes += size(&record);
+        self.buffer.push_back(detached(record));
+        while self.is_backward && self.bytes > self.bytes_max && self.buffer.len() > 1 {
+            let dropped = self.buffer.pop_front().expect("there are two");
+            self.bytes -= size(&dropped);
+            window.start = dropped.offset + 1;
+            self.window_length = window.end - window.start;
+        }
+    }
+
+    /// Ends the window if all before this offset was read. Returns true if it did.
+    pub(super) fn reach(&mut self, offset: i64) -> bool {
+        // Going forward, the records at hand need not wait for more.
+        let is_enough =
+            !self.is_backward && self.bytes >= self.bytes_max / 2 && !self.buffer.is_empty();
+        let Some(window) = self.window.take_if(|window| offset >= window.end || is_enough) else {
+            return false;
+        };
+        match self.is_backward {
+            true => self.unread.end = window.start,
+            false => self.unread.start = window.end.min(offset),
+        }
+        true
+    }
+
+    /// Timestamp of the next record; `None` while it has to be read, and at the end.
+    pub(super) fn next_timestamp(&self) -> Option<i64> {
+        self.next().map(|record| record.timestamp)
+    }
+
+    pub(super) fn take(&mut self) -> Option<ConsumerRecord> {
+        self.next()?;
+        let record =
+            if self.is_backward { self.buffer.pop_back() } else { self.buffer.pop_front() }?;
+        self.bytes -= size(&record);
+        Some(record)
+    }
+
+    /// Offsets that were not taken yet.
+    pub(super) fn left(&self) -> Range<i64> {
+        match self.next() {
+            Some(next) if self.is_backward => self.unread.start..next.offset + 1,
+            Some(next) => next.offset..self.unread.end,
+            None => self.unread.clone(),
+        }
+    }
+
+    /// The offset at which a later search goes on.
+    pub(super) fn cursor(&self) -> i64 {
+        if self.is_backward { self.left().end } else { self.left().start }
+    }
+
+    fn next(&self) -> Option<&ConsumerRecord> {
+        let next = if self.is_backward { self.buffer.back() } else { self.buffer.front() };
+        next.filter(|_| self.window.is_none())
+    }
+}
+
+fn size(record: &ConsumerRecord) -> usize {
+    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers = record
+        .headers
+        .iter()
+        .map(|header| size_of::<RecordHeader>() + header.key.len() + length(&header.value));
+    size_of::<ConsumerRecord>()
+        + length(&record.key)
+        + length(&record.value)
+        + headers.sum::<usize>()
+}
+
+/// A record with bytes of its own. As it was read, it keeps the whole response in memory.
+fn detached(mut record: ConsumerRecord) -> ConsumerRecord {
+    let headers =
+        record.headers.iter_mut().flat_map(|header| [Some(&mut header.key), header.value.as_mut()]);
+    for bytes in headers.chain([record.key.as_mut(), record.value.as_mut()]).flatten() {
+        *bytes = Bytes::copy_from_slice(bytes);
+    }
+    record
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::TimestampType;
+
+    use super::*;
+
+    fn record(offset: i64) -> ConsumerRecord {
+        ConsumerRecord {
+            topic: "t".into(),
+            partition: 0,
+            offset,
+            timestamp: offset,
+            timestamp_type: TimestampType::CreateTime,
+            leader_epoch: None,
+            key: None,
+            value: Some(vec![0; if offset % 97 == 0 { 9000 } else { 10 }].into()),
+            headers: Vec::new(),
+        }
+    }
+
+    /// Reads a log in polls of seven records, with a new lane from the cursor after every `page` records.
+    fn read(log: &[i64], all: Range<i64>, is_backward: bool, page: usize) -> (Vec<i64>, usize) {
+        let (mut lane, mut taken, mut windows) =
+            (Lane::new(all.clone(), is_backward, 4000), Vec::new(), 0);
+        while !lane.left().is_empty() {
+            if let Some(start) = lane.open_window() {
+                windows += 1;
+                let mut polls = log[log.partition_point(|offset| *offset < start)..].chunks(7);
+                let is_closed = polls.any(|poll| {
+                    poll.iter().for_each(|offset| lane.add(record(*offset)));
+                    assert!(lane.bytes < 4000 + 10_000);
+                    lane.reach(poll[poll.len() - 1] + 1)
+                });
+                assert!(is_closed || lane.reach(all.end));
+            }
+            let Some(next) = lane.take() else { continue };
+            taken.push(next.offset);
+            if taken.len().is_multiple_of(page) {
+                let left =
+                    if is_backward { all.start..lane.cursor() } else { lane.cursor()..all.end };
+                lane = Lane::new(left, is_backward, 4000);
+            }
+        }
+        (taken, windows)
+    }
+
+    #[test]
+    fn each_record_comes_once_over_gaps_and_pages() {
+        let log: Vec<i64> = (5..400).chain((1_000_000_000..1_000_000_900).step_by(3)).collect();
+        for (is_backward, page) in [(false, 1000), (true, 1000), (false, 13), (true, 13)] {
+            let (mut taken, windows) = read(&log, 0..2_000_000_000, is_backward, page);
+            if is_backward {
+                taken.reverse();
+            }
+            assert_eq!(taken, log, "{is_backward} {page}");
+            assert!(windows < 200, "{windows} windows");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Records as they come.
+
+use std::time::Duration;
+
+use ottla_client::cluster::Topics;
+use ottla_client::{ConsumerRecord, Error, ErrorCode};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::place::Cursor;
+use super::reader::{Reader, Source};
+
+/// Bytes of one partition in a fetch, and the time for which a broker waits for some.
+const PARTITION_BYTES_MAX: usize = 1 << 20;
+const FETCH_WAIT: Duration = Duration::from_millis(500);
+/// Time between two looks for new partitions and leaders, and the limit of one.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const LOOK_PATIENCE: Duration = Duration::from_secs(1);
+
+/// A reader that follows the ends of a topic's partitions, also through outages.
+pub struct Live {
+    source: Source,
+    reader: Reader,
+    cursor: Cursor,
+    /// Number of partitions at the beginning. Later ones are read from their first record.
+    first_partitions: usize,
+    looked_at: Instant,
+    is_cut_off: bool,
+}
+
+impl Live {
+    /// Begins at a cursor; partitions that it does not name begin at their end.
+    ///
+    /// # Errors
+    /// The settings of the client cannot be used.
+    pub async fn open(source: &Source, cursor: Cursor) -> Result<Self, Error> {
+        let mut live = Self {
+            source: source.clone(),
+            reader: Reader::new(source, PARTITION_BYTES_MAX, FETCH_WAIT)?,
+            cursor,
+            first_partitions: source.topic.partitions.len(),
+            looked_at: Instant::now(),
+            is_cut_off: false,
+        };
+        live.cursor.0.retain(|partition, _| source.partitions().any(|known| known == *partition));
+        live.assign().await?;
+        Ok(live)
+    }
+
+    /// The next records; none if `patience` has passed.
+    ///
+    /// # Errors
+    /// A broker refuses, or the topic was deleted.
+    pub async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        if self.looked_at.elapsed() > LOOK_INTERVAL {
+            self.look().await?;
+        }
+        if self.cursor.0.is_empty() {
+            sleep(patience).await;
+            return Ok(Vec::new());
+        }
+        let records = self.reader.poll(patience).await?;
+        self.cursor.0.extend(records.iter().map(|record| (record.partition, record.offset + 1)));
+        Ok(records)
+    }
+
+    /// The place behind the records that were returned.
+    #[must_use]
+    pub fn cursor(&self) -> &Cursor {
+        &self.cursor
+    }
+
+    /// Number of offsets that are written and not yet returned.
+    pub fn lag(&mut self) -> i64 {
+        let consumer = self.reader.consumer();
+        consumer.assignment().iter().filter_map(|key| consumer.lag(key)).sum()
+    }
+
+    /// Sentences on records that cannot be read.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        let is_read = |partition: &i32| {
+            let known =
+                self.source.topic.partitions.iter().find(|known| known.partition == *partition);
+            self.cursor.0.contains_key(partition)
+                && known.is_some_and(|known| known.leader.is_some())
+        };
+        let unread: Vec<_> = self
+            .source
+            .partitions()
+            .filter(|one| !is_read(one))
+            .map(|one| one.to_string())
+            .collect();
+        let waiting = match self.is_cut_off {
+            true => Some("Waiting for a broker that answers.".to_owned()),
+            false => (!unread.is_empty())
+                .then(|| format!("Waiting for the leaders of partitions: {}.", unread.join(", "))),
+        };
+        waiting.into_iter().chain(self.reader.unreadable.clone()).collect()
+    }
+
+    async fn look(&mut self) -> Result<(), Error> {
+        let (cluster, name) = (self.source.admin.cluster().clone(), self.source.topic.name.clone());
+        let image = timeout(
+            LOOK_PATIENCE,
+            cluster.refresh_once(Topics::Named { names: &[&*name], create: false }),
+        )
+        .await;
+        let image = image.ok().and_then(Result::ok);
+        (self.is_cut_off, self.looked_at) = (image.is_none(), Instant::now());
+        let Some(image) = image else { return Ok(()) };
+        match image.topic(&name) {
+            Some(topic) if topic.topic_id == self.source.topic.topic_id => {
+                self.source.topic = topic.clone()
+            }
+            None if image.refused.get(&name) != Some(&ErrorCode::UnknownTopicOrPartition) => {
+                return Ok(());
+            }
+            _ => return Err(ErrorCode::UnknownTopicOrPartition.into()),
+        }
+        self.assign().await
+    }
+
+    /// Has the consumer read each partition whose place is known, or can be learnt now.
+    async fn assign(&mut self) -> Result<(), Error> {
+        if self.source.partitions().any(|partition| !self.cursor.0.contains_key(&partition)) {
+            // The next look asks again for those whose leader is silent.
+            for (partition, range) in self.source.ranges().await {
+                let is_new =
+                    usize::try_from(partition).is_ok_and(|index| index >= self.first_partitions);
+                self.cursor.0.entry(partition).or_insert(if is_new {
+                    range.start
+                } else {
+                    range.end
+                });
+            }
+        }
+        let consumer = self.reader.consumer();
+        let before = consumer.assignment();
+        if before.len() < self.cursor.0.len() {
+            let keys: Vec<_> =
+                self.cursor.0.keys().map(|partition| self.source.key(*partition)).collect();
+            consumer.assign(&keys).await?;
+            for key in keys.iter().filter(|key| !before.contains(key)) {
+                consumer.seek(key, self.cursor.0[&key.partition])?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Every item of few, or every second, fourth … of many. Pure.
+pub struct Sample<T> {
+    /// Items in the order in which they came.
+    pub kept: Vec<T>,
+    /// Number of items that came.
+    pub offered: u64,
+    /// One of so many items is kept.
+    pub stride: u64,
+    count_max: usize,
+}
+
+impl<T> Sample<T> {
+    /// A sample of at most `count_max` items.
+    #[must_use]
+    pub fn new(count_max: usize) -> Self {
+        Self { kept: Vec::new(), offered: 0, stride: 1, count_max }
+    }
+
+    /// Counts an item, and makes it if it is kept.
+    pub fn offer(&mut self, item: impl FnOnce() -> T) {
+        if self.offered.is_multiple_of(self.stride) {
+            self.kept.push(item());
+        }
+        self.offered += 1;
+        if self.kept.len() > self.count_max {
+            self.kept = self.kept.drain(..).step_by(2).collect();
+            self.stride *= 2;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_are_whole_or_evenly_spread() {
+        let sample = |count| {
+            let mut sample = Sample::new(4);
+            (0..count).for_each(|item| sample.offer(|| item));
+            (sample.kept, sample.stride)
+        };
+        assert_eq!(sample(4), (vec![0, 1, 2, 3], 1));
+        assert_eq!(sample(30), (vec![0, 8, 16, 24], 8));
+    }
+}

@@ -1,0 +1,194 @@
+//! Parts of a record that a condition names, and their values as SQL has them. Pure.
+
+use ottla_java::decimal::Decimal;
+use ottla_java::json::Json;
+use ottla_sql::datum::Datum;
+use ottla_sql::types::SqlType;
+
+use super::record::{Content, Record};
+
+/// Type of all numbers with a point, so that few records differ in their types.
+const DECIMAL: SqlType = SqlType::Decimal(60, 20);
+/// Length of the longest number that is compared exactly.
+const DIGITS_MAX: usize = 40;
+
+/// A part of every record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Root {
+    Value,
+    Key,
+    Headers,
+    Partition,
+    Offset,
+    Timestamp,
+}
+
+/// A part of a record, or a field inside it: `value.items[1].price`.
+#[derive(Clone, Debug)]
+pub(super) struct Path {
+    /// As it was written.
+    pub(super) text: String,
+    root: Root,
+    /// Names of members, and numbers of items from 1 on.
+    steps: Vec<String>,
+}
+
+impl Root {
+    fn named(name: &str) -> Option<Self> {
+        Some(match name.to_ascii_lowercase().as_str() {
+            "value" => Self::Value,
+            "key" => Self::Key,
+            "headers" => Self::Headers,
+            "partition" => Self::Partition,
+            "offset" => Self::Offset,
+            "timestamp" => Self::Timestamp,
+            _ => return None,
+        })
+    }
+}
+
+impl Path {
+    /// The path with which a text begins.
+    pub(super) fn at_start(text: &str) -> Option<Self> {
+        let (name, mut rest) = word(text)?;
+        let (root, mut steps) = (Root::named(name)?, Vec::new());
+        while let Some((name, behind)) = step(rest) {
+            steps.push(name.to_owned());
+            rest = behind;
+        }
+        Some(Self { text: text[..text.len() - rest.len()].to_owned(), root, steps })
+    }
+
+    pub(super) fn has_steps(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    /// Its value in a record; `None` if the record has no such field. An object is its JSON text.
+    pub(super) fn find(&self, record: &Record) -> Option<Datum> {
+        match (self.root, &self.steps[..]) {
+            (Root::Value, steps) => inside(&record.value.content, steps),
+            (Root::Key, steps) => inside(&record.key.content, steps),
+            (Root::Headers, []) => {
+                let headers =
+                    record.headers.iter().map(|header| (&header.name, header.value.text()));
+                let headers = Json::object(headers.map(|(name, text)| (name, Json::from(&*text))));
+                Some(if record.headers.is_empty() { Datum::Null } else { datum(&headers) })
+            }
+            (Root::Headers, steps) => {
+                let headers =
+                    record.headers.iter().rev().map(|header| (header.name.as_str(), &header.value));
+                inside(named(headers, &steps.join("."))?, &[])
+            }
+            (Root::Partition, []) => Some(Datum::Integer(record.partition)),
+            (Root::Offset, []) => Some(Datum::Bigint(record.offset)),
+            (Root::Timestamp, []) => Some(Datum::Timestamp(record.timestamp_ms)),
+            _ => None,
+        }
+    }
+}
+
+/// The type of a value that [`Path::find`] or [`converted`] has made; `None` for null.
+pub(super) fn type_of(value: &Datum) -> Option<SqlType> {
+    Some(match value {
+        Datum::Null => return None,
+        Datum::Boolean(_) => SqlType::Boolean,
+        Datum::Integer(_) => SqlType::Integer,
+        Datum::Bigint(_) => SqlType::Bigint,
+        Datum::Double(_) => SqlType::Double,
+        Datum::Decimal(_) => DECIMAL,
+        Datum::Timestamp(_) => SqlType::Timestamp,
+        Datum::Array(items) => {
+            SqlType::array(items.iter().find_map(type_of).unwrap_or(SqlType::String))
+        }
+        _ => SqlType::String,
+    })
+}
+
+/// A value in its other reading: keys and headers are texts even if they hold numbers, and JSON has ids as either.
+pub(super) fn converted(value: &Datum) -> Datum {
+    match value {
+        Datum::String(text) => match &**text {
+            "true" | "false" => Datum::Boolean(&**text == "true"),
+            text => number(text.trim()).unwrap_or_else(|| value.clone()),
+        },
+        Datum::Timestamp(epoch_ms) => Datum::Bigint(*epoch_ms),
+        Datum::Bigint(_) | Datum::Decimal(_) | Datum::Boolean(_) => Datum::text(value.to_string()),
+        _ => value.clone(),
+    }
+}
+
+/// Splits a name off a text.
+pub(super) fn word(text: &str) -> Option<(&str, &str)> {
+    let length = text
+        .find(|sign: char| !sign.is_alphanumeric() && !"_@".contains(sign))
+        .unwrap_or(text.len());
+    (length > 0).then(|| text.split_at(length))
+}
+
+/// Splits a text in quotes of any kind off a text.
+pub(super) fn quoted(text: &str) -> Option<(&str, &str)> {
+    let quote = text.chars().next().filter(|sign| "'\"`".contains(*sign))?;
+    text[1..].split_once(quote)
+}
+
+/// Splits `.name`, `->name`, `['name']` or `[1]` off a text.
+fn step(text: &str) -> Option<(&str, &str)> {
+    if let Some(inner) = text.strip_prefix('[') {
+        let (name, rest) = quoted(inner).or_else(|| word(inner))?;
+        return Some((name, rest.strip_prefix(']')?));
+    }
+    let name = text.strip_prefix('.').or_else(|| text.strip_prefix("->"))?;
+    quoted(name).or_else(|| word(name))
+}
+
+fn inside(content: &Content, steps: &[String]) -> Option<Datum> {
+    match content {
+        Content::Json(json) => {
+            steps.iter().try_fold(json, |json, step| member(json, step)).map(datum)
+        }
+        _ if !steps.is_empty() => None,
+        Content::Null => Some(Datum::Null),
+        other => Some(Datum::text(other.text())),
+    }
+}
+
+fn member<'j>(json: &'j Json, step: &str) -> Option<&'j Json> {
+    match json {
+        Json::Array(items) => items.get(step.parse::<usize>().ok()?.checked_sub(1)?),
+        _ => named(json.members().iter().map(|(name, value)| (name.as_str(), value)), step),
+    }
+}
+
+/// The item of exactly this name, or else of this name in another case.
+fn named<'n, T>(items: impl Iterator<Item = (&'n str, T)> + Clone, wanted: &str) -> Option<T> {
+    let is_alike = |name: &str| name.to_lowercase() == wanted.to_lowercase();
+    let exact = items.clone().find(|(name, _)| *name == wanted);
+    exact.or_else(|| items.clone().find(|(name, _)| is_alike(name))).map(|(_, item)| item)
+}
+
+fn datum(json: &Json) -> Datum {
+    match json {
+        Json::Array(items) => Datum::array(items.iter().map(scalar)),
+        other => scalar(other),
+    }
+}
+
+fn scalar(json: &Json) -> Datum {
+    match json {
+        Json::Null => Datum::Null,
+        Json::Boolean(flag) => Datum::Boolean(*flag),
+        Json::String(text) => Datum::text(text),
+        Json::Number(digits) => {
+            number(digits).unwrap_or_else(|| Datum::Double(digits.parse().unwrap_or(f64::NAN)))
+        }
+        other => Datum::text(format!("{other:#}")),
+    }
+}
+
+/// An exact number, if the text is one of a usual length.
+fn number(digits: &str) -> Option<Datum> {
+    if digits.len() > DIGITS_MAX || digits.contains(['e', 'E']) {
+        return None;
+    }
+    digits.parse().map(Datum::Bigint).ok().or_else(|| Decimal::parse(digits).map(Datum::Decimal))
+}

@@ -1,0 +1,120 @@
+//! Places in a topic at which reading begins and goes on. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+
+/// The first record of a search. From the newest it goes back in time, from all others forward.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Start {
+    #[default]
+    Newest,
+    Oldest,
+    /// Milliseconds since 1970.
+    Time(i64),
+    /// The same offset in each partition.
+    Offset(i64),
+}
+
+impl Start {
+    /// Reads `newest` or nothing, `oldest`, an age such as `10m`, a time, or an offset. Times without a zone are UTC.
+    ///
+    /// # Errors
+    /// The text is none of these.
+    pub fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
+        let text = text.trim();
+        let offset =
+            || text.replace(',', "").parse().ok().filter(|offset| *offset >= 0).map(Self::Offset);
+        let time = || age_ms(text).map(|age| now_ms.saturating_sub(age)).or_else(|| epoch_ms(text));
+        match text.to_lowercase().as_str() {
+            "" | "newest" => Ok(Self::Newest),
+            "oldest" => Ok(Self::Oldest),
+            // Brokers take negative times for other questions.
+            _ => offset().or_else(|| time().map(|time| Self::Time(time.max(0)))).ok_or_else(|| {
+                format!("{text} is not newest, oldest, an age (10m), a time (2026-03-01 14:00) or an offset")
+            }),
+        }
+    }
+}
+
+fn age_ms(text: &str) -> Option<i64> {
+    let (number, unit) = text.split_at(text.find(|sign: char| !sign.is_ascii_digit())?);
+    let seconds = match unit.trim() {
+        "s" => 1,
+        "m" | "min" => 60,
+        "h" => 3600,
+        "d" => 86_400,
+        _ => return None,
+    };
+    number.parse::<i64>().ok()?.checked_mul(seconds * 1000)
+}
+
+pub(crate) fn epoch_ms(text: &str) -> Option<i64> {
+    let in_utc = || TimeZone::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
+    text.parse::<Timestamp>().ok().or_else(in_utc).map(Timestamp::as_millisecond)
+}
+
+/// For each partition the offset that divides the records that were read from the others.
+///
+/// Its text has the offsets in the order of the partitions, between dots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cursor(pub BTreeMap<i32, i64>);
+
+impl Cursor {
+    /// Reads its text; `None` if it is not one.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let known = (0..).zip(text.split('.')).filter(|(_, offset)| !offset.is_empty());
+        let offsets = known.map(|(partition, offset)| {
+            Some((partition, offset.parse().ok().filter(|offset| *offset >= 0)?))
+        });
+        offsets.collect::<Option<_>>().map(Self)
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut written = 0;
+        for (partition, offset) in &self.0 {
+            (written..*partition).try_for_each(|_| formatter.write_str("."))?;
+            write!(formatter, "{offset}")?;
+            written = *partition;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn starts_are_words_ages_times_or_offsets() {
+        for (text, expected) in [
+            ("", Start::Newest),
+            ("Oldest", Start::Oldest),
+            ("10m", Start::Time(400_000)),
+            ("9 d", Start::Time(0)),
+            ("18,403,129", Start::Offset(18_403_129)),
+            ("1970-01-02", Start::Time(86_400_000)),
+            ("1970-01-01 00:02", Start::Time(120_000)),
+            ("1970-01-01T01:00:01.5+01:00", Start::Time(1500)),
+        ] {
+            assert_eq!(Start::parse(text, 1_000_000), Ok(expected), "{text}");
+        }
+        for wrong in ["-1", "soon", "99999999999999999d", "14:00"] {
+            assert!(Start::parse(wrong, 0).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn cursors_survive_their_text() {
+        let cursor = Cursor([(1, 5), (2, 0), (4, 77)].into());
+        assert_eq!(cursor.to_string(), ".5.0..77");
+        assert_eq!(Cursor::parse(".5.0..77"), Some(cursor));
+        assert_eq!([Cursor::parse("1.x"), Cursor::parse("-1")], [None, None]);
+    }
+}

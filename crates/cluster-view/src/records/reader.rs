@@ -1,0 +1,128 @@
+//! A consumer without a group, and the partitions that it reads.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join;
+use ottla_client::admin::{IsolationLevel, OffsetSpec, ResolvedOffset};
+use ottla_client::cluster::TopicMetadata;
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{
+    Admin, Cluster, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition,
+};
+use tokio::runtime::Handle;
+
+use crate::patience::list_offsets;
+
+/// Bytes that one broker is asked for at once.
+const FETCH_BYTES_MAX: i32 = 4 << 20;
+/// Time for the last answers and the farewell of a consumer.
+const CLOSING: Duration = Duration::from_secs(1);
+
+/// Partitions of a topic, and the user who reads them.
+#[derive(Clone)]
+pub struct Source {
+    pub admin: Admin,
+    pub topic: TopicMetadata,
+    /// `None` for all of them.
+    pub partition: Option<i32>,
+    pub isolation: IsolationLevel,
+}
+
+impl Source {
+    /// Its partitions, with and without a leader.
+    pub fn partitions(&self) -> impl Iterator<Item = i32> {
+        let all = self.topic.partitions.iter().map(|known| known.partition);
+        all.filter(|partition| self.partition.is_none_or(|wanted| wanted == *partition))
+    }
+
+    /// Log start offset up to the end of the readable records, for each partition whose leader answers.
+    pub async fn ranges(&self) -> BTreeMap<i32, Range<i64>> {
+        let (starts, ends) =
+            join(self.offsets(OffsetSpec::Earliest), self.offsets(OffsetSpec::Latest)).await;
+        let range = |(partition, start): (i32, ResolvedOffset)| {
+            Some((partition, start.offset..ends.get(&partition)?.offset.max(start.offset)))
+        };
+        starts.into_iter().filter_map(range).collect()
+    }
+
+    /// An offset of each partition whose leader answers.
+    pub(super) async fn offsets(&self, spec: OffsetSpec) -> BTreeMap<i32, ResolvedOffset> {
+        let queries = self.partitions().map(|partition| (self.key(partition), spec)).collect();
+        let found = list_offsets(&self.admin, queries, self.isolation).await;
+        found.into_iter().map(|(key, found)| (key.partition, found)).collect()
+    }
+
+    pub(super) fn key(&self, partition: i32) -> TopicPartition {
+        TopicPartition::new(Arc::clone(&self.topic.name), partition)
+    }
+}
+
+/// A consumer with connections of its own: its fetches would hold up the user's other requests.
+pub(crate) struct Reader {
+    /// `None` once it is dropped.
+    consumer: Option<Consumer>,
+    /// Place of the last batch that could not be read, with the reason.
+    pub(super) unreadable: Option<String>,
+}
+
+impl Reader {
+    /// A reader without partitions. Brokers wait up to `fetch_wait_max` for records.
+    pub(super) fn new(
+        source: &Source,
+        partition_bytes_max: usize,
+        fetch_wait_max: Duration,
+    ) -> Result<Self, Error> {
+        let client = source.admin.cluster().config().clone();
+        let config = ConsumerConfig {
+            client: client.clone(),
+            isolation: source.isolation,
+            // Retention may delete records while they are read.
+            offset_reset: OffsetReset::Earliest,
+            create_topics: false,
+            poll_records_max: 2000,
+            fetch_bytes_max: FETCH_BYTES_MAX,
+            partition_bytes_max: partition_bytes_max.try_into().unwrap_or(FETCH_BYTES_MAX),
+            fetch_wait_max,
+            ..ConsumerConfig::new("", None)
+        };
+        Ok(Self::of(Consumer::over(Cluster::new(client)?, config)))
+    }
+
+    pub(crate) fn of(consumer: Consumer) -> Self {
+        Self { consumer: Some(consumer), unreadable: None }
+    }
+
+    pub(crate) fn consumer(&mut self) -> &mut Consumer {
+        self.consumer.as_mut().expect("it is not dropped")
+    }
+
+    /// The next records. A damaged batch is passed over, offset by offset.
+    pub(super) async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        let polled = self.consumer().poll(patience).await;
+        let Err(error @ Error::Unreadable { partition, offset, .. }) = &polled else {
+            return polled;
+        };
+        self.unreadable = Some(format!("Records are left out: {error}."));
+        self.consumer().seek(partition, offset + 1)?;
+        Ok(Vec::new())
+    }
+}
+
+/// Ends the fetch sessions, of which brokers have a limited number for all consumers.
+impl Drop for Reader {
+    fn drop(&mut self) {
+        let (Some(mut consumer), Ok(runtime)) = (self.consumer.take(), Handle::try_current())
+        else {
+            return;
+        };
+        runtime.spawn(async move {
+            // A session with a fetch under way is not closed. Brokers evict those that stay because of a failure here.
+            let _ = consumer.pause(&consumer.assignment());
+            let _ = consumer.poll(CLOSING).await;
+            let _ = consumer.close(CLOSING).await;
+        });
+    }
+}

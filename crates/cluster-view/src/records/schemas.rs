@@ -1,0 +1,137 @@
+//! Schemas of a topic's keys or values, asked for once.
+//!
+//! A registry that is away, and binary data that only looks like ids, must not cost a request for each record.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_registry::schema::ParsedSchema;
+use ottla_serializers::{
+    ClientError, Error, Field, RegistryClient, RegistryClientConfig, SchemaId, load,
+};
+use tokio::time::Instant;
+
+/// Limit of a request to the registry.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// Time for which a failure is remembered.
+const FAILURE_MEMORY: Duration = Duration::from_secs(30);
+/// Ids that are asked for in vain within that time.
+const MISSES_MAX: usize = 100;
+/// Schemas that are kept.
+const SCHEMAS_MAX: usize = 1000;
+
+/// A schema of the registry.
+pub(super) struct Schema {
+    pub(super) id: Option<i32>,
+    pub(super) parsed: ParsedSchema,
+}
+
+/// Schemas by id.
+pub(super) struct Schemas {
+    registry: Result<RegistryClient, String>,
+    field: Field,
+    subject: String,
+    known: HashMap<SchemaId, Arc<Schema>>,
+    missed: HashMap<SchemaId, String>,
+    /// Reason why the registry is not asked at all.
+    outage: Option<String>,
+    failed_at: Instant,
+}
+
+impl Schemas {
+    pub(super) fn new(registry: Option<RegistryClientConfig>, topic: &str, field: Field) -> Self {
+        Self {
+            registry: registry
+                .ok_or_else(|| "no schema registry is known".to_owned())
+                .and_then(client),
+            field,
+            subject: field.subject(topic),
+            known: HashMap::new(),
+            missed: HashMap::new(),
+            outage: None,
+            failed_at: Instant::now(),
+        }
+    }
+
+    pub(super) fn field(&self) -> Field {
+        self.field
+    }
+
+    /// The schema of an id, or the reason why there is none.
+    pub(super) async fn find(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
+        if let Some(schema) = self.known.get(&id) {
+            return Ok(Arc::clone(schema));
+        }
+        self.ask(id).await.map_err(|reason| format!("needs the schema {id}, but {reason}"))
+    }
+
+    async fn ask(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
+        let registry = self.registry.as_ref().map_err(String::clone)?;
+        if self.failed_at.elapsed() > FAILURE_MEMORY {
+            (self.outage, self.failed_at) = (None, Instant::now());
+            self.missed.clear();
+        }
+        if let Some(reason) = self.outage.as_ref().or(self.missed.get(&id)) {
+            return Err(reason.clone());
+        }
+        if self.missed.len() == MISSES_MAX {
+            return Err(format!("the registry was asked for {MISSES_MAX} others in vain"));
+        }
+        match fetch(registry, id, &self.subject).await {
+            Ok(schema) => {
+                if self.known.len() == SCHEMAS_MAX {
+                    self.known.clear();
+                }
+                self.known.insert(id, Arc::clone(&schema));
+                Ok(schema)
+            }
+            Err(error) => Err(match outage(&error) {
+                Some(reason) => {
+                    self.failed_at = Instant::now();
+                    self.outage.insert(reason).clone()
+                }
+                None => self
+                    .missed
+                    .entry(id)
+                    .or_insert(format!("the registry answers: {error}"))
+                    .clone(),
+            }),
+        }
+    }
+}
+
+/// A client for which a person can wait.
+pub(super) fn client(config: RegistryClientConfig) -> Result<RegistryClient, String> {
+    let config = RegistryClientConfig { timeout: PATIENCE, ..config };
+    RegistryClient::new(config).map_err(|error| error.to_string())
+}
+
+/// The status of HTTP with which the registry has refused. Its codes have that, or two digits more.
+pub(super) fn status(error: &Error) -> Option<u32> {
+    let Error::Registry(ClientError::Refused { code, .. }) = error else { return None };
+    Some(if *code < 1000 { *code } else { code / 100 })
+}
+
+/// The reason, if the registry would fail for any other schema as well.
+pub(super) fn outage(error: &Error) -> Option<String> {
+    match status(error) {
+        Some(401) => Some("the schema registry asks for a login".to_owned()),
+        Some(403) => Some("the schema registry refuses this user".to_owned()),
+        _ => error.is_outage().then(|| format!("the schema registry does not answer: {error}")),
+    }
+}
+
+async fn fetch(
+    registry: &RegistryClient,
+    id: SchemaId,
+    subject: &str,
+) -> Result<Arc<Schema>, Error> {
+    let details = registry.details(id, subject).await?;
+    let parsed = load(registry, &details.schema).await?;
+    let id = match id {
+        SchemaId::Id(id) => Some(id),
+        SchemaId::Guid(_) => details.id,
+    };
+    Ok(Arc::new(Schema { id, parsed }))
+}

@@ -1,0 +1,256 @@
+//! The records that a topic has, merged by time over its partitions. Those of one partition keep their order.
+
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::ops::Range;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use ottla_client::admin::OffsetSpec;
+use ottla_client::{ConsumerRecord, Error};
+use tokio::time::Instant;
+
+use super::lane::Lane;
+use super::place::{Cursor, Start};
+use super::reader::{Reader, Source};
+use super::record::Record;
+use super::selector::Selector;
+
+/// Bytes in the buffers of all partitions together, and bounds of each one's share.
+const BUFFER_BYTES_MAX: usize = 16 << 20;
+const LANE_BYTES: Range<usize> = 4 << 10..1 << 20;
+/// Bytes of the records that one step returns, beside its last.
+const STEP_BYTES_MAX: usize = 4 << 20;
+/// Length of a poll. It does not end for markers and aborted records, although they may end a window.
+const POLL: Duration = Duration::from_millis(5);
+/// Time of polling without progress after which the awaited partitions are left out.
+const STALL_MAX: Duration = Duration::from_secs(15);
+
+/// A search up to the ends that the partitions had at its beginning.
+pub struct Search {
+    source: Source,
+    reader: Reader,
+    is_backward: bool,
+    lanes: BTreeMap<i32, Lane>,
+    /// Rank and partition of each lane that has its next record.
+    ready: BinaryHeap<(i64, i32)>,
+    /// Position of each lane whose window is being read. No record is taken meanwhile.
+    awaited: BTreeMap<i32, i64>,
+    stalled_for: Duration,
+    left_out: BTreeSet<i32>,
+    /// Cursor that the search goes on from. It stays as it is for partitions that do not answer.
+    begun_at: Cursor,
+    ends: Cursor,
+    reached_ms: Option<i64>,
+}
+
+impl Search {
+    /// Begins at `start`, or at the `cursor` of an earlier search with that start.
+    ///
+    /// # Errors
+    /// The settings of the client cannot be used.
+    pub async fn open(source: &Source, start: Start, cursor: &Cursor) -> Result<Self, Error> {
+        let mut ranges = source.ranges().await;
+        let times = match start {
+            Start::Time(time) => source.offsets(OffsetSpec::Timestamp(time)).await,
+            _ => BTreeMap::new(),
+        };
+        ranges.retain(|partition, _| {
+            !matches!(start, Start::Time(_)) || times.contains_key(partition)
+        });
+        let is_backward = start == Start::Newest;
+        let bytes_max =
+            (BUFFER_BYTES_MAX / ranges.len().max(1)).clamp(LANE_BYTES.start, LANE_BYTES.end);
+        let mut search = Self {
+            source: source.clone(),
+            reader: Reader::new(source, bytes_max, POLL)?,
+            is_backward,
+            lanes: BTreeMap::new(),
+            ready: BinaryHeap::new(),
+            awaited: BTreeMap::new(),
+            stalled_for: Duration::ZERO,
+            left_out: source
+                .partitions()
+                .filter(|partition| !ranges.contains_key(partition))
+                .collect(),
+            begun_at: cursor.clone(),
+            ends: Cursor(ranges.iter().map(|(partition, range)| (*partition, range.end)).collect()),
+            reached_ms: None,
+        };
+        let keys: Vec<_> = ranges.keys().map(|partition| source.key(*partition)).collect();
+        search.reader.consumer().assign(&keys).await?;
+        for (partition, all) in ranges {
+            let first = match start {
+                Start::Newest => all.end,
+                Start::Oldest => all.start,
+                Start::Offset(offset) => offset,
+                Start::Time(_) => {
+                    Some(times[&partition].offset).filter(|offset| *offset >= 0).unwrap_or(all.end)
+                }
+            };
+            let first =
+                cursor.0.get(&partition).copied().unwrap_or(first).clamp(all.start, all.end);
+            let unread = if is_backward { all.start..first } else { first..all.end };
+            search.lanes.insert(partition, Lane::new(unread, is_backward, bytes_max));
+            // With a position the consumer looks none up.
+            search.reader.consumer().seek(&source.key(partition), first)?;
+            search.reader.consumer().pause(&[source.key(partition)])?;
+            search.attend(partition)?;
+        }
+        Ok(search)
+    }
+
+    /// The first record from a start on, as it was read.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    pub async fn first(source: &Source, start: Start) -> Result<Option<ConsumerRecord>, Error> {
+        let mut search = Self::open(source, start, &Cursor::default()).await?;
+        loop {
+            match search.take().await? {
+                Some(record) => return Ok(Some(record)),
+                None if !search.is_done() => {}
+                None if search.left_out.is_empty() => return Ok(None),
+                None => return Err(ottla_client::ErrorCode::LeaderNotAvailable.into()),
+            }
+        }
+    }
+
+    /// Reads on until it has `count_max` records that pass, or for about `patience`.
+    ///
+    /// # Errors
+    /// A broker refuses.
+    pub async fn step(
+        &mut self,
+        selector: &mut Selector,
+        count_max: usize,
+        patience: Duration,
+    ) -> Result<Vec<Record>, Error> {
+        let (begun, mut records, mut bytes) = (Instant::now(), Vec::new(), 0);
+        while records.len() < count_max
+            && bytes < STEP_BYTES_MAX
+            && !self.is_done()
+            && begun.elapsed() < patience
+        {
+            if let Some(consumed) = self.take().await?
+                && let Some(record) = selector.select(&consumed).await
+            {
+                bytes += record.size();
+                records.push(record);
+            }
+        }
+        Ok(records)
+    }
+
+    /// The next record as it was read; `None` at the end, and after a short wait for brokers.
+    ///
+    /// # Errors
+    /// A broker refuses.
+    pub async fn take(&mut self) -> Result<Option<ConsumerRecord>, Error> {
+        if !self.awaited.is_empty() {
+            self.read().await?;
+            return Ok(None);
+        }
+        let Some((_, partition)) = self.ready.pop() else { return Ok(None) };
+        let record = self.lanes.get_mut(&partition).and_then(Lane::take);
+        self.reached_ms = record.as_ref().map(|record| record.timestamp);
+        self.attend(partition)?;
+        Ok(record)
+    }
+
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.ready.is_empty() && self.awaited.is_empty()
+    }
+
+    /// The place at which another search goes on.
+    #[must_use]
+    pub fn cursor(&self) -> Cursor {
+        let known = self.source.partitions().filter_map(|partition| {
+            let offset = self.lanes.get(&partition).map(Lane::cursor);
+            Some((partition, offset.or(self.begun_at.0.get(&partition).copied())?))
+        });
+        Cursor(known.collect())
+    }
+
+    /// The place behind the records that this search may find.
+    #[must_use]
+    pub fn ends(&self) -> &Cursor {
+        &self.ends
+    }
+
+    /// Number of offsets that are left. Compaction and transactions make it more than that of records.
+    #[must_use]
+    pub fn offsets_left(&self) -> i64 {
+        self.lanes.values().map(|lane| lane.left().end - lane.left().start).sum()
+    }
+
+    /// Timestamp of the last record that was read.
+    #[must_use]
+    pub fn reached_ms(&self) -> Option<i64> {
+        self.reached_ms
+    }
+
+    /// Sentences on records that could not be read.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        let partitions: Vec<_> = self.left_out.iter().map(i32::to_string).collect();
+        let left_out = (!partitions.is_empty()).then(|| {
+            format!(
+                "Partitions whose leader does not answer are left out: {}.",
+                partitions.join(", ")
+            )
+        });
+        left_out.into_iter().chain(self.reader.unreadable.clone()).collect()
+    }
+
+    /// Puts a lane among the ready or the awaited ones, unless it is at its end.
+    fn attend(&mut self, partition: i32) -> Result<(), Error> {
+        let Some(lane) = self.lanes.get_mut(&partition) else { return Ok(()) };
+        if let Some(offset) = lane.open_window() {
+            let key = self.source.key(partition);
+            self.reader.consumer().seek(&key, offset)?;
+            self.reader.consumer().resume(&[key])?;
+            self.awaited.insert(partition, offset);
+        } else if let Some(timestamp) = lane.next_timestamp() {
+            self.ready.push((if self.is_backward { timestamp } else { !timestamp }, partition));
+        }
+        Ok(())
+    }
+
+    /// Polls once for the awaited lanes.
+    async fn read(&mut self) -> Result<(), Error> {
+        let begun = Instant::now();
+        for record in self.reader.poll(POLL).await? {
+            if let Some(lane) = self.lanes.get_mut(&record.partition) {
+                lane.add(record);
+            }
+        }
+        self.stalled_for += begun.elapsed();
+        for (partition, before) in self.awaited.clone() {
+            let key = self.source.key(partition);
+            // There is none while the consumer looks for the start of a log that was cut.
+            let position = self.reader.consumer().position(&key).now_or_never().transpose()?;
+            let Some(position) = position.filter(|position| *position != before) else { continue };
+            self.stalled_for = Duration::ZERO;
+            self.awaited.insert(partition, position);
+            if self.lanes.get_mut(&partition).is_some_and(|lane| lane.reach(position)) {
+                self.release(partition)?;
+                self.attend(partition)?;
+            }
+        }
+        if self.stalled_for > STALL_MAX {
+            for partition in self.awaited.clone().into_keys() {
+                self.release(partition)?;
+                self.left_out.insert(partition);
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops reading a partition. The seek drops what the consumer has fetched beyond the window.
+    fn release(&mut self, partition: i32) -> Result<(), Error> {
+        let (key, position) = (self.source.key(partition), self.awaited.remove(&partition));
+        self.reader.consumer().seek(&key, position.unwrap_or_default())?;
+        self.reader.consumer().pause(&[key])
+    }
+}

@@ -1,0 +1,167 @@
+//! A connector's configuration: read, checked by the worker, and saved.
+
+use ottla_http_client::{Method, escaped};
+use ottla_java::json::Json;
+use serde_json::{Value, json};
+
+use super::path;
+use super::secrets::Secrets;
+use crate::Properties;
+use crate::services::{Service, ServiceError, elements, text};
+
+/// Key that names a connector's plugin.
+pub const CLASS: &str = "connector.class";
+
+/// A kind of connector that the worker has.
+#[derive(Clone, Debug)]
+pub struct Plugin {
+    pub class: String,
+    /// `source` or `sink`.
+    pub kind: String,
+}
+
+/// A key of a plugin.
+#[derive(Clone, Debug)]
+pub struct Key {
+    pub name: String,
+    pub is_required: bool,
+    pub is_password: bool,
+    pub default: String,
+    pub documentation: String,
+}
+
+/// Plugins for connectors.
+///
+/// # Errors
+/// The worker does not answer, or refuses.
+pub async fn plugins(service: &Service) -> Result<Vec<Plugin>, ServiceError> {
+    let plugin = |one: &Value| Plugin { class: text(&one["class"]), kind: text(&one["type"]) };
+    Ok(elements(&service.get("/connector-plugins").await?).map(plugin).collect())
+}
+
+/// Keys of a plugin; none if the worker does not know it.
+///
+/// # Errors
+/// As [`plugins`].
+pub async fn keys(service: &Service, class: &str) -> Result<Vec<Key>, ServiceError> {
+    let key = |key: &Value| Key {
+        name: text(&key["name"]),
+        is_required: key["required"] == true,
+        is_password: key["type"] == "PASSWORD",
+        default: text(&key["default_value"]),
+        documentation: text(&key["documentation"]),
+    };
+    let answer = service.get(&format!("/connector-plugins/{}/config", escaped(class))).await;
+    Ok(elements(&crate::services::found(answer)?.unwrap_or_default()).map(key).collect())
+}
+
+/// The passwords among the keys of a plugin.
+#[must_use]
+pub fn secrets(keys: &[Key]) -> Secrets {
+    Secrets(keys.iter().filter(|key| key.is_password).map(|key| key.name.clone()).collect())
+}
+
+/// The configuration of a connector, with its secrets.
+///
+/// # Errors
+/// As [`plugins`], or there is no such connector.
+pub async fn stored(service: &Service, name: &str) -> Result<Properties, ServiceError> {
+    let answer = service.get(&path(name, "/config")).await?;
+    let members = answer.as_object().into_iter().flatten();
+    Ok(members.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect())
+}
+
+/// Reads JSON as the REST interface takes it: keys with values, alone or as `config` beside a `name`.
+///
+/// # Errors
+/// A sentence that names the mistake.
+pub fn parse(typed: &str) -> Result<Properties, String> {
+    let json = Json::parse_as_texts(typed.as_bytes())
+        .map_err(|mistake| format!("The configuration is not JSON: {mistake}"))?;
+    let inner = json.get("config").filter(|inner| matches!(inner, Json::Object(_)));
+    let mut config = Properties::new();
+    for (key, value) in inner.unwrap_or(&json).members() {
+        let value = match value {
+            Json::String(text) => text.clone(),
+            Json::Boolean(flag) => flag.to_string(),
+            _ => {
+                return Err(format!(
+                    "The value of {key} has to be a text, a number, true or false."
+                ));
+            }
+        };
+        config.insert(key.clone(), value);
+    }
+    for (key, value) in json.members().iter().filter(|_| inner.is_some()) {
+        match (key.as_str(), value) {
+            ("name", Json::String(name)) => drop(config.insert(key.clone(), name.clone())),
+            ("config", _) => {}
+            _ => return Err(format!("Only name can stand beside config, and {key} does.")),
+        }
+    }
+    match config.get(CLASS).is_some_and(|class| !class.trim().is_empty()) {
+        true => Ok(config),
+        false => Err(format!("The configuration needs {CLASS}.")),
+    }
+}
+
+/// Has the worker check a configuration. Returns each mistake with its key.
+///
+/// # Errors
+/// As [`plugins`], or the worker has no such plugin.
+pub async fn check(
+    service: &Service,
+    config: &Properties,
+) -> Result<Vec<(String, String)>, ServiceError> {
+    let class = config.get(CLASS).map_or("", |class| class.trim());
+    let path = format!("/connector-plugins/{}/config/validate", escaped(class));
+    let answer = service.send(Method::PUT, &path, Some(&json!(config))).await?;
+    let mut mistakes = Vec::new();
+    for value in elements(&answer["configs"]).map(|checked| &checked["value"]) {
+        mistakes
+            .extend(elements(&value["errors"]).map(|error| (text(&value["name"]), text(error))));
+    }
+    Ok(mistakes)
+}
+
+/// Creates a connector.
+///
+/// # Errors
+/// As [`plugins`]; the worker refuses a name that is taken.
+pub async fn create(
+    service: &Service,
+    name: &str,
+    config: &Properties,
+) -> Result<(), ServiceError> {
+    let body = json!({ "name": name, "config": config });
+    service.send(Method::POST, "/connectors", Some(&body)).await.map(drop)
+}
+
+/// Replaces the configuration of a connector.
+///
+/// # Errors
+/// As [`plugins`].
+pub async fn save(service: &Service, name: &str, config: &Properties) -> Result<(), ServiceError> {
+    service.send(Method::PUT, &path(name, "/config"), Some(&json!(config))).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn configurations_are_read_in_both_forms_with_exact_numbers() {
+        let flat = parse(r#"{"name": "a", "connector.class": "C", "n": 1.10, "b": true}"#).unwrap();
+        let nested =
+            r#"{"name": "a", "config": {"connector.class": "C", "n": "1.10", "b": "true"}}"#;
+        assert_eq!(parse(nested), Ok(flat));
+        for (wrong, named) in [
+            ("a=b", "JSON"),
+            ("[]", CLASS),
+            (r#"{"connector.class": "C", "topics": ["a"]}"#, "topics"),
+            (r#"{"config": {"connector.class": "C"}, "initial_state": "PAUSED"}"#, "initial_state"),
+        ] {
+            assert!(parse(wrong).is_err_and(|mistake| mistake.contains(named)), "{wrong}");
+        }
+    }
+}

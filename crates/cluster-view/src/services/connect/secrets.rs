@@ -1,0 +1,176 @@
+//! Values of a connector that are not shown, and that stay as they are when its configuration is saved. Pure.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use ottla_settings::{is_secret, without_logins};
+
+use super::configuration::CLASS;
+use crate::Properties;
+
+/// Text that stands in place of a secret.
+pub const HIDDEN: &str = "[hidden]";
+
+/// Keys that a plugin declares as passwords. Others are known by their names.
+#[derive(Clone, Debug, Default)]
+pub struct Secrets(pub BTreeSet<String>);
+
+impl Secrets {
+    /// A configuration as it may be shown.
+    #[must_use]
+    pub fn hide(&self, config: &Properties) -> Properties {
+        config.iter().map(|(key, value)| (key.clone(), self.shown(key, value))).collect()
+    }
+
+    /// Puts the `stored` values back where a configuration still has them as they were shown.
+    ///
+    /// # Errors
+    /// A value has [`HIDDEN`] in it and was changed, or has no stored one behind it. Another plugin gets no stored
+    /// secret: it may not know the key as a password, and then the value would be shown.
+    pub fn restore(
+        &self,
+        mut typed: Properties,
+        stored: &Properties,
+    ) -> Result<Properties, String> {
+        let is_same_plugin = typed.get(CLASS) == stored.get(CLASS);
+        for (key, value) in typed.iter_mut().filter(|(_, value)| value.contains(HIDDEN)) {
+            let stored = stored
+                .get(key)
+                .filter(|stored| is_same_plugin && self.shown(key, stored) == *value);
+            let mistake = || {
+                format!(
+                    "{key} has {HIDDEN} in a new value, or for a new plugin. Type the whole value."
+                )
+            };
+            value.clone_from(stored.ok_or_else(mistake)?);
+        }
+        Ok(typed)
+    }
+
+    /// A worker's message about a configuration, which may quote any of its values.
+    #[must_use]
+    pub fn hide_in(&self, message: &str, config: &Properties) -> String {
+        let mut values: Vec<_> = config.iter().filter(|(_, value)| !value.is_empty()).collect();
+        // One secret may be a part of another.
+        values.sort_by_key(|(_, value)| Reverse(value.len()));
+        let hide = |text: String, (key, value): (&String, &String)| {
+            text.replace(value, &self.shown(key, value))
+        };
+        without_secrets(&values.into_iter().fold(message.to_owned(), hide))
+    }
+
+    fn shown(&self, key: &str, value: &str) -> String {
+        let is_hidden = self.0.contains(key) || names_secret(key) || has_secret_member(value);
+        if is_hidden && !value.is_empty() { HIDDEN.to_owned() } else { without_secrets(value) }
+    }
+}
+
+/// True for the name of a secret in any spelling: `api.key`, `API_KEY`, `apiKey`.
+fn names_secret(name: &str) -> bool {
+    const ENDS: [&str; 6] =
+        ["pwd", "apikey", "accesskey", "privatekey", "customer.key", "sensitive.headers"];
+    let name = name.to_lowercase().replace(['_', '-'], ".");
+    is_secret(&name) || ENDS.iter().any(|end| name.ends_with(end))
+}
+
+/// True for JSON such as `{"private_key": …}`, and for headers such as `Authorization: …`.
+fn has_secret_member(value: &str) -> bool {
+    let is_secret_member = |before: &str| {
+        before.trim_end().strip_suffix('"').is_some_and(|name| names_secret(last_name(name)))
+            || ["authorization", "api-key"].iter().any(|end| before.to_lowercase().ends_with(end))
+    };
+    value.rsplit(':').skip(1).any(is_secret_member)
+}
+
+/// The name with which a text ends.
+fn last_name(text: &str) -> &str {
+    let is_of_name = |character: char| character.is_alphanumeric() || "._-".contains(character);
+    text.trim_end().rsplit(|character| !is_of_name(character)).next().unwrap_or_default()
+}
+
+/// A text without the logins of its addresses, and without values such as that of `?password=…`.
+pub(super) fn without_secrets(text: &str) -> String {
+    text.split_inclusive('\n').map(|line| without_parameters(&without_logins(line))).collect()
+}
+
+fn without_parameters(line: &str) -> String {
+    let (mut shown, mut rest) = (String::new(), line);
+    while let Some((before, after)) = rest.split_once('=') {
+        shown.extend([before, "="]);
+        rest = after;
+        if names_secret(last_name(before)) {
+            let value = after.trim_start_matches(' ');
+            let end = match value.chars().next() {
+                Some(quote @ ('"' | '\'')) => value[1..].find(quote).map(|end| end + 2),
+                Some('{') => value.find('}').map(|end| end + 1),
+                _ => value.find(['&', ';', ' ', '\n']),
+            };
+            shown.push_str(HIDDEN);
+            rest = &value[end.unwrap_or(value.trim_end().len())..];
+        }
+    }
+    shown + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(pairs: &[(&str, &str)]) -> Properties {
+        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn secrets_are_hidden_and_come_back_unless_they_are_replaced() {
+        let secrets = Secrets(["pin".to_owned()].into());
+        let url = "jdbc:x://ann:xyzzy@h/d?a=1&Password=xyzzy&b=2";
+        let stored =
+            config(&[("pin", "xyzzy"), ("db.Password", "xyzzy"), ("url", url), ("a", "b")]);
+        let mut shown = secrets.hide(&stored);
+        assert!(!format!("{shown:?}").contains("xyzzy"), "{shown:?}");
+        assert_eq!(shown["url"], "jdbc:x://[hidden]@h/d?a=1&Password=[hidden]&b=2");
+        assert_eq!(secrets.restore(shown.clone(), &stored), Ok(stored.clone()));
+
+        shown.insert("pin".to_owned(), "new".to_owned());
+        assert_eq!(secrets.restore(shown.clone(), &stored).unwrap()["pin"], "new");
+        shown.insert("url".to_owned(), "jdbc:x://[hidden]@other/d".to_owned());
+        assert!(secrets.restore(shown, &stored).is_err());
+        assert!(secrets.restore(config(&[("a", HIDDEN)]), &stored).is_err());
+        assert_eq!(secrets.hide_in("bad: xyzzy", &stored), "bad: [hidden]");
+    }
+
+    #[test]
+    fn quoted_secrets_are_hidden_up_to_their_end() {
+        let text = "host=h password = 'a b' user=u;pwd={a;b};\nsecret=\"open\nrest";
+        let shown = "host=h password =[hidden] user=u;pwd=[hidden];\nsecret=[hidden]\nrest";
+        assert_eq!(without_secrets(text), shown);
+    }
+
+    #[test]
+    fn secrets_are_known_in_other_spellings_and_inside_values() {
+        let stored = config(&[
+            ("API_KEY", "xyzzy"),
+            ("aws.accessKey", "xyzzy"),
+            ("db.pwd", "xyzzy"),
+            ("s3.sse.customer.key", "xyzzy"),
+            ("keyfile", r#"{"type": "a", "private_key" : "xyzzy"}"#),
+            ("headers", "Accept:a|Authorization: Bearer xyzzy"),
+        ]);
+        assert!(Secrets::default().hide(&stored).values().all(|value| value == HIDDEN));
+        let open =
+            config(&[("key.converter", "a"), ("url", "http://secrets:80"), ("b", r#"{"key": 1}"#)]);
+        assert_eq!(Secrets::default().hide(&open), open);
+    }
+
+    #[test]
+    fn stored_secrets_go_to_no_other_plugin_and_into_no_message() {
+        let secrets = Secrets(["pin".to_owned()].into());
+        let stored =
+            config(&[(CLASS, "A"), ("pin", "xyzzy"), ("password", "xyzzy-2"), ("url", "h")]);
+        assert!(secrets.restore(config(&[(CLASS, "B"), ("pin", HIDDEN)]), &stored).is_err());
+        assert_eq!(
+            secrets.hide_in("h refuses xyzzy-2, xyzzy", &stored),
+            "h refuses [hidden], [hidden]"
+        );
+    }
+}

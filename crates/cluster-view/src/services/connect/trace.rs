@@ -1,0 +1,128 @@
+//! The cause of a failure and its records, out of a trace. Pure.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use super::secrets::without_secrets;
+
+/// Characters of a cause at most; the trace has the rest.
+const CAUSE_CHARACTERS_MAX: usize = 400;
+
+/// Beginnings of the messages that a worker puts around every failure.
+const WRAPPERS: [&str; 2] = ["Exiting WorkerSinkTask", "Tolerance exceeded in error handler"];
+
+/// Failure of a connector or a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Failure {
+    /// One line: the step that failed and its last cause, without the names of their classes.
+    pub cause: String,
+    /// Records on which a sink has failed. Apache Kafka's worker names none.
+    pub records: Vec<FailedRecords>,
+    pub trace: String,
+}
+
+/// One record, or the part that a partition has in a batch which a sink has refused as a whole.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedRecords {
+    pub topic: String,
+    pub partition: i32,
+    pub offsets: RangeInclusive<i64>,
+}
+
+impl Failure {
+    pub(super) fn read(trace: &str) -> Self {
+        let trace = without_secrets(trace);
+        let causes = trace.lines().filter_map(|line| line.strip_prefix("Caused by: "));
+        let exceptions = || trace.lines().take(1).chain(causes.clone());
+        let mut messages: Vec<_> = exceptions().filter_map(message).collect();
+        while messages.len() > 1 && WRAPPERS.iter().any(|one| messages[0].starts_with(one)) {
+            messages.remove(0);
+        }
+        let cause = match messages[..] {
+            [] => exceptions().last().unwrap_or("the worker gives no reason").to_owned(),
+            [first, .., last] if !first.contains(last) => {
+                format!("{}: {last}", first.trim_end_matches([':', '.']))
+            }
+            [.., last] => last.to_owned(),
+        };
+        let mut cause: String = cause.chars().take(CAUSE_CHARACTERS_MAX).collect();
+        // Readers think of the value unless they are told.
+        if trace.contains("\n\tat stage KEY_CONVERTER,") {
+            cause.push_str(" (in the key)");
+        }
+        let mut records: Vec<_> = trace.lines().rev().map_while(FailedRecords::read).collect();
+        records.reverse();
+        Self { cause, records, trace }
+    }
+
+    /// True if one record is known to be the reason, and no batch.
+    #[must_use]
+    pub fn is_of_one_record(&self) -> bool {
+        matches!(&self.records[..], [only] if only.offsets.start() == only.offsets.end())
+    }
+}
+
+impl FailedRecords {
+    /// Reads a line that Ottla's worker adds to a trace.
+    fn read(line: &str) -> Option<Self> {
+        let (topic, rest) = line.strip_prefix("\tat topic ")?.split_once(", partition ")?;
+        let (partition, offsets) = rest.split_once(", offset")?;
+        let offsets = offsets.trim_start_matches(['s', ' ']);
+        let (first, last) = offsets.split_once(" to ").unwrap_or((offsets, offsets));
+        let offsets = first.parse().ok()?..=last.parse().ok()?;
+        Some(Self { topic: topic.to_owned(), partition: partition.parse().ok()?, offsets })
+    }
+}
+
+/// `orders 1, offset 5`, or `orders 1, offsets 5 to 9`.
+impl fmt::Display for FailedRecords {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (first, last) = (self.offsets.start(), self.offsets.end());
+        write!(formatter, "{} {}, ", self.topic, self.partition)?;
+        match first == last {
+            true => write!(formatter, "offset {first}"),
+            false => write!(formatter, "offsets {first} to {last}"),
+        }
+    }
+}
+
+/// The message in a line such as `java.io.IOException: no space`.
+fn message(line: &str) -> Option<&str> {
+    let is_class = |word: &str| word.contains('.') && !word.contains([' ', '/']);
+    let message = match line.split_once(": ") {
+        Some((class, message)) if is_class(class) => message,
+        None if is_class(line) => "",
+        _ => line,
+    };
+    Some(message.trim()).filter(|message| !message.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_has_the_failed_step_and_the_last_message() {
+        let trace = "a.Outer: Exiting WorkerSinkTask\n\tat a.Task.run(Task.java:1)\nCaused by: a.B: Insert failed: \n\
+                     Caused by: b.Sql: no column\n  Position: 3\n\
+                     Caused by: java.lang.NullPointerException\n\t... 3 more\n";
+        let failure = Failure::read(trace);
+        assert_eq!((&*failure.cause, &failure.records[..]), ("Insert failed: no column", &[][..]));
+        let of_key = Failure::read("a.B: no JSON\n\tat stage KEY_CONVERTER, class a.C\n");
+        assert_eq!(of_key.cause, "no JSON (in the key)");
+        assert_eq!(Failure::read("java.lang.Error\n").cause, "java.lang.Error");
+        assert_eq!(Failure::read("").cause, "the worker gives no reason");
+    }
+
+    #[test]
+    fn records_are_read_from_the_last_lines_only() {
+        let one = Failure::read(
+            "a.B: in\n\tat topic x, partition 0, offset 1\nthe value\n\tat topic a, partition 2, offset 7\n",
+        );
+        assert!(one.is_of_one_record());
+        assert_eq!(one.records[0].to_string(), "a 2, offset 7");
+        let batch = Failure::read("a.B: no\n\tat topic a, partition 1, offsets 5 to 9\n");
+        assert!(!batch.is_of_one_record());
+        assert_eq!(batch.records[0].offsets, 5..=9);
+    }
+}

@@ -1,0 +1,238 @@
+//! Subjects and their versions, by the REST interface of the schema registry.
+//!
+//! # Layout
+//! - [`difference`]: lines in which two versions differ
+//! - [`naming`]: subjects and topics that belong together
+
+pub mod difference;
+pub mod naming;
+
+use ottla_http_client::{Method, escaped};
+use ottla_java::json::Json;
+use serde_json::{Value, json};
+
+use super::{Service, ServiceError, elements, found, text};
+use crate::records::Content;
+
+/// Types of schemas; the first is the registry's default.
+pub const TYPES: [&str; 3] = ["AVRO", "PROTOBUF", "JSON"];
+/// Levels of compatibility.
+pub const LEVELS: [&str; 7] = [
+    "BACKWARD",
+    "BACKWARD_TRANSITIVE",
+    "FORWARD",
+    "FORWARD_TRANSITIVE",
+    "FULL",
+    "FULL_TRANSITIVE",
+    "NONE",
+];
+
+/// A version of a subject.
+#[derive(Clone, Debug)]
+pub struct Version {
+    pub number: i64,
+    pub id: i64,
+    pub schema: Schema,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Schema {
+    /// One of [`TYPES`].
+    pub kind: String,
+    pub text: String,
+    /// Objects with `name`, `subject` and `version`.
+    pub references: Vec<Value>,
+}
+
+/// The level of compatibility that holds for a subject.
+#[derive(Clone, Debug)]
+pub struct Level {
+    pub name: String,
+    /// False if it is that of the registry or the context.
+    pub is_own: bool,
+}
+
+impl Schema {
+    /// The text for reading: the registry keeps JSON on one line.
+    #[must_use]
+    pub fn lines(&self) -> String {
+        let json = Json::parse_exact(&self.text).map(Content::Json);
+        json.map_or_else(|_| self.text.clone(), |json| json.lines().into_owned())
+    }
+
+    fn body(&self) -> Value {
+        json!({ "schemaType": self.kind, "schema": self.text, "references": self.references })
+    }
+}
+
+/// All subjects, sorted.
+///
+/// # Errors
+/// The registry does not answer, or refuses.
+pub async fn subjects(service: &Service) -> Result<Vec<String>, ServiceError> {
+    let mut subjects: Vec<_> = elements(&service.get("/subjects").await?).map(text).collect();
+    subjects.sort();
+    Ok(subjects)
+}
+
+/// Numbers of a subject's versions, the oldest first.
+///
+/// # Errors
+/// As [`subjects`], or there is no such subject.
+pub async fn versions(service: &Service, subject: &str) -> Result<Vec<i64>, ServiceError> {
+    let answer = service.get(&versions_path(subject)).await?;
+    Ok(elements(&answer).filter_map(Value::as_i64).collect())
+}
+
+/// A version; the latest without a number.
+///
+/// # Errors
+/// As [`versions`], or there is no such version.
+pub async fn version(
+    service: &Service,
+    subject: &str,
+    number: Option<i64>,
+) -> Result<Version, ServiceError> {
+    let number = number.map_or_else(|| "latest".to_owned(), |number| number.to_string());
+    let answer = service.get(&format!("{}/{number}", versions_path(subject))).await?;
+    let schema = Schema {
+        kind: answer["schemaType"].as_str().unwrap_or(TYPES[0]).to_owned(),
+        text: text(&answer["schema"]),
+        references: elements(&answer["references"]).cloned().collect(),
+    };
+    let [number, id] = ["version", "id"].map(|name| answer[name].as_i64().unwrap_or_default());
+    Ok(Version { number, id, schema })
+}
+
+/// The level of a subject.
+///
+/// # Errors
+/// As [`subjects`].
+pub async fn level(service: &Service, subject: &str) -> Result<Level, ServiceError> {
+    const LEVEL: &str = "compatibilityLevel";
+    let path = level_path(subject);
+    let own = found(service.get(&path).await)?.unwrap_or_default();
+    if let Some(name) = own[LEVEL].as_str() {
+        return Ok(Level { name: name.to_owned(), is_own: true });
+    }
+    let inherited = service.get(&format!("{path}?defaultToGlobal=true")).await?;
+    Ok(Level { name: text(&inherited[LEVEL]), is_own: false })
+}
+
+/// Sets the level of a subject, and leaves its other settings.
+///
+/// # Errors
+/// As [`subjects`].
+pub async fn set_level(service: &Service, subject: &str, level: &str) -> Result<(), ServiceError> {
+    let body = json!({ "compatibility": level });
+    service.send(Method::PUT, &level_path(subject), Some(&body)).await.map(drop)
+}
+
+/// The registry's reasons against a schema as the next version of a subject; none if it fits.
+///
+/// # Errors
+/// As [`subjects`], or the text is no schema.
+pub async fn check(
+    service: &Service,
+    subject: &str,
+    schema: &Schema,
+) -> Result<Vec<String>, ServiceError> {
+    let path = format!("/compatibility{}?verbose=true", versions_path(subject));
+    let answer = found(service.send(Method::POST, &path, Some(&schema.body())).await)?;
+    // Older registries do not know a subject before its first version.
+    let Some(answer) = answer.filter(|answer| answer["is_compatible"] != true) else {
+        return Ok(Vec::new());
+    };
+    let messages = elements(&answer["messages"]).filter_map(Value::as_str);
+    let mut reasons: Vec<_> = messages.filter_map(reason).collect();
+    if reasons.is_empty() {
+        reasons.push("The registry gives no reason.".to_owned());
+    }
+    Ok(reasons)
+}
+
+/// A message such as `{errorType:'A', description:'b', additionalInfo:'c'}` as a sentence. Those that repeat the old
+/// schema or the subject's settings are none.
+fn reason(message: &str) -> Option<String> {
+    if ["{oldSchema:", "{validateFields:", "{compatibility:"]
+        .iter()
+        .any(|one| message.starts_with(one))
+    {
+        return None;
+    }
+    let members =
+        message.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or_default();
+    if let Some(version) = members.strip_prefix("oldSchemaVersion:") {
+        return Some(format!("It was compared with version {}.", version.trim()));
+    }
+    let parts =
+        members.strip_prefix("errorType:").and_then(|rest| rest.split_once(", description:"));
+    let Some((kind, rest)) = parts else { return Some(message.to_owned()) };
+    let description =
+        rest.rsplit_once(", additionalInfo:").map_or(rest, |(description, _)| description);
+    let [kind, description] = [kind, description].map(|part| part.trim_matches(['\'', '"']));
+    Some(format!("{description} ({kind})"))
+}
+
+/// Registers a schema. Returns its version, which is an old one if the subject has it already.
+///
+/// # Errors
+/// As [`check`], or it is not compatible.
+pub async fn register(
+    service: &Service,
+    subject: &str,
+    schema: &Schema,
+) -> Result<i64, ServiceError> {
+    let body = schema.body();
+    let mut answer = service.send(Method::POST, &versions_path(subject), Some(&body)).await?;
+    if !answer["version"].is_i64() {
+        answer = service.send(Method::POST, &path(subject, None), Some(&body)).await?;
+    }
+    answer["version"].as_i64().ok_or_else(|| service.unreadable("it has no version"))
+}
+
+/// Deletes a version or a whole subject softly: records that name their ids can still be read.
+///
+/// # Errors
+/// As [`version`], or another schema refers to it.
+pub async fn delete(
+    service: &Service,
+    subject: &str,
+    number: Option<i64>,
+) -> Result<(), ServiceError> {
+    service.send(Method::DELETE, &path(subject, number), None).await.map(drop)
+}
+
+/// Path of a subject, or of one of its versions.
+#[must_use]
+pub fn path(subject: &str, number: Option<i64>) -> String {
+    let version = number.map(|number| format!("/versions/{number}")).unwrap_or_default();
+    format!("/subjects/{}{version}", escaped(subject))
+}
+
+#[must_use]
+pub fn versions_path(subject: &str) -> String {
+    path(subject, None) + "/versions"
+}
+
+#[must_use]
+pub fn level_path(subject: &str) -> String {
+    format!("/config/{}", escaped(subject))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_lose_their_braces_and_unknown_ones_stay() {
+        let messages = [
+            "{errorType:'A', description:'no default', additionalInfo:'x'}",
+            r#"{errorType:"B", description:"removed"}"#,
+            "{oldSchema: '{}'}",
+            "Invalid schema",
+        ];
+        let reasons: Vec<_> = messages.into_iter().filter_map(reason).collect();
+        assert_eq!(reasons, ["no default (A)", "removed (B)", "Invalid schema"]);
+    }
+}

@@ -1,0 +1,148 @@
+//! Lines in which two texts differ, by the algorithm of Myers ("An O(ND) Difference Algorithm"). Pure.
+
+/// Lines that may differ in a shortest difference; time and memory grow with its square. Beyond it, all between the first
+/// and the last change counts as replaced.
+const EDITS_MAX: usize = 1000;
+/// Lines that are kept before and after a change.
+const CONTEXT_LINES: usize = 3;
+
+/// A line of a difference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Line<'a> {
+    Same(&'a str),
+    Removed(&'a str),
+    Added(&'a str),
+    /// A number of lines that both have, far from any change.
+    Skipped(usize),
+}
+
+/// The changes from `old` to `new`, with the lines around them; nothing if they have the same lines.
+#[must_use]
+pub fn between<'a>(old: &'a str, new: &'a str) -> Vec<Line<'a>> {
+    let (old, new): (Vec<_>, Vec<_>) = (old.lines().collect(), new.lines().collect());
+    if old == new {
+        return Vec::new();
+    }
+    let head = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
+    let from_end = old[head..].iter().rev().zip(new[head..].iter().rev());
+    let tail = from_end.take_while(|(old, new)| old == new).count();
+    let (removed, added) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
+    let mut lines: Vec<_> = old[..head].iter().copied().map(Line::Same).collect();
+    match shortest(removed, added) {
+        Some(shortest) => lines.extend(shortest),
+        None => {
+            lines.extend(removed.iter().copied().map(Line::Removed));
+            lines.extend(added.iter().copied().map(Line::Added));
+        }
+    }
+    lines.extend(old[old.len() - tail..].iter().copied().map(Line::Same));
+    folded(&lines)
+}
+
+/// Row `edits` of `reached` has, for each number of removals among that many edits, the most lines of `old` that are
+/// passed.
+fn shortest<'a>(old: &[&'a str], new: &[&'a str]) -> Option<Vec<Line<'a>>> {
+    let mut reached: Vec<Vec<usize>> = Vec::new();
+    for edits in 0..=EDITS_MAX {
+        let mut row = Vec::with_capacity(edits + 1);
+        for removals in 0..=edits {
+            let mut in_old = reached.last().map_or(0, |before| last_edit(before, removals).0);
+            let mut in_new = in_old + edits - 2 * removals;
+            while old.get(in_old).is_some_and(|line| new.get(in_new) == Some(line)) {
+                (in_old, in_new) = (in_old + 1, in_new + 1);
+            }
+            if (in_old, in_new) == (old.len(), new.len()) {
+                return Some(way_back(old, new, &reached, removals));
+            }
+            row.push(in_old);
+        }
+        reached.push(row);
+    }
+    None
+}
+
+/// The lines of `old` that are passed after the better of two edits, and true if that is a removal.
+fn last_edit(before: &[usize], removals: usize) -> (usize, bool) {
+    let by_removal = removals.checked_sub(1).map(|fewer| before[fewer] + 1);
+    let by_addition = before.get(removals).copied();
+    (by_removal.max(by_addition).unwrap_or_default(), by_removal > by_addition)
+}
+
+fn way_back<'a>(
+    old: &[&'a str],
+    new: &[&'a str],
+    reached: &[Vec<usize>],
+    mut removals: usize,
+) -> Vec<Line<'a>> {
+    let (mut lines, mut in_old, mut in_new) = (Vec::new(), old.len(), new.len());
+    for before in reached.iter().rev() {
+        let (after_edit, is_removal) = last_edit(before, removals);
+        lines.extend(old[after_edit..in_old].iter().rev().copied().map(Line::Same));
+        (in_old, in_new) = (after_edit, in_new - (in_old - after_edit));
+        if is_removal {
+            (in_old, removals) = (in_old - 1, removals - 1);
+            lines.push(Line::Removed(old[in_old]));
+        } else {
+            in_new -= 1;
+            lines.push(Line::Added(new[in_new]));
+        }
+    }
+    lines.extend(old[..in_old].iter().rev().copied().map(Line::Same));
+    lines.reverse();
+    lines
+}
+
+fn folded<'a>(lines: &[Line<'a>]) -> Vec<Line<'a>> {
+    let mut shown = Vec::new();
+    for (index, line) in lines.iter().enumerate() {
+        let near = index.saturating_sub(CONTEXT_LINES)..lines.len().min(index + CONTEXT_LINES + 1);
+        if !lines[near].iter().all(|line| matches!(line, Line::Same(_))) {
+            shown.push(*line);
+        } else if let Some(Line::Skipped(count)) = shown.last_mut() {
+            *count += 1;
+        } else {
+            shown.push(Line::Skipped(1));
+        }
+    }
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Line::{Added, Removed, Same, Skipped};
+    use super::*;
+
+    #[test]
+    fn every_difference_of_short_texts_gives_both_back() {
+        // The bits of a number behind its first are the lines.
+        let text = |bits: u32| -> Vec<&str> {
+            (0..bits.ilog2()).map(|bit| if bits >> bit & 1 == 0 { "a" } else { "b" }).collect()
+        };
+        for (old, new) in (1..64).flat_map(|old| (1..64).map(move |new| (old, new))) {
+            let (old, new, mut sides) = (text(old), text(new), [Vec::new(), Vec::new()]);
+            for line in shortest(&old, &new).unwrap() {
+                match line {
+                    Same(line) => sides.iter_mut().for_each(|side| side.push(line)),
+                    Removed(line) => sides[0].push(line),
+                    Added(line) => sides[1].push(line),
+                    Skipped(_) => unreachable!(),
+                }
+            }
+            assert_eq!(sides, [old, new]);
+        }
+    }
+
+    #[test]
+    fn long_texts_show_only_the_surroundings_of_changes() {
+        let old: String = (0..12_000).map(|number| number.to_string() + "\n").collect();
+        let new = old.replace("\n5\n", "\nfive\n").replace("\n11990\n", "\n");
+        let lines = between(&old, &new);
+        assert_eq!(
+            lines[..6],
+            [Skipped(2), Same("2"), Same("3"), Same("4"), Removed("5"), Added("five")]
+        );
+        assert_eq!((lines.len(), lines[9]), (18, Skipped(11_978)));
+        assert_eq!(between(&old, &old.replace('\n', ",\n")).len(), 24_000);
+        assert_eq!(between(&old, &old), []);
+    }
+}

@@ -1,0 +1,267 @@
+//! Requests in JSON to one of the servers in front of a cluster.
+
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_http_client::{
+    HttpClient, HttpError, Method, OpenBody, Request, Response, StatusCode, authorization, header,
+};
+use ottla_registry_client::RegistryClientConfig;
+use ottla_tls::ClientTls;
+use serde_json::Value;
+
+/// Limit for an answer that is read as a whole, and for the head of another.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Limit for the answer to a request that changes nothing. A page waits for it.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Kinds of servers in front of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ServiceKind {
+    Connect,
+    Registry,
+    Sql,
+}
+
+impl ServiceKind {
+    pub const ALL: [Self; 3] = [Self::Connect, Self::Registry, Self::Sql];
+
+    /// Its name in keys, options and addresses.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Connect => "connect",
+            Self::Registry => "registry",
+            Self::Sql => "sql",
+        }
+    }
+}
+
+/// Its name within a sentence.
+impl fmt::Display for ServiceKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Connect => "Kafka Connect",
+            Self::Registry => "the schema registry",
+            Self::Sql => "the SQL server",
+        })
+    }
+}
+
+/// The servers that are known.
+#[derive(Clone, Default)]
+pub struct Services {
+    known: Vec<Service>,
+}
+
+impl Services {
+    #[must_use]
+    pub fn get(&self, kind: ServiceKind) -> Option<&Service> {
+        self.known.iter().find(|service| service.kind == kind)
+    }
+}
+
+impl FromIterator<Service> for Services {
+    fn from_iter<I: IntoIterator<Item = Service>>(services: I) -> Self {
+        Self { known: services.into_iter().collect() }
+    }
+}
+
+/// Failure of a request to a server.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ServiceError {
+    #[error("{kind} does not answer: {source}")]
+    Away { kind: ServiceKind, source: HttpError },
+    #[error("{kind} asks for a login")]
+    LoginNeeded { kind: ServiceKind },
+    /// `message` is the server's own.
+    #[error("{message}")]
+    Refused { kind: ServiceKind, status: StatusCode, message: String },
+    #[error("the answer of {kind} cannot be read: {detail}")]
+    Unreadable { kind: ServiceKind, detail: String },
+}
+
+/// A server, with the login that its requests carry. Clones share connections.
+#[derive(Clone)]
+pub struct Service {
+    kind: ServiceKind,
+    /// Addresses of its instances, without a slash at the end; at least one.
+    urls: Vec<String>,
+    tls: Option<ClientTls>,
+    http: HttpClient,
+    /// `user:password`.
+    user_info: Option<String>,
+}
+
+impl Service {
+    /// A server at these addresses, separated by commas. Without `tls` the system's certificates count.
+    ///
+    /// # Errors
+    /// An address is no URL of HTTP, or has a login in it.
+    pub fn new(kind: ServiceKind, urls: &str, tls: Option<ClientTls>) -> Result<Self, String> {
+        let checked = |url: &str| {
+            let url = url.trim().trim_end_matches('/');
+            let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
+            let request = Request::get(&url).body(()).ok();
+            let uri = request.as_ref().map(Request::uri);
+            match uri.and_then(|uri| uri.scheme_str().zip(uri.authority())) {
+                _ if url.contains('@') => Err(format!("an address of {kind} has a login in it")),
+                Some(("http" | "https", _)) => Ok(url),
+                _ => Err(format!("{url} is no address of {kind}, such as http://localhost:8081")),
+            }
+        };
+        let urls = urls.split(',').map(checked).collect::<Result<_, _>>()?;
+        Ok(Self { kind, urls, http: HttpClient::new(tls.clone()), tls, user_info: None })
+    }
+
+    /// The same server, asked with `user:password` or without a login.
+    #[must_use]
+    pub fn with_login(&self, user_info: Option<String>) -> Self {
+        Self { user_info, ..self.clone() }
+    }
+
+    #[must_use]
+    pub fn kind(&self) -> ServiceKind {
+        self.kind
+    }
+
+    /// Its addresses, separated by commas.
+    #[must_use]
+    pub fn urls(&self) -> String {
+        self.urls.join(",")
+    }
+
+    /// Settings for a client of this server, which is a schema registry.
+    #[must_use]
+    pub fn registry_config(&self) -> RegistryClientConfig {
+        let (user_info, tls) = (self.user_info.clone(), self.tls.clone());
+        RegistryClientConfig { user_info, tls, ..RegistryClientConfig::new(&self.urls()) }
+    }
+
+    /// Asks for something that needs a login where there are logins.
+    ///
+    /// # Errors
+    /// As [`Service::send`].
+    pub async fn check_login(&self) -> Result<(), ServiceError> {
+        let answer = match self.kind {
+            ServiceKind::Connect => self.get("/connectors").await,
+            ServiceKind::Registry => self.get("/config").await,
+            ServiceKind::Sql => {
+                let statement = serde_json::json!({ "ksql": "SHOW VARIABLES;" });
+                self.exchange(Method::POST, "/ksql", Some(&statement), QUESTION_TIMEOUT).await
+            }
+        };
+        answer.map(drop)
+    }
+
+    /// Sends `GET`.
+    ///
+    /// # Errors
+    /// As [`Service::send`].
+    pub async fn get(&self, path: &str) -> Result<Value, ServiceError> {
+        self.exchange(Method::GET, path, None, QUESTION_TIMEOUT).await
+    }
+
+    /// Sends a request to the first instance that can be reached. Names in `path` have to be escaped. An empty answer is
+    /// `null`.
+    ///
+    /// # Errors
+    /// No instance answers, or the answer is no success.
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, ServiceError> {
+        self.exchange(method, path, body, TIMEOUT).await
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+        limit: Duration,
+    ) -> Result<Value, ServiceError> {
+        let exchange = |request| self.http.exchange(request, limit);
+        let response = self.first_answer(&method, path, body, exchange).await?;
+        match response.status() {
+            status if !status.is_success() => Err(self.refusal(status, response.body())),
+            _ if response.body().is_empty() => Ok(Value::Null),
+            _ => serde_json::from_slice(response.body()).map_err(|error| self.unreadable(error)),
+        }
+    }
+
+    /// Sends `POST`, whose answer is read as it comes.
+    ///
+    /// # Errors
+    /// As [`Service::send`].
+    pub async fn open(&self, path: &str, body: &Value) -> Result<OpenBody, ServiceError> {
+        let open = |request| self.http.open(request, TIMEOUT);
+        let response = self.first_answer(&Method::POST, path, Some(body), open).await?;
+        let (status, mut body) = (response.status(), response.into_body());
+        if status.is_success() {
+            return Ok(body);
+        }
+        let reason = tokio::time::timeout(TIMEOUT, body.next()).await;
+        let reason = reason.ok().and_then(Result::ok).flatten().unwrap_or_default();
+        Err(self.refusal(status, &reason))
+    }
+
+    /// The error for an answer that has another shape than the interface promises.
+    pub fn unreadable(&self, detail: impl fmt::Display) -> ServiceError {
+        ServiceError::Unreadable { kind: self.kind, detail: detail.to_string() }
+    }
+
+    async fn first_answer<B, A: Future<Output = Result<Response<B>, HttpError>>>(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<&Value>,
+        send: impl Fn(Request<Bytes>) -> A,
+    ) -> Result<Response<B>, ServiceError> {
+        let body = body.map_or_else(Bytes::new, |body| body.to_string().into());
+        let mut urls = self.urls.iter();
+        loop {
+            let url = urls.next().expect("the last address ends the loop");
+            let mut request = Request::builder().method(method).uri(format!("{url}{path}"));
+            request = request.header(header::CONTENT_TYPE, "application/json");
+            if let Some(user_info) = &self.user_info {
+                request = request.header(header::AUTHORIZATION, authorization(user_info));
+            }
+            let request = request.body(body.clone()).map_err(|error| self.unreadable(error))?;
+            match send(request).await {
+                // Only a request that has reached no instance may go to the next.
+                Err(HttpError::Connect { .. }) if urls.len() > 0 => {}
+                Err(source) => return Err(ServiceError::Away { kind: self.kind, source }),
+                Ok(response) => return Ok(response),
+            }
+        }
+    }
+
+    fn refusal(&self, status: StatusCode, body: &[u8]) -> ServiceError {
+        if status == StatusCode::UNAUTHORIZED {
+            return ServiceError::LoginNeeded { kind: self.kind };
+        }
+        let told: Value = serde_json::from_slice(body).unwrap_or_default();
+        let message = told["message"].as_str().map(str::to_owned);
+        let message = message.unwrap_or_else(|| format!("{} answers {status}", self.kind));
+        ServiceError::Refused { kind: self.kind, status, message }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_urls_of_http_without_a_login() {
+        let urls = |text| Service::new(ServiceKind::Sql, text, None).map(|service| service.urls());
+        assert_eq!(urls("a:1, https://b/sql/").as_deref(), Ok("http://a:1,https://b/sql"));
+        for wrong in ["", "ftp://a", "http://a b", "http://user:secret@a"] {
+            assert!(urls(wrong).is_err_and(|error| !error.contains("secret")), "{wrong}");
+        }
+    }
+}

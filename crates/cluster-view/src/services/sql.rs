@@ -1,0 +1,194 @@
+//! Queries, streams and tables, by the REST interface of ksqlDB.
+//!
+//! # Layout
+//! - `processing_log`: records that queries have passed over
+//! - [`statements`]: runs what a user has typed; `results`: answers as tables
+
+mod processing_log;
+mod results;
+pub mod statements;
+
+use futures_util::future::try_join;
+use ottla_http_client::Method;
+use ottla_sql::parser::quoted;
+use serde_json::{Value, json};
+
+pub use self::processing_log::{ENTRIES_MAX, PassedOver, passed_over};
+pub use self::results::{Outcome, Table};
+use super::{Service, ServiceError, elements, text};
+
+/// States in ksqlDB's words.
+pub const RUNNING: &str = "RUNNING";
+pub const PAUSED: &str = "PAUSED";
+pub const ERROR: &str = "ERROR";
+
+const LOG_TOPIC: &str = "ksql.logging.processing.topic.name";
+
+/// Contents of a server.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    /// Persistent queries, by id.
+    pub queries: Vec<Query>,
+    /// Streams and tables, by name.
+    pub sources: Vec<Source>,
+    /// Name that the topic of the processing log has, if it is written.
+    pub processing_log: String,
+}
+
+/// A persistent query.
+#[derive(Clone, Debug, Default)]
+pub struct Query {
+    pub id: String,
+    pub statement: String,
+    /// ksqlDB's word, such as [`RUNNING`].
+    pub state: String,
+    /// Reason for which it has failed or waits now.
+    pub cause: Option<String>,
+    /// Failures that the server remembers, with their times; the latest first.
+    pub errors: Vec<(i64, String)>,
+    pub sources: Vec<Source>,
+    pub sinks: Vec<Source>,
+    /// Its consumer group.
+    pub group: String,
+}
+
+/// A stream or a table.
+#[derive(Clone, Debug, Default)]
+pub struct Source {
+    pub name: String,
+    pub is_table: bool,
+    pub topic: String,
+    pub key_format: String,
+    pub value_format: String,
+}
+
+impl Source {
+    /// A statement that shows some of its rows.
+    #[must_use]
+    pub fn first_rows(&self) -> String {
+        format!("SELECT * FROM {} EMIT CHANGES LIMIT 20;", quoted(&self.name))
+    }
+}
+
+impl Query {
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.state == ERROR
+    }
+
+    /// Topics that it reads.
+    #[must_use]
+    pub fn topics(&self) -> Vec<String> {
+        let mut topics: Vec<_> = self.sources.iter().map(|source| source.topic.clone()).collect();
+        topics.sort();
+        topics.dedup();
+        topics
+    }
+
+    fn read(described: &Value, listed: &Value, sources: &[Source], service_id: &str) -> Self {
+        let id = text(&described["id"]);
+        let named = |names: &Value| {
+            let source = |name: &Value| sources.iter().find(|source| *name == source.name);
+            elements(names).filter_map(source).cloned().collect()
+        };
+        let error = |error: &Value| {
+            (error["timestamp"].as_i64().unwrap_or_default(), text(&error["errorMessage"]))
+        };
+        let mut errors: Vec<_> = elements(&described["queryErrors"]).map(error).collect();
+        errors.sort_by_key(|(time_ms, _)| std::cmp::Reverse(*time_ms));
+        // Each server of a service tells a state of its own.
+        let hosts = described["ksqlHostQueryStatus"].as_object().into_iter().flatten();
+        let states: Vec<_> = hosts.filter_map(|(_, state)| state.as_str()).collect();
+        let worst = states.iter().find(|state| **state == ERROR);
+        let worst = worst.or_else(|| states.iter().find(|state| **state != RUNNING));
+        let state = worst.copied().or(states.first().copied()).or(described["state"].as_str());
+        let state = state.unwrap_or("UNKNOWN").to_owned();
+        let latest = errors.first().filter(|_| state == ERROR).map(|(_, message)| message.clone());
+        Self {
+            statement: text(&described["statementText"]),
+            cause: listed["cause"].as_str().map(str::to_owned).or(latest),
+            sources: named(&described["sources"]),
+            sinks: named(&described["sinks"]),
+            group: format!("_confluent-ksql-{service_id}query_{id}"),
+            id,
+            state,
+            errors,
+        }
+    }
+}
+
+impl Catalog {
+    fn read(entities: &Value, service_id: &str) -> Self {
+        let all = |list: &'static str| elements(entities).flat_map(move |one| elements(&one[list]));
+        let source = |source: &Value| Source {
+            name: text(&source["name"]),
+            is_table: source["type"] == "TABLE",
+            topic: text(&source["topic"]),
+            key_format: text(&source["keyFormat"]),
+            value_format: text(&source["valueFormat"]),
+        };
+        let mut sources: Vec<_> = all("streams").chain(all("tables")).map(source).collect();
+        sources.sort_by(|one, other| one.name.cmp(&other.name));
+        let query = |described: &Value| {
+            let listed = all("queries").find(|listed| listed["id"] == described["id"]);
+            Query::read(described, listed.unwrap_or(&Value::Null), &sources, service_id)
+        };
+        let persistent = all("queryDescriptions").filter(|query| query["queryType"] != "PUSH");
+        let mut queries: Vec<_> = persistent.map(query).collect();
+        queries.sort_by(|one, other| one.id.cmp(&other.id));
+        let log = all("properties").find(|property| property["name"] == LOG_TOPIC);
+        let log = log.map(|property| text(&property["value"])).filter(|name| !name.is_empty());
+        let processing_log = log.unwrap_or_else(|| format!("{service_id}ksql_processing_log"));
+        Self { queries, sources, processing_log }
+    }
+}
+
+/// Queries, streams and tables.
+///
+/// # Errors
+/// The server does not answer, or refuses.
+pub async fn catalog(service: &Service) -> Result<Catalog, ServiceError> {
+    let questions =
+        "SHOW QUERIES; SHOW QUERIES EXTENDED; SHOW STREAMS; SHOW TABLES; SHOW PROPERTIES;";
+    let (info, entities) = try_join(service.get("/info"), send(service, questions)).await?;
+    Ok(Catalog::read(&entities, &text(&info["KsqlServerInfo"]["ksqlServiceId"])))
+}
+
+/// The statement that does something to a query: `verb` is `PAUSE`, `RESUME` or `TERMINATE`.
+#[must_use]
+pub fn order(verb: &str, id: &str) -> String {
+    format!("{verb} {};", quoted(id))
+}
+
+/// Sends statements that are no `SELECT`, and returns their answers.
+///
+/// # Errors
+/// As [`catalog`].
+pub async fn send(service: &Service, statements: &str) -> Result<Value, ServiceError> {
+    service.send(Method::POST, "/ksql", Some(&json!({ "ksql": statements }))).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_that_has_failed_on_one_server_has_failed() {
+        let errors = json!([{"timestamp": 1, "errorMessage": "old"}, {"timestamp": 2, "errorMessage": "new"}]);
+        let query = json!({
+            "id": "CSAS_B_1", "sources": ["A"], "sinks": ["B"], "queryErrors": errors,
+            "ksqlHostQueryStatus": {"a:8088": "RUNNING", "b:8088": "ERROR"},
+        });
+        let entities = json!([
+            {"queryDescriptions": [query, {"id": "transient_1", "queryType": "PUSH"}]},
+            {"streams": [{"name": "A", "topic": "a"}]},
+            {"tables": [{"name": "B", "topic": "b", "type": "TABLE"}]},
+        ]);
+        let catalog = Catalog::read(&entities, "shop_");
+        let [query] = &catalog.queries[..] else { panic!("{catalog:?}") };
+        assert!(query.has_failed() && query.sinks[0].is_table);
+        assert_eq!((query.cause.as_deref(), query.topics()), (Some("new"), vec!["a".to_owned()]));
+        assert_eq!(query.group, "_confluent-ksql-shop_query_CSAS_B_1");
+        assert_eq!(catalog.processing_log, "shop_ksql_processing_log");
+    }
+}

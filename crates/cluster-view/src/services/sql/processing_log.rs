@@ -1,0 +1,139 @@
+//! Records that queries have passed over, from the end of the server's processing log.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_client::cluster::Topics;
+use ottla_client::{Admin, Consumer, ConsumerConfig, Error, TopicPartition};
+use serde_json::Value;
+
+use super::{Catalog, Query};
+use crate::Properties;
+use crate::patience::within;
+use crate::records::Reader;
+use crate::services::text;
+use crate::topics::{led_partitions, offsets};
+
+/// Entries that are read from the end of the log, over all queries.
+pub const ENTRIES_MAX: i64 = 1000;
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// A record that a query could not read, or for which an expression has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PassedOver {
+    /// Id of the query.
+    pub query: String,
+    pub time_ms: i64,
+    pub reason: String,
+    /// Partition and offset, where the server tells them.
+    pub record: Option<(TopicPartition, i64)>,
+}
+
+/// The last entries about the queries of `catalog`, the latest first; `None` if the server writes no log that the user
+/// may describe. It is read with the login in `client`.
+///
+/// # Errors
+/// The user may not read the log, or its leader does not answer in time.
+pub async fn passed_over(
+    admin: &Admin,
+    client: &Properties,
+    catalog: &Catalog,
+) -> Result<Option<Vec<PassedOver>>, Error> {
+    within("reading the processing log", read(admin, client, catalog)).await
+}
+
+async fn read(
+    admin: &Admin,
+    client: &Properties,
+    catalog: &Catalog,
+) -> Result<Option<Vec<PassedOver>>, Error> {
+    let names = [catalog.processing_log.as_str()];
+    let image = admin.cluster().refresh(Topics::Named { names: &names, create: false }).await?;
+    let Some(topic) = image.topic(names[0]) else { return Ok(None) };
+    let partitions: Vec<_> = led_partitions(topic).collect();
+    let mut unread: BTreeMap<_, _> = offsets(admin, &partitions).await?;
+    unread.retain(|_, range| !range.is_empty());
+    if unread.is_empty() || catalog.queries.is_empty() {
+        return Ok(Some(Vec::new()));
+    }
+    let mut settings = client.clone();
+    settings.remove("group.id");
+    for (key, value) in [("auto.offset.reset", "earliest"), ("fetch.max.wait.ms", "10")] {
+        settings.insert(key.to_owned(), value.to_owned());
+    }
+    // A reader ends its fetch sessions, also when the page does not wait for it.
+    let mut reader = Reader::of(Consumer::new(ConsumerConfig::from_properties(&settings)?.config)?);
+    let consumer = reader.consumer();
+    let partitions: Vec<_> = unread.keys().cloned().collect();
+    consumer.assign(&partitions).await?;
+    let share = (ENTRIES_MAX / partitions.len() as i64).max(1);
+    for (partition, range) in &unread {
+        consumer.seek(partition, range.start.max(range.end - share))?;
+    }
+    let mut found = Vec::new();
+    while let Some((partition, range)) = unread.pop_first() {
+        while consumer.position(&partition).await? < range.end {
+            for record in consumer.poll(POLL_TIMEOUT).await? {
+                let entry = serde_json::from_slice(&record.value.unwrap_or_default());
+                found.extend(PassedOver::read(&entry.unwrap_or_default(), &catalog.queries));
+            }
+        }
+    }
+    found.reverse();
+    found.sort_by_key(|entry| Reverse(entry.time_ms));
+    Ok(Some(found))
+}
+
+impl PassedOver {
+    fn read(entry: &Value, queries: &[Query]) -> Option<Self> {
+        // In ksqlDB the name of a step follows that of the query.
+        let logger = entry["logger"].as_str()?.strip_prefix("processing.")?;
+        let is_of = |query: &&Query| {
+            let step = logger.strip_prefix(&query.id);
+            step.is_some_and(|step| step.is_empty() || step.starts_with('.'))
+        };
+        let query = queries.iter().find(is_of)?;
+        let detail = entry["message"].as_object()?.values().find(|detail| detail.is_object())?;
+        let only_source = match &query.sources[..] {
+            [only] => Some(only.topic.as_str()),
+            _ => None,
+        };
+        let record = || {
+            let topic = detail["topic"].as_str().or(only_source)?;
+            let partition = i32::try_from(detail["partition"].as_u64()?).ok()?;
+            Some((TopicPartition::new(topic, partition), detail["offset"].as_i64()?))
+        };
+        Some(Self {
+            query: query.id.clone(),
+            time_ms: entry["time"].as_i64().unwrap_or_default(),
+            reason: text(&detail["errorMessage"]),
+            record: record(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::services::sql::Source;
+
+    #[test]
+    fn entries_find_their_query_and_the_topic_of_its_only_source() {
+        let sources = vec![Source { topic: "a".to_owned(), ..Source::default() }];
+        let queries = [Query { id: "Q_1".to_owned(), sources, ..Query::default() }];
+        let read = |logger: &str, detail: Value| {
+            let message =
+                json!({"deserializationError": null, "recordProcessingError": detail, "type": 1});
+            PassedOver::read(&json!({"logger": logger, "time": 5, "message": message}), &queries)
+        };
+        let placed =
+            read("processing.Q_1", json!({"errorMessage": "no", "partition": 2, "offset": 7}));
+        assert_eq!(placed.unwrap().record, Some((TopicPartition::new("a", 2), 7)));
+        let unplaced = read("processing.Q_1.Project", json!({"errorMessage": "no"})).unwrap();
+        assert_eq!((&*unplaced.reason, unplaced.record), ("no", None));
+        assert_eq!(read("processing.Q_11", json!({})), None);
+    }
+}

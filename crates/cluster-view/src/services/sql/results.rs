@@ -1,0 +1,176 @@
+//! Answers to statements as sentences and tables. Pure.
+//!
+//! Tables follow the shape of an answer, so every statement of every server has one. Numbers keep their digits.
+
+use ottla_java::json::Json;
+
+/// Rows of a table at most.
+pub(super) const ROWS_MAX: usize = 500;
+
+/// Members that repeat the statement, or are for programs.
+const LEFT_OUT: [&str; 5] =
+    ["@type", "commandId", "commandSequenceNumber", "statusCount", "extended"];
+
+/// Result of one statement.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    pub statement: String,
+    pub tables: Vec<Table>,
+    /// Words of the server, and the reason why rows have ended.
+    pub remarks: Vec<String>,
+    /// Id of the persistent query that it has started.
+    pub query: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Table {
+    /// Name of a list within an answer; empty for rows of a query.
+    pub name: String,
+    pub columns: Vec<String>,
+    pub rows: Vec<Vec<String>>,
+}
+
+impl Outcome {
+    /// Adds an entity of an answer of `/ksql`.
+    pub(super) fn add(&mut self, entity: &Json) {
+        let warnings = entity.get("warnings").map_or(&[][..], Json::elements);
+        let status = entity.get("commandStatus").unwrap_or(entity);
+        let messages =
+            warnings.iter().chain([status]).filter_map(|one| one.get("message")?.as_str());
+        self.remarks.extend(messages.map(str::to_owned));
+        if let Some(id) = status.get("queryId").and_then(Json::as_str) {
+            self.query = Some(id.to_owned());
+        }
+        if status.get("message").is_none() {
+            let own =
+                |(name, _): &&(String, Json)| !["statementText", "warnings"].contains(&&**name);
+            self.add_members(entity.members().iter().filter(own));
+        }
+    }
+
+    /// Adds a table of the plain members, and behind it those of each list and description.
+    fn add_members<'a>(&mut self, members: impl Iterator<Item = &'a (String, Json)>) {
+        let first = self.tables.len();
+        let mut rows = Vec::new();
+        for (name, value) in members.filter(|(name, _)| !LEFT_OUT.contains(&&**name)) {
+            match value {
+                Json::Object(members) if name.ends_with("Description") => {
+                    self.add_members(members.iter())
+                }
+                Json::Array(items) if matches!(items.first(), Some(Json::Object(_))) => {
+                    self.add_list(name, items)
+                }
+                value if is_empty(value) => {}
+                value => rows.push(vec![words(name), brief(value)]),
+            }
+        }
+        if !rows.is_empty() {
+            self.tables.insert(
+                first,
+                Table { name: String::new(), columns: vec!["Name".into(), "Value".into()], rows },
+            );
+        }
+    }
+
+    fn add_list(&mut self, name: &str, items: &[Json]) {
+        if items.len() > ROWS_MAX {
+            self.remarks.push(format!("The first {ROWS_MAX} of {} are shown.", items.len()));
+        }
+        let items = &items[..items.len().min(ROWS_MAX)];
+        let mut names: Vec<&str> = Vec::new();
+        for (name, value) in items.iter().flat_map(Json::members) {
+            if !is_empty(value) && !LEFT_OUT.contains(&&**name) && !names.contains(&&**name) {
+                names.push(name);
+            }
+        }
+        let row = |item: &Json| -> Vec<String> {
+            names.iter().map(|name| item.get(name).map(brief).unwrap_or_default()).collect()
+        };
+        let columns = names.iter().copied().map(words).collect();
+        self.tables.push(Table {
+            name: words(name),
+            columns,
+            rows: items.iter().map(row).collect(),
+        });
+    }
+}
+
+/// A value of a row: a string as it is, all else as JSON.
+pub(super) fn cell(value: &Json) -> String {
+    value.as_str().map_or_else(|| format!("{value:#}"), str::to_owned)
+}
+
+/// A value of a description: lists have commas, and the type of a column is written as SQL has it.
+fn brief(value: &Json) -> String {
+    let part = |name| value.get(name).filter(|part| !part.is_null());
+    let listed = |items: &[Json]| items.iter().map(brief).collect::<Vec<_>>().join(", ");
+    if let (Some(name), Some(schema)) = (part("name"), part("schema")) {
+        return format!("{} {}", cell(name), brief(schema));
+    }
+    match (value, part("type").filter(|_| value.get("memberSchema").is_some()).map(cell)) {
+        (Json::Null, _) => String::new(),
+        (Json::Array(items), _) => listed(items),
+        (_, None) => cell(value),
+        (_, Some(kind)) => match (part("fields").or(part("memberSchema")), part("parameters")) {
+            (Some(inner), _) => format!("{kind}<{}>", brief(inner)),
+            (None, Some(digits)) => {
+                let digits = ["precision", "scale"].map(|name| digits.get(name).map(cell));
+                format!("{kind}({})", digits.map(Option::unwrap_or_default).join(", "))
+            }
+            (None, None) => kind,
+        },
+    }
+}
+
+fn is_empty(value: &Json) -> bool {
+    match value {
+        Json::Null => true,
+        Json::String(text) => text.is_empty(),
+        Json::Array(items) => items.is_empty(),
+        Json::Object(members) => members.is_empty(),
+        _ => false,
+    }
+}
+
+/// `keyFormat` as `Key format`.
+fn words(name: &str) -> String {
+    let mut words = String::new();
+    for character in name.chars() {
+        match character {
+            _ if words.is_empty() => words.push(character.to_ascii_uppercase()),
+            'A'..='Z' => words.extend([' ', character.to_ascii_lowercase()]),
+            _ => words.push(character),
+        }
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn outcome(entity: &str) -> Outcome {
+        let mut outcome = Outcome::default();
+        outcome.add(&Json::parse_exact(entity).unwrap());
+        outcome
+    }
+
+    #[test]
+    fn descriptions_become_tables_with_the_types_of_sql() {
+        let described = outcome(
+            r#"{"@type": "sourceDescription", "statementText": "DESCRIBE A;", "warnings": [],
+                "sourceDescription": {"name": "A", "fields": [{"name": "N", "schema": {"type": "ARRAY", "fields": null,
+                "memberSchema": {"type": "DECIMAL", "memberSchema": null, "parameters": {"precision": 4, "scale": 2}}}}],
+                "keyFormat": "KAFKA", "statistics": ""}}"#,
+        );
+        assert_eq!(described.tables[0].rows, [["Name", "A"], ["Key format", "KAFKA"]]);
+        assert_eq!(described.tables[1].rows, [["N", "ARRAY<DECIMAL(4, 2)>"]]);
+    }
+
+    #[test]
+    fn commands_tell_their_message_and_query() {
+        let created = outcome(r#"{"commandStatus": {"message": "Created", "queryId": "Q"}}"#);
+        assert_eq!((created.query.as_deref(), created.tables.len()), (Some("Q"), 0));
+        assert_eq!(created.remarks, ["Created"]);
+    }
+}

@@ -1,0 +1,274 @@
+//! Runs the statements that a user has typed, one after another.
+//!
+//! Every result is bounded in rows, bytes and time. A query ends on the server when its connection is dropped.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use ottla_http_client::{OpenBody, StatusCode};
+use ottla_java::json::Json;
+use ottla_sql::parser::request::{Command, Request};
+use ottla_sql::parser::syntax::Statement;
+use ottla_sql::parser::{script, statements};
+use serde_json::json;
+use tokio::time::{Instant, timeout_at};
+
+use super::results::{Outcome, ROWS_MAX, Table, cell};
+use crate::Properties;
+use crate::figures::{bytes, duration};
+use crate::services::{Service, ServiceError};
+
+/// Statements of one text at most.
+const STATEMENTS_MAX: usize = 200;
+/// Bytes of all answers to one text at most.
+const BYTES_MAX: usize = 8 << 20;
+/// Longest wait for a result that ends by itself.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Settings for the queries whose rows are shown. Persistent ones follow `SET` alone.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Time after which a push query is ended.
+    pub push_time: Duration,
+    /// True to read streams from their oldest record.
+    pub is_from_oldest: bool,
+}
+
+/// Settings and variables that statements leave for those after them.
+struct Session<'a> {
+    service: &'a Service,
+    options: Options,
+    properties: Properties,
+    variables: HashMap<String, String>,
+    /// Number of the last command: later statements wait for it, whichever server takes them.
+    command: Option<i64>,
+    bytes_left: usize,
+}
+
+/// An answer that is read line by line.
+struct Lines {
+    body: OpenBody,
+    read: Vec<u8>,
+    deadline: Instant,
+}
+
+/// The next part of an answer.
+enum Line {
+    Text(String),
+    End,
+    Late,
+    TooLarge,
+}
+
+/// Runs statements up to the first that fails. Returns the results so far, and that failure.
+pub async fn run(
+    service: &Service,
+    text: &str,
+    options: Options,
+) -> (Vec<Outcome>, Option<ServiceError>) {
+    let mut session = Session {
+        service,
+        options,
+        properties: Properties::new(),
+        variables: HashMap::new(),
+        command: None,
+        bytes_left: BYTES_MAX,
+    };
+    let places = statements(text);
+    if places.len() > STATEMENTS_MAX {
+        let message = format!(
+            "nothing was run: these are more than {STATEMENTS_MAX} statements. Use ottla sql --file"
+        );
+        return (Vec::new(), Some(session.refusal(message)));
+    }
+    let mut outcomes = Vec::new();
+    for (start, end) in places {
+        let mut outcome =
+            Outcome { statement: text[start..end].trim().to_owned(), ..Outcome::default() };
+        let result = session.statement(&mut outcome).await;
+        if outcome.tables.len() + outcome.remarks.len() > 0 {
+            outcomes.push(outcome);
+        }
+        if let Err(error) = result {
+            return (outcomes, Some(error));
+        }
+    }
+    (outcomes, None)
+}
+
+impl Session<'_> {
+    async fn statement(&mut self, outcome: &mut Outcome) -> Result<(), ServiceError> {
+        let parse = |text: &str| script(text, &self.variables, &mut HashMap::new());
+        if parse(&outcome.statement).is_ok_and(|commands| commands.is_empty()) {
+            return Ok(());
+        }
+        let end = if outcome.statement.ends_with(';') { "" } else { "\n;" };
+        let text = format!("{}{end}", outcome.statement);
+        let statement = match parse(&text).ok().and_then(|mut commands| commands.pop()) {
+            Some(Command::Statement(parsed)) => parsed.statement,
+            Some(Command::Request(Request::Print(_), _)) => {
+                return self.print(&text, outcome).await;
+            }
+            // The server may know more than this parser, and knows better what is wrong.
+            None if text.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("select")) => {
+                return self.select(&text, self.options.push_time, outcome).await;
+            }
+            _ => return self.send(&text, outcome).await,
+        };
+        match statement {
+            Statement::Select(query) => {
+                let time = if query.emit.is_some() { self.options.push_time } else { TIMEOUT };
+                return self.select(&text, time, outcome).await;
+            }
+            Statement::Set(key, value) => drop(self.properties.insert(key, value)),
+            Statement::Unset(key) => drop(self.properties.remove(&key)),
+            Statement::Define(name, value) => drop(self.variables.insert(name, value)),
+            Statement::Undefine(name) => drop(self.variables.remove(&name)),
+            _ => return self.send(&text, outcome).await,
+        }
+        outcome
+            .remarks
+            .push("This holds for the statements that follow it in this text.".to_owned());
+        Ok(())
+    }
+
+    async fn send(&mut self, text: &str, outcome: &mut Outcome) -> Result<(), ServiceError> {
+        let mut lines = self.open_with_ksql("/ksql", text, TIMEOUT).await?;
+        let mut answer = String::new();
+        loop {
+            match self.next(&mut lines).await? {
+                Line::Text(line) => answer.push_str(&line),
+                Line::End => break,
+                Line::Late => return Err(self.service.unreadable("it does not end")),
+                Line::TooLarge => return Err(self.service.unreadable("it is too large")),
+            }
+        }
+        let answer = Json::parse_exact(answer).map_err(|error| self.service.unreadable(error))?;
+        for entity in answer.elements() {
+            let command = entity.get("commandSequenceNumber").and_then(Json::as_i64);
+            self.command = command.filter(|number| *number >= 0).or(self.command);
+            outcome.add(entity);
+        }
+        if outcome.tables.is_empty() && outcome.remarks.is_empty() {
+            let remark = if answer.elements().is_empty() { "Done." } else { "There are none." };
+            outcome.remarks.push(remark.to_owned());
+        }
+        Ok(())
+    }
+
+    async fn select(
+        &mut self,
+        text: &str,
+        time: Duration,
+        outcome: &mut Outcome,
+    ) -> Result<(), ServiceError> {
+        let mut properties = self.properties.clone();
+        if !properties.keys().any(|key| key.ends_with("auto.offset.reset")) {
+            let reset = if self.options.is_from_oldest { "earliest" } else { "latest" };
+            properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
+        }
+        let body =
+            json!({ "sql": text, "properties": properties, "sessionVariables": self.variables });
+        let mut lines = Lines::new(self.service.open("/query-stream", &body).await?, time);
+        let mut table = Table::default();
+        let mut failure = None;
+        while let Some(line) = self.next_row(&mut lines, &table, time, outcome).await? {
+            let json = Json::parse_exact(&line).map_err(|error| self.service.unreadable(error))?;
+            match (&json, json.get("columnNames"), json.get("message")) {
+                (Json::Array(row), ..) => table.rows.push(row.iter().map(cell).collect()),
+                (_, Some(names), _) => table.columns = names.elements().iter().map(cell).collect(),
+                (_, _, Some(message)) => failure = Some(self.refusal(cell(message))),
+                _ => {}
+            }
+        }
+        outcome.tables.push(table);
+        failure.map_or(Ok(()), Err)
+    }
+
+    async fn print(&mut self, text: &str, outcome: &mut Outcome) -> Result<(), ServiceError> {
+        let time = self.options.push_time;
+        let mut lines = self.open_with_ksql("/query", text, time).await?;
+        let mut table = Table { columns: vec!["Line".to_owned()], ..Table::default() };
+        while let Some(line) = self.next_row(&mut lines, &table, time, outcome).await? {
+            table.rows.push(vec![line]);
+        }
+        outcome.tables.push(table);
+        Ok(())
+    }
+
+    async fn open_with_ksql(
+        &self,
+        path: &str,
+        text: &str,
+        time: Duration,
+    ) -> Result<Lines, ServiceError> {
+        let body = json!({
+            "ksql": text,
+            "streamsProperties": self.properties,
+            "sessionVariables": self.variables,
+            "commandSequenceNumber": self.command,
+        });
+        Ok(Lines::new(self.service.open(path, &body).await?, time))
+    }
+
+    /// The next line that is not blank. Where a bound ends the rows, `outcome` says which.
+    async fn next_row(
+        &mut self,
+        lines: &mut Lines,
+        table: &Table,
+        time: Duration,
+        outcome: &mut Outcome,
+    ) -> Result<Option<String>, ServiceError> {
+        let bound = loop {
+            match self.next(lines).await? {
+                Line::Text(line) if line.trim().is_empty() => {}
+                Line::Text(_) if table.rows.len() == ROWS_MAX => break format!("{ROWS_MAX} rows"),
+                Line::Text(line) => return Ok(Some(line)),
+                Line::End => return Ok(None),
+                Line::Late => break duration(time.as_millis() as i64),
+                Line::TooLarge => break bytes(BYTES_MAX as i64),
+            }
+        };
+        outcome.remarks.push(format!("The query was ended after {bound}."));
+        Ok(None)
+    }
+
+    async fn next(&mut self, lines: &mut Lines) -> Result<Line, ServiceError> {
+        let mut searched = 0;
+        loop {
+            if let Some(end) = lines.read[searched..].iter().position(|byte| *byte == b'\n') {
+                let line: Vec<u8> = lines.read.drain(..=searched + end).collect();
+                return Ok(Line::Text(String::from_utf8_lossy(&line).trim_end().to_owned()));
+            }
+            searched = lines.read.len();
+            let Ok(piece) = timeout_at(lines.deadline, lines.body.next()).await else {
+                return Ok(Line::Late);
+            };
+            match piece
+                .map_err(|source| ServiceError::Away { kind: self.service.kind(), source })?
+            {
+                Some(piece) if piece.len() > self.bytes_left => return Ok(Line::TooLarge),
+                Some(piece) => {
+                    self.bytes_left -= piece.len();
+                    lines.read.extend_from_slice(&piece);
+                }
+                None if lines.read.is_empty() => return Ok(Line::End),
+                None => lines.read.push(b'\n'),
+            }
+        }
+    }
+
+    fn refusal(&self, message: String) -> ServiceError {
+        ServiceError::Refused {
+            kind: self.service.kind(),
+            status: StatusCode::BAD_REQUEST,
+            message,
+        }
+    }
+}
+
+impl Lines {
+    fn new(body: OpenBody, time: Duration) -> Self {
+        Self { body, read: Vec::new(), deadline: Instant::now() + time }
+    }
+}

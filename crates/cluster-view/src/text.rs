@@ -1,0 +1,66 @@
+//! Text that users wrote, made safe to show. Pure.
+
+use std::borrow::Cow;
+
+/// Text on one line, with signs for control characters and for those that turn or hide text. It cannot steer a terminal,
+/// nor pass for another text.
+#[must_use]
+pub fn visible(text: &str) -> Cow<'_, str> {
+    with_signs(text, is_hidden)
+}
+
+/// As [`visible`], but line feeds and tabs stay.
+#[must_use]
+pub fn visible_lines(text: &str) -> Cow<'_, str> {
+    with_signs(text, |character| !matches!(character, '\n' | '\t') && is_hidden(character))
+}
+
+/// A word as a shell has to be given it.
+#[must_use]
+pub fn shell_word(word: &str) -> Cow<'_, str> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.,:/=@+".contains(&byte);
+    match !word.is_empty() && word.bytes().all(is_plain) {
+        true => word.into(),
+        false => format!("'{}'", word.replace('\'', r"'\''")).into(),
+    }
+}
+
+fn with_signs(text: &str, needs_sign: impl Fn(char) -> bool) -> Cow<'_, str> {
+    if !text.chars().any(&needs_sign) {
+        return text.into();
+    }
+    let mut shown = String::with_capacity(text.len() + 8);
+    for character in text.chars() {
+        match u32::from(character) {
+            _ if !needs_sign(character) => shown.push(character),
+            // Unicode's pictures of control characters have their order.
+            code @ ..0x20 => shown.extend(char::from_u32(0x2400 + code)),
+            code => shown.push_str(&format!("<U+{code:04X}>")),
+        }
+    }
+    shown.into()
+}
+
+fn is_hidden(character: char) -> bool {
+    character.is_control()
+        || matches!(
+            u32::from(character),
+            0x061c | 0x200b | 0x200e | 0x200f | 0x2028..=0x202e | 0x2066..=0x2069 | 0xfeff
+        )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_and_direction_characters_become_signs() {
+        assert_eq!(visible("a\u{1b}[2J\n\u{202e}b\u{9b}é"), "a␛[2J␊<U+202E>b<U+009B>é");
+        assert_eq!(visible_lines("a\r\n\tb"), "a␍\n\tb");
+    }
+
+    #[test]
+    fn words_for_a_shell_are_quoted_where_needed() {
+        assert_eq!(["a.b=1", "", "it's $x"].map(shell_word), ["a.b=1", "''", r"'it'\''s $x'"]);
+    }
+}

@@ -1,0 +1,216 @@
+//! Rates of partitions, and each node's report of itself. Only Ottla's brokers tell them (`docs/adr/0009`).
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use ottla_client::admin::AclOperation;
+use ottla_client::cluster::MetadataImage;
+use ottla_client::wire::additions::Addition;
+pub use ottla_client::wire::additions::{Certificate, NodeReport, Point, Rates, ThrottledClient};
+use ottla_client::wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_client::wire::messages::{DescribeClusterRequest, ListOffsetsRequest};
+use ottla_client::{Admin, TopicPartition};
+use tokio::time::timeout;
+
+use crate::patience::{PATIENCE, by_leader};
+use crate::rights::Rights;
+
+pub const MINUTE_MS: i64 = 60_000;
+pub const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
+
+/// Shortest history from which the growth of logs is judged.
+const TREND_MS_MIN: i64 = 30 * MINUTE_MS;
+
+/// The reason why a broker has told nothing.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Untold {
+    /// It runs Apache Kafka, or an earlier Ottla.
+    #[error("this broker cannot tell")]
+    Unable,
+    #[error("this is for users with Describe on the cluster")]
+    Forbidden,
+    #[error("this broker does not answer: {0}")]
+    Away(String),
+}
+
+/// Rates of the last 30 to 60 seconds, of each partition whose leader tells them: none of Apache's brokers.
+///
+/// Leaders are those of the client's metadata as it is.
+pub async fn rates(admin: &Admin, partitions: &[TopicPartition]) -> HashMap<TopicPartition, Rates> {
+    let mut asking = Vec::new();
+    for (leader, share) in by_leader(admin, partitions.to_vec(), |key| key) {
+        asking.push(rates_at(admin, leader, question(&share)));
+    }
+    join_all(asking).await.into_iter().flatten().collect()
+}
+
+/// Sums rates of partitions by topic.
+#[must_use]
+pub fn rates_by_topic(rates: &HashMap<TopicPartition, Rates>) -> HashMap<Arc<str>, Rates> {
+    let mut sums: HashMap<Arc<str>, Rates> = HashMap::new();
+    for (partition, rates) in rates {
+        *sums.entry(Arc::clone(&partition.topic)).or_default() += *rates;
+    }
+    sums
+}
+
+/// The report of each broker in `image`, by its id.
+pub async fn reports(
+    admin: &Admin,
+    image: &MetadataImage,
+) -> BTreeMap<i32, Result<NodeReport, Untold>> {
+    ask_brokers(admin, image).await
+}
+
+/// A figure of each of the `minutes` before `end_ms`, the oldest first, summed over nodes. `None` where no node has a
+/// point. Yesterday's series ends [`DAY_MS`] earlier.
+#[must_use]
+pub fn series(
+    reports: &[&NodeReport],
+    figure: impl Fn(&Point) -> f64,
+    end_ms: i64,
+    minutes: usize,
+) -> Vec<Option<f64>> {
+    let mut sums = vec![None; minutes];
+    for report in reports {
+        let mut points = report.history.iter().chain([&report.now]).peekable();
+        for (index, sum) in sums.iter_mut().enumerate() {
+            // Points are not on the minute, and drift: each counts for the minute before it, or a little more.
+            let at_ms = end_ms - (minutes - index) as i64 * MINUTE_MS + MINUTE_MS / 2;
+            while points.next_if(|point| point.at_ms < at_ms).is_some() {}
+            if let Some(point) =
+                points.peek().filter(|point| point.at_ms - at_ms <= MINUTE_MS * 5 / 4)
+            {
+                *sum = Some(sum.unwrap_or(0.0) + figure(point));
+            }
+        }
+    }
+    sums
+}
+
+/// Milliseconds until a node's fullest log directory has no room, if its logs grow as they did over its history.
+/// `None` if they do not grow, or the node has run for less than half an hour.
+#[must_use]
+pub fn full_in_ms(report: &NodeReport) -> Option<i64> {
+    let (first, last) = (report.history.first()?, report.history.last()?);
+    let span_ms = last.at_ms.saturating_sub(first.at_ms);
+    // Other programs take room too, and other directories take logs: only growth that shows in both counts.
+    let stored = last.stored_bytes.saturating_sub(first.stored_bytes);
+    let grown = stored.min(first.free_bytes.saturating_sub(last.free_bytes));
+    let is_known = span_ms >= TREND_MS_MIN && grown > 0 && last.free_bytes >= 0;
+    is_known.then(|| (last.free_bytes as f64 / grown as f64 * span_ms as f64) as i64)
+}
+
+/// Asks each broker for an addition to DescribeCluster.
+pub(crate) async fn ask_brokers<A: Addition>(
+    admin: &Admin,
+    image: &MetadataImage,
+) -> BTreeMap<i32, Result<A, Untold>> {
+    let brokers: Vec<i32> = image.nodes.keys().copied().collect();
+    let mut asking = Vec::new();
+    for broker in &brokers {
+        asking.push(ask_broker::<A>(admin, *broker));
+    }
+    let answers = join_all(asking).await;
+    brokers.into_iter().zip(answers).collect()
+}
+
+async fn ask_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, Untold> {
+    let request = DescribeClusterRequest {
+        include_cluster_authorized_operations: true,
+        unknown_tagged_fields: vec![A::question()],
+        ..DescribeClusterRequest::default()
+    };
+    let answered = timeout(PATIENCE, admin.cluster().call(broker, &request)).await;
+    let answered =
+        answered.map_err(|_| Untold::Away(format!("{} s passed", PATIENCE.as_secs())))?;
+    let response = answered.map_err(|error| Untold::Away(error.to_string()))?;
+    let rights = Rights(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0));
+    match A::find(&response.unknown_tagged_fields) {
+        Ok(Some(addition)) => Ok(addition),
+        _ if rights.offers(AclOperation::Describe) => Err(Untold::Unable),
+        _ => Err(Untold::Forbidden),
+    }
+}
+
+fn question(partitions: &[TopicPartition]) -> ListOffsetsRequest {
+    const LATEST: i64 = -1;
+    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for key in partitions {
+        topics.entry(&key.topic).or_default().push(key.partition);
+    }
+    let partition = |partition_index| ListOffsetsPartition {
+        partition_index,
+        current_leader_epoch: -1,
+        timestamp: LATEST,
+        ..ListOffsetsPartition::default()
+    };
+    let topics = topics.into_iter().map(|(name, partitions)| ListOffsetsTopic {
+        name: name.to_owned(),
+        partitions: partitions.into_iter().map(partition).collect(),
+        ..ListOffsetsTopic::default()
+    });
+    ListOffsetsRequest {
+        replica_id: -1,
+        topics: topics.collect(),
+        unknown_tagged_fields: vec![Rates::question()],
+        ..ListOffsetsRequest::default()
+    }
+}
+
+async fn rates_at(
+    admin: &Admin,
+    leader: i32,
+    request: ListOffsetsRequest,
+) -> Vec<(TopicPartition, Rates)> {
+    let mut told = Vec::new();
+    if let Ok(Ok(response)) = timeout(PATIENCE, admin.cluster().call(leader, &request)).await {
+        for topic in response.topics {
+            let name: Arc<str> = topic.name.into();
+            for partition in topic.partitions {
+                let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+                let rates = Rates::find(&partition.unknown_tagged_fields).ok().flatten();
+                told.extend(rates.map(|rates| (key, rates)));
+            }
+        }
+    }
+    told
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn point(at_ms: i64, records_in: f64) -> Point {
+        Point { at_ms, rates: Rates { records_in, ..Rates::default() }, ..Point::default() }
+    }
+
+    #[test]
+    fn series_sum_nodes_whose_points_drift_and_leave_gaps_open() {
+        let end_ms = 10 * MINUTE_MS;
+        let drifting = (7..10).map(|minute| point(minute * (MINUTE_MS + 100), 1.0));
+        let old = NodeReport {
+            history: drifting.collect(),
+            now: point(end_ms, 2.0),
+            ..Default::default()
+        };
+        let young = NodeReport { now: point(end_ms, 10.0), ..Default::default() };
+        let sums = series(&[&old, &young], |point| point.rates.records_in, end_ms, 5);
+        assert_eq!(sums, [None, Some(1.0), Some(1.0), Some(1.0), Some(12.0)]);
+        assert_eq!(series(&[&old], |_| 1.0, end_ms - DAY_MS, 2), [None, None]);
+    }
+
+    #[test]
+    fn a_disk_fills_only_by_logs_that_grew_for_half_an_hour() {
+        let full_in = |minutes: i64, stored_bytes, free_bytes| {
+            let first = Point { free_bytes: 1000, ..Point::default() };
+            let last = Point { at_ms: minutes * MINUTE_MS, stored_bytes, free_bytes, ..first };
+            full_in_ms(&NodeReport { history: vec![first, last], ..Default::default() })
+        };
+        assert_eq!(full_in(60, 200, 800), Some(240 * MINUTE_MS));
+        assert_eq!(full_in(29, 200, 800), None);
+        assert_eq!(full_in(60, 0, 800), None, "another program took the room");
+        assert_eq!(full_in(60, 200, -1), None, "the room is not known");
+    }
+}

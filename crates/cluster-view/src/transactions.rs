@@ -1,0 +1,163 @@
+//! Transactions that are open.
+//!
+//! # Layout
+//! Here: transactions as their coordinators know them.
+//! - `parts`: as the leaders of partitions know them; `quiet`: both compared, to find those that are stuck or hang
+
+mod parts;
+mod quiet;
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use ottla_client::cluster::Topics;
+use ottla_client::wire::messages::describe_transactions_response::TransactionState;
+use ottla_client::wire::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
+use ottla_client::{Admin, ApiError, Error, ErrorCode, Target, TopicPartition};
+
+pub use self::parts::{Part, parts};
+pub(crate) use self::quiet::ALL_IDS;
+pub use self::quiet::{Quiet, QuietTransaction, quiet};
+use crate::patience::within;
+
+/// State of a transaction that its producer may still add to.
+pub const ONGOING: &str = "Ongoing";
+/// States in which readers of committed records wait for a transaction.
+const OPEN: [&str; 4] = [ONGOING, "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
+
+/// A transaction that has begun and not ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenTransaction {
+    pub transactional_id: String,
+    pub coordinator: i32,
+    /// `Ongoing`, `PrepareCommit`, …
+    pub state: String,
+    pub producer_id: i64,
+    pub start_ms: i64,
+    pub timeout_ms: i32,
+    /// Its partitions, of the topics that the user may describe.
+    pub partitions: Vec<TopicPartition>,
+}
+
+/// The open transactions whose ids the user may describe.
+#[derive(Debug, Default)]
+pub struct OpenTransactions {
+    /// The oldest first.
+    pub transactions: Vec<OpenTransaction>,
+    /// Brokers whose transactions are missing, with the reason.
+    pub silent: Vec<(i32, Error)>,
+}
+
+impl OpenTransaction {
+    /// Milliseconds since its start.
+    #[must_use]
+    pub fn age_ms(&self, now_ms: i64) -> i64 {
+        now_ms.saturating_sub(self.start_ms).max(0)
+    }
+
+    /// True if its coordinator should have ended it by now.
+    #[must_use]
+    pub fn is_overdue(&self, now_ms: i64) -> bool {
+        self.age_ms(now_ms) > i64::from(self.timeout_ms)
+    }
+
+    /// True until it is decided whether it commits; only so long can it be aborted.
+    #[must_use]
+    pub fn is_ongoing(&self) -> bool {
+        self.state == ONGOING
+    }
+
+    fn new(coordinator: i32, described: TransactionState) -> Self {
+        let mut partitions = Vec::new();
+        for topic in described.topics {
+            let name: Arc<str> = topic.topic.into();
+            let indexes = topic.partitions.into_iter();
+            partitions.extend(indexes.map(|index| TopicPartition::new(Arc::clone(&name), index)));
+        }
+        partitions.sort_unstable();
+        Self {
+            transactional_id: described.transactional_id,
+            coordinator,
+            state: described.transaction_state,
+            producer_id: described.producer_id,
+            start_ms: described.transaction_start_time_ms,
+            timeout_ms: described.transaction_timeout_ms,
+            partitions,
+        }
+    }
+}
+
+/// Asks all brokers at once, each with two requests however many transactions it has.
+///
+/// # Errors
+/// No broker answers.
+pub async fn open(admin: &Admin) -> Result<OpenTransactions, Error> {
+    let image = admin.cluster().refresh(Topics::None).await?;
+    let ask = |id: i32| async move { (id, within("ListTransactions", open_at(admin, id)).await) };
+    let mut open = OpenTransactions::default();
+    for (id, answer) in join_all(image.nodes.keys().copied().map(ask)).await {
+        match answer {
+            Ok(transactions) => open.transactions.extend(transactions),
+            Err(error) => open.silent.push((id, error)),
+        }
+    }
+    open.transactions.sort_by_key(|transaction| transaction.start_ms);
+    Ok(open)
+}
+
+async fn open_at(admin: &Admin, broker: i32) -> Result<Vec<OpenTransaction>, Error> {
+    let (cluster, target) = (admin.cluster(), Target::Node(broker));
+    let state_filters = OPEN.map(str::to_owned).into();
+    let request = ListTransactionsRequest { state_filters, ..ListTransactionsRequest::default() };
+    let mut retry = cluster.retry("ListTransactions");
+    let listed = loop {
+        let listed = cluster.send(&target, &request).await?;
+        match ApiError::check(listed.error_code, None) {
+            Ok(()) => break listed.transaction_states,
+            Err(refusal) => retry.again(refusal.into()).await?,
+        }
+    };
+    if listed.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = DescribeTransactionsRequest {
+        transactional_ids: listed.into_iter().map(|one| one.transactional_id).collect(),
+        ..DescribeTransactionsRequest::default()
+    };
+    Ok(still_open(broker, cluster.send(&target, &request).await?.transaction_states)?)
+}
+
+/// Leaves out the transactions that have ended since they were listed.
+fn still_open(
+    broker: i32,
+    described: Vec<TransactionState>,
+) -> Result<Vec<OpenTransaction>, ApiError> {
+    let mut open = Vec::new();
+    for one in described {
+        if one.error_code != ErrorCode::TransactionalIdNotFound.code() {
+            ApiError::check(one.error_code, None)?;
+        }
+        if OPEN.contains(&one.transaction_state.as_str()) {
+            open.push(OpenTransaction::new(broker, one));
+        }
+    }
+    Ok(open)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transaction_whose_coordinator_has_moved_is_not_taken_for_ended() {
+        let described = |code: ErrorCode, state: &str| {
+            let (error_code, transaction_state) = (code.code(), state.to_owned());
+            let one = TransactionState { error_code, transaction_state, ..Default::default() };
+            still_open(1, vec![one]).map(|open| open.len()).ok()
+        };
+        assert_eq!(described(ErrorCode::None, ONGOING), Some(1));
+        assert_eq!(described(ErrorCode::None, "CompleteCommit"), Some(0));
+        assert_eq!(described(ErrorCode::TransactionalIdNotFound, ""), Some(0));
+        assert_eq!(described(ErrorCode::NotCoordinator, ""), None);
+    }
+}

@@ -1,0 +1,153 @@
+//! `ottla tail`: a topic's records as they come, decoded and filtered as in the web console. It joins no group.
+//!
+//! # Layout
+//! - `declared`: the options
+
+mod declared;
+
+use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use ottla_client::cluster::Topics;
+use ottla_client::wire::murmur2::partition_for_key;
+use ottla_client::{Admin, ApiError, ConsumerRecord, Error, ErrorCode};
+use ottla_cluster_view::figures::moment;
+use ottla_cluster_view::records::export::json_line;
+use ottla_cluster_view::records::{Content, Cursor, Live, Record, Search, Selector, Source, Start};
+use ottla_cluster_view::text::visible;
+use ottla_command_line::options::{Stop, end};
+use ottla_command_line::{connect, output};
+
+use self::declared::Declared;
+
+/// Longest wait for records, after which warnings are due.
+const POLL: Duration = Duration::from_secs(1);
+/// Records after which a field that none of them had is worth a warning, if they keep coming.
+const DOUBT_AFTER: u64 = 1000;
+
+/// Runs the verb.
+pub fn run(arguments: &[String]) -> ExitCode {
+    end(Declared::read(arguments).and_then(|declared| connect::block_on(tail(declared))))
+}
+
+async fn tail(declared: Declared) -> Result<(), Stop> {
+    let admin = connect::admin(declared.servers.as_deref(), declared.client.clone())?;
+    let (start, selector) = declared.search(admin.cluster().now_ms())?;
+    let source = source(admin, &declared).await?;
+    let mut printer = Printer { declared, selector, doubts: 0, gaps: Vec::new() };
+    let mut cursor = Cursor::default();
+    if start != Start::Newest {
+        let mut search = Search::open(&source, start, &cursor).await.map_err(failed)?;
+        while !search.is_done() {
+            match search.take().await.map_err(failed)? {
+                Some(record) => printer.print(&record).await?,
+                None => printer.warn(search.gaps(), false),
+            }
+        }
+        printer.warn(search.gaps(), true);
+        cursor = search.cursor();
+    }
+    let mut live = Live::open(&source, cursor).await.map_err(failed)?;
+    if start == Start::Newest && io::stderr().is_terminal() {
+        output::plain_error(
+            "Waiting for new records; --from 10m or --from oldest shows earlier ones.",
+        );
+    }
+    loop {
+        let records = live.poll(POLL).await.map_err(failed)?;
+        for record in &records {
+            printer.print(record).await?;
+        }
+        printer.warn(live.gaps(), records.is_empty());
+    }
+}
+
+async fn source(admin: Admin, declared: &Declared) -> Result<Source, Stop> {
+    let name = declared.topic.as_str();
+    let image = admin
+        .cluster()
+        .refresh(Topics::Named { names: &[name], create: false })
+        .await
+        .map_err(failed)?;
+    let Some(topic) = image.topic(name).cloned() else {
+        return Err(match image.refused.get(name) {
+            None | Some(ErrorCode::UnknownTopicOrPartition) => {
+                Stop::refused(format!("the topic {} does not exist", visible(name)))
+            }
+            Some(code) => failed(ApiError::new(*code).into()),
+        });
+    };
+    let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
+    let of_key = declared.key.as_ref().map(|key| partition_for_key(key.as_bytes(), count));
+    match declared.partition.or(of_key) {
+        Some(partition) if !(0..count).contains(&partition) => Err(Stop::refused(format!(
+            "{name} has no partition {partition}\n  hint: its last is {}",
+            count - 1
+        ))),
+        partition => Ok(Source { admin, topic, partition, isolation: declared.isolation }),
+    }
+}
+
+fn failed(error: Error) -> Stop {
+    Stop::refused(visible(&connect::message(&error)))
+}
+
+/// Prints the records that pass, and each warning once.
+struct Printer {
+    declared: Declared,
+    selector: Selector,
+    /// Number of doubts that were told.
+    doubts: usize,
+    gaps: Vec<String>,
+}
+
+impl Printer {
+    /// Ends the tool quietly after the last record that was asked for, and when the reader of a pipe has gone.
+    async fn print(&mut self, consumed: &ConsumerRecord) -> Result<(), Stop> {
+        if self
+            .declared
+            .key
+            .as_ref()
+            .is_some_and(|key| consumed.key.as_deref() != Some(key.as_bytes()))
+        {
+            return Ok(());
+        }
+        let Some(record) = self.selector.select(consumed).await else { return Ok(()) };
+        let line = if self.declared.is_json { json_line(&record) } else { line(&record) };
+        let written = io::stdout().write_all(line.as_bytes());
+        match written {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Stop::printed("")),
+            Err(error) => Err(Stop::refused(format!("cannot write the output: {error}"))),
+            Ok(()) if self.declared.count == Some(self.selector.tally.matched) => {
+                self.warn(self.gaps.clone(), true);
+                Err(Stop::printed(""))
+            }
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// Tells why records may be missing. Doubts wait until all that is there was read, or much.
+    fn warn(&mut self, gaps: Vec<String>, is_at_end: bool) {
+        let mut told: Vec<_> =
+            gaps.iter().filter(|gap| !self.gaps.contains(gap)).cloned().collect();
+        let doubts = self.selector.doubts();
+        if doubts.len() > self.doubts && (is_at_end || self.selector.tally.read >= DOUBT_AFTER) {
+            self.doubts = doubts.len();
+            told.extend(doubts);
+        }
+        told.iter().for_each(|sentence| output::warn(visible(sentence)));
+        self.gaps = gaps;
+    }
+}
+
+/// Time in UTC, partition, offset, key and value.
+fn line(record: &Record) -> String {
+    let time = moment(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
+    let [key, value] = [&record.key, &record.value].map(|part| match part.content {
+        Content::Null => "null".to_owned(),
+        Content::Bytes(_) => format!("hex {}", part.content.text()),
+        _ => visible(&part.content.text()).into_owned(),
+    });
+    format!("{time} {:>3}  {:>8}  {key}  {value}\n", record.partition, record.offset)
+}

@@ -1,0 +1,137 @@
+//! The options of `ottla tail`.
+
+use std::num::NonZeroU64;
+
+use ottla_client::admin::IsolationLevel;
+use ottla_cluster_view::records::{Filter, Format, MaskedFields, Selector, Start};
+use ottla_cluster_view::text::visible;
+use ottla_command_line::connect::{self, Properties};
+use ottla_command_line::options::{Parser, Stop};
+use ottla_serializers::RegistryClientConfig;
+
+const ABOUT: &str = "Usage: ottla tail TOPIC [OPTIONS]\n\n\
+                     Prints the records of a topic as they come: time, partition, offset, key, value.\n\n\
+                     A condition:  --where \"value.total > 200 and value.country = 'AT'\"\n\
+                     A time:       --from 2026-03-01T14:00\n\
+                     The registry: --registry, or schema.registry.url in --command-config.\n              \
+                     For a broker at localhost:9092 it is http://localhost:8081.\n";
+const REGISTRY_URL: &str = "schema.registry.url";
+/// Broker and registry of a node that runs without a configuration.
+const LOCAL: (&str, &str) = ("localhost:9092", "http://localhost:8081");
+/// Beginnings of the keys in `--command-config` that are for the registry.
+const OF_REGISTRY: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+
+/// A command line that was read.
+pub(super) struct Declared {
+    pub(super) topic: String,
+    pub(super) servers: Option<String>,
+    pub(super) client: Properties,
+    pub(super) partition: Option<i32>,
+    pub(super) key: Option<String>,
+    pub(super) count: Option<u64>,
+    pub(super) is_json: bool,
+    pub(super) isolation: IsolationLevel,
+    registry: Option<RegistryClientConfig>,
+    filter: String,
+    from: String,
+    format: Format,
+}
+
+impl Declared {
+    pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
+        let parser = parser();
+        let options = parser.parse(arguments)?;
+        options.help_or_version(ABOUT)?;
+        let text = |name: &str| options.text(name).map(|text| text.map(str::to_owned));
+        let topic = match (options.texts("topic"), &options.others[..]) {
+            ([topic], []) | ([], [topic]) => topic.clone(),
+            _ => return Err(Stop::misused("name one topic: ottla tail TOPIC")),
+        };
+        let servers = text("bootstrap-server")?;
+        let all = connect::command_config(options.text("command-config")?)?;
+        let is_of_registry = |key: &str| OF_REGISTRY.iter().any(|start| key.starts_with(start));
+        let (mut of_registry, client): (Properties, Properties) =
+            all.into_iter().partition(|(key, _)| is_of_registry(key));
+        if servers.as_deref() == Some(LOCAL.0) {
+            of_registry.entry(REGISTRY_URL.to_owned()).or_insert_with(|| LOCAL.1.to_owned());
+        }
+        of_registry.extend(text("registry")?.map(|url| (REGISTRY_URL.to_owned(), url)));
+        let registry = of_registry
+            .contains_key(REGISTRY_URL)
+            .then(|| RegistryClientConfig::from_properties(&of_registry));
+        let declared = Self {
+            topic,
+            servers,
+            client,
+            partition: options.number("partition")?,
+            key: text("key")?,
+            count: options.number("count")?.map(NonZeroU64::get),
+            is_json: options.has("json"),
+            isolation: match options.has("uncommitted") {
+                true => IsolationLevel::ReadUncommitted,
+                false => IsolationLevel::ReadCommitted,
+            },
+            registry: registry.transpose().map_err(Stop::refused)?,
+            filter: text("where")?.unwrap_or_default(),
+            from: text("from")?.unwrap_or_default(),
+            format: Format::parse(options.text("format")?.unwrap_or_default())
+                .map_err(Stop::misused)?,
+        };
+        // Mistakes are told before any broker is asked.
+        declared.search(0)?;
+        Ok(declared)
+    }
+
+    /// The start and the selector, which depend on the time.
+    pub(super) fn search(&self, now_ms: i64) -> Result<(Start, Selector), Stop> {
+        let start = Start::parse(&self.from, now_ms)
+            .map_err(|reason| Stop::misused(format!("--from {}", visible(&reason))))?;
+        let filter = Filter::parse(&self.filter, now_ms).map_err(|reason| {
+            let hint = "a condition reads like value.total > 200 and value.country = 'AT'; words go in double quotes";
+            Stop::refused(format!("error: {}\n  hint: {hint}", visible(&reason)))
+        })?;
+        Ok((
+            start,
+            Selector::new(
+                &self.topic,
+                self.registry.clone(),
+                self.format,
+                MaskedFields::default(),
+                filter,
+            ),
+        ))
+    }
+}
+
+fn parser() -> Parser {
+    let mut parser = Parser::new();
+    for (name, value, description) in [
+        ("bootstrap-server", "host:port", "Brokers to connect to."),
+        (
+            "command-config",
+            "file",
+            "Settings of the client, and address and login of the schema registry.",
+        ),
+        ("registry", "url", "Address of the schema registry."),
+        ("topic", "name", "The topic, in place of the first argument."),
+        ("where", "filter", "Words to find in key, value or headers, or a condition."),
+        (
+            "from",
+            "start",
+            "oldest, an age (10m), a time in UTC or an offset. Without it only new records come.",
+        ),
+        (
+            "key",
+            "text",
+            "Only records with this key, from the partition that Java's producer chooses for it.",
+        ),
+        ("partition", "number", "Only this partition."),
+        ("count", "number", "End after so many records."),
+        ("format", "name", "Show values as auto, text, json or hex."),
+    ] {
+        parser.value(name, description).described_as(value);
+    }
+    parser.flag("json", "Print a line of JSON for each record, with its headers.");
+    parser.flag("uncommitted", "Also print records of open and aborted transactions.");
+    parser
+}

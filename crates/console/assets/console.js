@@ -1,0 +1,210 @@
+// The console's script. Pages work without it, but for what comes piece by piece. It acts on these attributes:
+//
+//   data-late          the element, which has an id, is taken from the same page once all its parts are there
+//   data-refresh=N     the same every N seconds, for as long as the new element has the attribute
+//   data-filters=ID    typing into this box sends its form, and replaces the element of that id
+//   data-events=URL    server-sent events edit the page; see src/streams.rs
+//   data-into=ID       the text of the chosen file goes into that field
+//   data-local-time    the field has a moment in UTC, which is shown and typed as local time
+//   data-key=K         the key K clicks the element; data-go=K: g and then K
+//   data-setting=NAME  the box is a setting of this browser
+
+const ROWS_MAX = 1000;
+const RECONNECT_MS = 2000;
+
+// The only markup that is parsed is the server's own, which has escaped what users wrote.
+const policy = window.trustedTypes?.createPolicy("parts", { createHTML: (text) => text });
+const trusted = (text) => policy?.createHTML(text) ?? text;
+const all = (selector, root = document) => [...root.querySelectorAll(selector)];
+const isSet = (name) => localStorage.getItem(name) === "true";
+
+// Times
+
+const padded = (number, digits = 2) => String(number).padStart(digits, "0");
+
+function dayAndClock(moment) {
+  const shifted = new Date(moment - (isSet("utc") ? 0 : moment.getTimezoneOffset() * 60000));
+  return shifted.toISOString().slice(0, 19).split("T");
+}
+
+function showTimes(root) {
+  const [today] = dayAndClock(new Date());
+  for (const time of all("time[datetime]", root)) {
+    const moment = new Date(time.dateTime);
+    const [day, clock] = dayAndClock(moment);
+    const fraction = "exact" in time.dataset ? `.${padded(moment.getMilliseconds(), 3)}` : "";
+    time.textContent = `${day === today ? "" : `${day} `}${clock}${fraction}${isSet("utc") ? " UTC" : ""}`;
+    time.title = time.dateTime;
+  }
+}
+
+const DAY_AND_CLOCK = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?$/;
+
+// The address has UTC, so that a link shows the same everywhere.
+document.addEventListener("formdata", ({ target, formData }) => {
+  for (const { name, value } of all("[data-local-time]", target)) {
+    const moment = new Date(value.trim().replace(" ", "T") + (isSet("utc") ? "Z" : ""));
+    if (DAY_AND_CLOCK.test(value.trim()) && !isNaN(moment)) formData.set(name, moment.toISOString());
+  }
+}, true);
+
+for (const field of all("[data-local-time]")) {
+  const given = field.getAttribute("value") ?? "";
+  if (!given.endsWith("Z") || isNaN(new Date(given))) continue;
+  field.value = dayAndClock(new Date(given)).join(field.type === "datetime-local" ? "T" : " ");
+}
+
+// Parts of a page
+
+// Takes the elements of these ids from a page. Focus stays on the link that had it.
+async function replace(ids, address, signal) {
+  const url = new URL(address);
+  url.searchParams.set("whole", "");
+  const response = await fetch(url, { signal });
+  if (response.redirected) return location.reload();
+  const page = new DOMParser().parseFromString(trusted(await response.text()), "text/html");
+  for (const id of ids) {
+    const [old, fresh] = [document.getElementById(id), page.getElementById(id)];
+    if (!fresh) {
+      old?.replaceChildren(...all(".alert", page));
+      old?.removeAttribute("data-refresh");
+      continue;
+    }
+    showTimes(fresh);
+    const focused = old?.contains(document.activeElement) && document.activeElement.getAttribute("href");
+    old?.replaceWith(fresh);
+    if (focused) all("a", fresh).find((link) => link.getAttribute("href") === focused)?.focus();
+  }
+}
+
+function showLostConnection(error) {
+  if (error.name === "AbortError") return;
+  const line = Object.assign(document.createElement("p"), { className: "alert", role: "alert", id: "lost" });
+  line.textContent = "The console does not answer. This page may be out of date.";
+  if (!document.getElementById("lost")) document.getElementById("alerts").append(line);
+}
+
+const hideLostConnection = () => document.getElementById("lost")?.remove();
+
+let loading = new AbortController();
+let refreshTimer;
+
+// Replaces elements in place of the load that is under way, and plans the next refresh.
+async function load(ids, address = location.href) {
+  loading.abort();
+  clearTimeout(refreshTimer);
+  const { signal } = (loading = new AbortController());
+  const late = all("[data-late]").map((element) => element.id);
+  if (ids.length || late.length) {
+    await replace(new Set([...ids, ...late]), address, signal).then(hideLostConnection, showLostConnection);
+  }
+  const seconds = all("[data-refresh]").map((element) => Number(element.dataset.refresh));
+  if (seconds.length && !signal.aborted) refreshTimer = setTimeout(refresh, Math.min(...seconds) * 1000);
+}
+
+function refresh() {
+  if (document.hidden) return;
+  // An open form, and focus on anything but a link, would be lost.
+  const isInUse = (element) => element.querySelector("details[open], :focus:not(a)");
+  load(all("[data-refresh]").filter((element) => !isInUse(element)).map((element) => element.id));
+}
+
+let typingTimer;
+
+document.addEventListener("input", ({ target }) => {
+  if (!target.dataset.filters) return;
+  clearTimeout(typingTimer);
+  typingTimer = setTimeout(() => {
+    const url = new URL(location.href);
+    url.search = new URLSearchParams(new FormData(target.form));
+    history.replaceState(null, "", url);
+    load([target.dataset.filters], url);
+  }, 120);
+});
+
+document.addEventListener("change", async ({ target }) => {
+  if (target.dataset.into && target.files[0]) {
+    document.getElementById(target.dataset.into).value = await target.files[0].text();
+  } else if (target.dataset.setting) {
+    localStorage.setItem(target.dataset.setting, target.checked);
+    showTimes(document);
+  }
+});
+
+// Events
+
+function edit([how, id, markup]) {
+  const element = document.getElementById(id);
+  if (!element) return;
+  const template = document.createElement("template");
+  template.innerHTML = trusted(markup);
+  showTimes(template.content);
+  element[how](template.content);
+  while (element.childElementCount > ROWS_MAX) {
+    (how === "prepend" ? element.lastElementChild : element.firstElementChild).remove();
+  }
+}
+
+// Browsers open six connections to a host. So a hidden tab closes its stream, and goes on from there when it is seen.
+function follow(address) {
+  const url = new URL(address, location.href);
+  let source, timer, hasEnded;
+  const close = () => {
+    clearTimeout(timer);
+    source?.close();
+  };
+  const open = () => {
+    close();
+    if (hasEnded || document.hidden) return;
+    source = new EventSource(url);
+    source.onopen = hideLostConnection;
+    source.onmessage = ({ data, lastEventId }) => {
+      if (lastEventId) url.searchParams.set("resume", lastEventId);
+      JSON.parse(data).forEach(edit);
+    };
+    source.addEventListener("end", () => {
+      hasEnded = true;
+      close();
+    });
+    source.onerror = (error) => {
+      close();
+      timer = setTimeout(() => (showLostConnection(error), open()), RECONNECT_MS);
+    };
+  };
+  document.addEventListener("visibilitychange", open);
+  open();
+}
+
+// Keys
+
+function moveToRow(step) {
+  const links = all("main tbody tr").map((row) => row.querySelector("a")).filter(Boolean);
+  const current = links.findIndex((link) => link.closest("tr").contains(document.activeElement));
+  links[current < 0 ? 0 : current + step]?.focus();
+}
+
+let previousKey;
+
+document.addEventListener("keydown", (event) => {
+  const { key, target } = event;
+  const isTyping = target.closest("textarea, select, input:not([type=checkbox], [type=radio])");
+  if (key === "Escape" && isTyping) target.blur();
+  if (isTyping || isSet("no-keys") || event.ctrlKey || event.metaKey || event.altKey) return;
+  const follows = previousKey === "g";
+  previousKey = follows ? null : key;
+  const named = all(follows ? "[data-go]" : "[data-key]").find(({ dataset }) => (dataset.go ?? dataset.key) === key);
+  if (named) named.click();
+  else if (key === "/") document.querySelector("input[type=search]")?.focus();
+  else if (key === "?") document.getElementById("keys")?.togglePopover();
+  else if (key === "j" || key === "k") moveToRow(key === "j" ? 1 : -1);
+  else return;
+  event.preventDefault();
+});
+
+// Start
+
+for (const box of all("[data-setting]")) box.checked = isSet(box.dataset.setting);
+for (const element of all("[data-events]")) follow(element.dataset.events);
+document.addEventListener("visibilitychange", refresh);
+showTimes(document);
+load([]);

@@ -1,0 +1,285 @@
+//! Settings of the console: keys that begin with `ottla.console.`, and those of its clients.
+
+use ottla_client::ClientConfig;
+use ottla_cluster_view::Properties;
+use ottla_cluster_view::logins::{BEARER, Mechanism, bearer_settings};
+use ottla_cluster_view::records::Masks;
+use ottla_cluster_view::services::{Service, ServiceKind, Services};
+use ottla_http_server::{Address, Https, StartError, is_loopback, tls_settings};
+
+use crate::provider::{Issuer, Provider};
+use crate::sites::PublicUrl;
+
+const OWN: &str = "ottla.console.";
+/// Beginning of the keys for the certificate of a listener with `https://`.
+const OF_LISTENER: &str = "listener.name.console.";
+/// Settings with a login. Users bring their own.
+const LOGINS: [&str; 2] = ["sasl.jaas.config", "sasl.mechanism"];
+/// Beginning of the settings by which a client gets bearer tokens of its own.
+const OF_TOKENS: &str = "sasl.oauthbearer.";
+/// Setting that names the claim in which brokers find a token's user.
+const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
+
+/// Defaults of its clients: a person waits for each answer.
+const CLIENT_DEFAULTS: [(&str, &str); 4] = [
+    ("client.id", "ottla-console"),
+    ("request.timeout.ms", "10000"),
+    ("default.api.timeout.ms", "10000"),
+    ("enable.metrics.push", "false"),
+];
+
+/// Checked settings of a console.
+#[derive(Clone)]
+pub struct ConsoleConfig {
+    pub(crate) listener: Address,
+    pub(crate) https: Option<Https>,
+    pub(crate) public_url: Option<PublicUrl>,
+    /// Settings of clients, without a login.
+    pub(crate) client: Properties,
+    /// Mechanisms that a password is tried with, in this order.
+    pub(crate) mechanisms: Vec<Mechanism>,
+    /// True if users may log in by OAUTHBEARER.
+    takes_tokens: bool,
+    pub(crate) provider: Option<Provider>,
+    pub(crate) name_claim: String,
+    pub(crate) services: Services,
+    pub(crate) exports: bool,
+    pub(crate) masks: Masks,
+}
+
+impl ConsoleConfig {
+    /// Reads the console's own keys, and takes all others for its clients. `sasl.mechanism` may name several mechanisms.
+    /// Returns warnings as well.
+    ///
+    /// # Errors
+    /// A key is unknown or has an invalid value, or the clients would act by a login that is not the user's.
+    pub fn from_properties(values: &Properties) -> Result<(Self, Vec<String>), StartError> {
+        let (mut own, mut of_listener) = (Properties::new(), Properties::new());
+        let mut client =
+            Properties::from(CLIENT_DEFAULTS.map(|(key, value)| (key.into(), value.into())));
+        for (key, value) in values {
+            match (key.starts_with(OWN), key.strip_prefix(OF_LISTENER)) {
+                (true, _) => own.insert(key.clone(), value.trim().to_owned()),
+                (_, Some(key)) => of_listener.insert(key.to_owned(), value.clone()),
+                _ => client.insert(key.clone(), value.clone()),
+            };
+        }
+        let mut own = OwnKeys(own);
+        let provider = provider(&mut own)?;
+        let (mechanisms, takes_tokens) = mechanisms(&client, provider.is_some())?;
+        if provider.is_some() && !takes_tokens {
+            let detail = "the provider's tokens need a listener with SASL and OAUTHBEARER";
+            return Err(StartError::config("ottla.console.openid.url", detail));
+        }
+        let name_claim = client.remove(NAME_CLAIM).filter(|claim| !claim.trim().is_empty());
+        let mut warnings = remove_logins(&mut client);
+        if let Some(Provider { issuer, .. }) = &provider
+            && !issuer.is_secure
+            && !is_loopback(&issuer.host)
+        {
+            let host = &issuer.host;
+            warnings.push(format!("tokens come from {host} unencrypted; hint: use https://"));
+        }
+        let trial = match mechanisms.first() {
+            Some(first) => Some(first.settings(&client, "user", "password", false)),
+            None => takes_tokens.then(|| bearer_settings(&client, "token")),
+        };
+        let checked = ClientConfig::from_properties(trial.as_ref().unwrap_or(&client));
+        let checked =
+            checked.map_err(|error| StartError::new("invalid settings of clients", error))?;
+        warnings.extend(checked.warnings.iter().map(ToString::to_string));
+
+        let listener = own.read("listener", |text| {
+            Address::parse(text).ok_or("expected host:port or https://host:port")
+        })?;
+        let listener =
+            listener.ok_or_else(|| StartError::config("ottla.console.listener", "missing"))?;
+        let https = listener.is_secure.then(|| Https::load(tls_settings(of_listener))).transpose();
+        let https =
+            https.map_err(|error| StartError::config(&format!("{OF_LISTENER}ssl.…"), error))?;
+        let config = Self {
+            listener,
+            https,
+            public_url: own.read("url", PublicUrl::parse)?,
+            services: services(&mut own, &client)?,
+            exports: own.read("export.enable", |text| text.to_lowercase().parse())?.unwrap_or(true),
+            masks: own.read("masks", Masks::parse)?.unwrap_or_default(),
+            client,
+            mechanisms,
+            takes_tokens,
+            provider,
+            name_claim: name_claim.as_deref().map_or("sub", str::trim).to_owned(),
+        };
+        match own.0.keys().next() {
+            Some(unknown) => Err(StartError::config(unknown, "the console has no such key")),
+            None => Ok((config, warnings)),
+        }
+    }
+
+    /// Has the console ask a server of the same process, unless the settings name another one of its kind.
+    pub fn add_service(&mut self, service: Service) {
+        let known = |kind| self.services.get(kind).cloned();
+        // The first of a kind counts.
+        self.services = ServiceKind::ALL.into_iter().filter_map(known).chain([service]).collect();
+    }
+
+    /// True if users have to log in.
+    #[must_use]
+    pub fn asks_for_login(&self) -> bool {
+        !self.mechanisms.is_empty() || self.takes_tokens
+    }
+
+    /// True if the page of the login has a field for a bearer token.
+    pub(crate) fn takes_pasted_tokens(&self) -> bool {
+        self.takes_tokens && self.provider.is_none()
+    }
+
+    /// The address to listen on.
+    #[must_use]
+    pub fn listener(&self) -> &Address {
+        &self.listener
+    }
+}
+
+/// Keys of the console that were not read yet.
+struct OwnKeys(Properties);
+
+impl OwnKeys {
+    /// Parses the value of a key, named without its beginning. An empty value is none.
+    fn read<T, E: std::fmt::Display>(
+        &mut self,
+        name: &str,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, StartError> {
+        let key = format!("{OWN}{name}");
+        let value = self.0.remove(&key).filter(|value| !value.is_empty());
+        value
+            .map(|value| parse(&value))
+            .transpose()
+            .map_err(|error| StartError::config(&key, error))
+    }
+}
+
+fn provider(own: &mut OwnKeys) -> Result<Option<Provider>, StartError> {
+    let issuer = own.read("openid.url", Issuer::parse)?;
+    let mut text = |name: &str| own.read(&format!("openid.{name}"), str::parse::<String>);
+    let (id, client_secret, scope) = (text("client.id")?, text("client.secret")?, text("scope")?);
+    let missing = |name: &str| StartError::config(&format!("{OWN}openid.{name}"), "missing");
+    match (issuer, id) {
+        (Some(issuer), Some(client_id)) => {
+            let scope = scope.unwrap_or_else(|| "openid".to_owned());
+            Ok(Some(Provider { issuer, client_id, client_secret, scope }))
+        }
+        (Some(_), None) => Err(missing("client.id")),
+        (None, None) if client_secret.is_none() && scope.is_none() => Ok(None),
+        (None, _) => Err(missing("url")),
+    }
+}
+
+/// Takes out all settings by which clients would log in as another than the user. Returns warnings.
+fn remove_logins(client: &mut Properties) -> Vec<String> {
+    let is_login = |key: &str| LOGINS.contains(&key) || key.starts_with(OF_TOKENS);
+    let idle = client.keys().filter(|key| is_login(key) && *key != "sasl.mechanism");
+    let warnings =
+        idle.map(|key| format!("{key} has no effect: each user logs in to the console")).collect();
+    client.retain(|key, _| !is_login(key));
+    warnings
+}
+
+/// The mechanisms for passwords, and whether OAUTHBEARER is one as well. Where none is named, it is with a provider.
+fn mechanisms(
+    client: &Properties,
+    has_provider: bool,
+) -> Result<(Vec<Mechanism>, bool), StartError> {
+    let protocol = client.get("security.protocol").map(|name| name.trim().to_uppercase());
+    if !protocol.as_ref().is_some_and(|name| name.starts_with("SASL_")) {
+        let has_certificate = protocol.is_some_and(|name| name == "SSL")
+            && client.keys().any(|key| key.starts_with("ssl.keystore."));
+        if has_certificate {
+            let detail = "every visitor would act as the owner of this certificate";
+            let hint = "name a listener with SASL: each user then logs in with a password";
+            return Err(StartError::config("ssl.keystore.…", detail).hint(hint));
+        }
+        return Ok((Vec::new(), false));
+    }
+    let is_named = |mechanism: &str| {
+        let named = client.get("sasl.mechanism");
+        named.map(|names| names.split(',').any(|name| name.trim() == mechanism))
+    };
+    let mut named = Mechanism::ALL.to_vec();
+    named.retain(|mechanism| is_named(mechanism.name()).unwrap_or(true));
+    let takes_tokens = is_named(BEARER).unwrap_or(has_provider);
+    if named.is_empty() && !takes_tokens {
+        let detail =
+            "users log in to the console by SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
+        return Err(StartError::config("sasl.mechanism", detail));
+    }
+    Ok((named, takes_tokens))
+}
+
+/// The servers that keys name.
+fn services(own: &mut OwnKeys, client: &Properties) -> Result<Services, StartError> {
+    let mut services = Vec::new();
+    for kind in ServiceKind::ALL {
+        let key = format!("{}.url", kind.name());
+        services.extend(own.read(&key, |urls| Service::trusted_by(client, kind, urls))?);
+    }
+    Ok(services.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(lines: &str) -> Result<(ConsoleConfig, Vec<String>), String> {
+        let lines = format!("bootstrap.servers=a:1\nottla.console.listener=localhost:0\n{lines}");
+        let pairs = lines.lines().filter_map(|line| line.split_once('='));
+        let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        ConsoleConfig::from_properties(&values).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_login_in_the_settings_is_never_used() {
+        let lines = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI, PLAIN\n\
+                     sasl.jaas.config=PlainLoginModule required username=admin password=secret;";
+        let (config, warnings) = read(lines).expect("valid");
+        assert_eq!(config.mechanisms, [Mechanism::Plain]);
+        assert!(config.client.values().all(|value| !value.contains("secret")));
+        assert!(warnings[0].starts_with("sasl.jaas.config has no effect"), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_source_of_tokens_in_the_settings_is_never_used() {
+        let lines = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n\
+                     sasl.oauthbearer.token.endpoint.url=file:/of-admin\n\
+                     sasl.oauthbearer.sub.claim.name=email";
+        let (config, warnings) = read(lines).expect("valid");
+        assert!(config.asks_for_login() && config.takes_pasted_tokens());
+        assert_eq!(config.name_claim, "email");
+        assert!(config.client.keys().all(|key| !key.starts_with("sasl.")));
+        assert!(
+            matches!(&warnings[..], [one] if one.contains("url has no effect")),
+            "{warnings:?}"
+        );
+    }
+
+    #[test]
+    fn settings_that_cannot_be_served_are_refused() {
+        for (lines, expected) in [
+            ("security.protocol=SSL\nssl.keystore.location=a", "owner of this certificate"),
+            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI", "by SCRAM-SHA-512"),
+            ("ottla.console.export.enabled=false", "no such key"),
+            ("ottla.console.export.enable=no", "ottla.console.export.enable"),
+            ("ottla.console.openid.url=login.example.org", "expected an issuer"),
+            ("ottla.console.openid.url=https://example.org", "openid.client.id"),
+            ("ottla.console.openid.client.secret=a", "openid.url"),
+            (
+                "ottla.console.openid.url=https://example.org\nottla.console.openid.client.id=a",
+                "need a listener with SASL and OAUTHBEARER",
+            ),
+            ("ottla.console.url=tools.example.org", "ottla.console.url"),
+        ] {
+            assert!(read(lines).is_err_and(|error| error.contains(expected)), "{lines}");
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The pages, and the way to each.
+//!
+//! A page has `show`, and `change` for its forms. A change that is refused is followed by `show`.
+
+mod activity;
+mod brokers;
+mod connectors;
+mod groups;
+pub(crate) mod login;
+mod overview;
+mod queries;
+mod schemas;
+mod security;
+mod topic;
+mod topics;
+mod transactions;
+
+use axum::response::Response;
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, ready};
+use maud::html;
+
+use crate::parts::layout;
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+/// Answers a request with its page, or with a page that says why there is none.
+pub(crate) async fn answer(visit: &mut Visit) -> Response {
+    if visit.asked.is_change {
+        match change(visit).await {
+            Ok(response) => return response,
+            // The page comes again with status 200: a mistake in a form is no error of the request.
+            Err(refusal) => visit.refusal = Some(refusal),
+        }
+    }
+    let needs_login = visit.refusal.clone().filter(|refusal| refusal.login.is_some());
+    let shown = match needs_login {
+        Some(refusal) => Err(refusal),
+        None => show(visit).await,
+    };
+    shown.unwrap_or_else(|refusal| {
+        let title = layout::section(&visit.asked.path).unwrap_or("Not found");
+        let mut response = visit.framed(
+            title,
+            html! {
+                @match refusal.login {
+                    Some(kind) => (login::service_form(visit, kind)),
+                    None => (refusal),
+                }
+            },
+        );
+        *response.status_mut() = refusal.status;
+        response
+    })
+}
+
+fn show(visit: &Visit) -> BoxFuture<'_, Answer> {
+    match steps(visit)[..] {
+        [] => overview::show(visit).boxed(),
+        ["topics"] => topics::show(visit).boxed(),
+        ["topics", name] => topic::show(visit, name, "").boxed(),
+        ["topics", name, page] => topic::show(visit, name, page).boxed(),
+        ["groups"] => groups::show(visit).boxed(),
+        ["schemas"] => schemas::show(visit).boxed(),
+        ["connectors"] => connectors::show(visit).boxed(),
+        ["queries"] => queries::show(visit).boxed(),
+        ["brokers"] => brokers::show(visit).boxed(),
+        ["transactions"] => transactions::show(visit).boxed(),
+        ["security"] => security::show(visit).boxed(),
+        ["activity"] => activity::show(visit).boxed(),
+        ["login", ..] => ready(Ok(login::onward(visit.to(), visit.text("next")))).boxed(),
+        _ => ready(Err(no_page())).boxed(),
+    }
+}
+
+fn change(visit: &Visit) -> BoxFuture<'_, Answer> {
+    match steps(visit)[..] {
+        _ if visit.action() == login::SERVICE => login::to_service(visit).boxed(),
+        ["topics"] => topics::change(visit).boxed(),
+        ["topics", name] => topic::change(visit, name, "").boxed(),
+        ["topics", name, page] => topic::change(visit, name, page).boxed(),
+        ["groups"] => groups::change(visit).boxed(),
+        ["schemas"] => schemas::change(visit).boxed(),
+        ["connectors"] => connectors::change(visit).boxed(),
+        ["queries"] => queries::change(visit).boxed(),
+        ["brokers"] => brokers::change(visit).boxed(),
+        ["transactions"] => transactions::change(visit).boxed(),
+        ["security"] => security::change(visit).boxed(),
+        ["login"] if visit.action() == "out" => ready(Ok(login::out(visit))).boxed(),
+        _ => ready(Err(Refusal::no_action())).boxed(),
+    }
+}
+
+fn steps(visit: &Visit) -> Vec<&str> {
+    visit.asked.path.iter().map(String::as_str).collect()
+}
+
+fn no_page() -> Refusal {
+    Refusal::not_found("There is no page at this address.")
+}

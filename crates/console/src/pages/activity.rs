@@ -1,0 +1,142 @@
+//! `/activity`: changes, refusals and refused logins of all brokers, the latest first.
+
+use maud::{Markup, html};
+use ottla_client::ErrorCode;
+use ottla_client::admin::ResourceType;
+use ottla_client::cluster::Topics;
+use ottla_cluster_view::activity::{
+    Activity, Event, EventKind, activity, allowing_arguments, missing_permission,
+};
+use ottla_cluster_view::figures::count;
+use ottla_cluster_view::text::visible;
+use ottla_cluster_view::traffic::Untold;
+
+use crate::parts::layout::{later, tabs};
+use crate::parts::table::{LIST, table};
+use crate::parts::values::time;
+use crate::visit::{Answer, Visit};
+
+/// Names of the tabs, the values of their parameter, and the events that they show.
+const KINDS: [(&str, &str, Option<EventKind>); 4] = [
+    ("All", "", None),
+    ("Changes", "changes", Some(EventKind::Change)),
+    ("Refusals", "refusals", Some(EventKind::Refusal)),
+    ("Refused logins", "logins", Some(EventKind::RefusedLogin)),
+];
+
+pub(super) async fn show(visit: &Visit) -> Answer {
+    let image = visit.admin().cluster().refresh(Topics::None).await?;
+    let asked = KINDS.into_iter().find(|(_, value, _)| *value == visit.text("kind"));
+    let (current, _, kind) = asked.unwrap_or(KINDS[0]);
+    let links =
+        KINDS.map(|(name, value, _)| (name, visit.here().without("page").with("kind", value)));
+    let told = visit.in_time(activity(visit.admin(), &image)).await;
+    visit.page(
+        "Activity",
+        html! {
+            (tabs("Kinds of activity", &links, current))
+            div.bar { (visit.filter_box("Filter activity", &["kind"])) }
+            (later(visit, LIST, "the brokers", told.map(|told| Ok(list(visit, &told, kind)))))
+        },
+    )
+}
+
+fn list(visit: &Visit, told: &Activity, kind: Option<EventKind>) -> Markup {
+    let Some(complete_since_ms) = told.complete_since_ms else { return untold(told) };
+    let is_shown = |event: &Event| {
+        let Event { principal, address, .. } = event;
+        kind.is_none_or(|kind| kind == event.kind)
+            && visit.passes_filter(&format!(
+                "{principal} {address} {} {}",
+                resource(event),
+                words(event)
+            ))
+    };
+    let events: Vec<&(i32, Event)> =
+        told.events.iter().filter(|(_, event)| is_shown(event)).collect();
+    let (shown, pager) = visit.paged(&events);
+    let head = html! {
+        th { "Time" } th { "User" } th { "Event" } th.wide { "Address" } th.number.wide { "Broker" }
+    };
+    let rows =
+        html! { @for (broker, event) in shown.iter().copied() { (row(visit, *broker, event)) } };
+    html! {
+        (untold(told))
+        @if shown.is_empty() { p.empty { "Nothing of this kind has happened." } }
+        @else { (table("Activity", head, rows)) (pager) }
+        p.soft {
+            "Complete since " (time(complete_since_ms)) ". Each broker keeps its latest events in memory, "
+            "until it stops."
+        }
+    }
+}
+
+/// A line for each broker that told nothing, or one for all of them.
+fn untold(told: &Activity) -> Markup {
+    let have = |wanted: &Untold| told.untold.iter().any(|(_, untold)| untold == wanted);
+    html! {
+        @if have(&Untold::Forbidden) { p.empty { "Activity is for users with Describe on the cluster." } }
+        @else if told.complete_since_ms.is_none() && have(&Untold::Unable) {
+            p.empty { "This broker cannot tell: only Ottla's brokers keep their activity." }
+        } @else {
+            @for (broker, untold) in &told.untold {
+                p.warn { "The events of broker " (broker) " are missing: " (visible(&untold.to_string())) "." }
+            }
+        }
+    }
+}
+
+fn row(visit: &Visit, broker: i32, event: &Event) -> Markup {
+    let command = allowing_arguments(event).map(|arguments| {
+        visit.command("acls", &arguments.iter().map(String::as_str).collect::<Vec<_>>())
+    });
+    html! {
+        tr {
+            td.moment { (time(event.last_ms)) }
+            td.name { @if event.principal.is_empty() { "–" } @else { (visible(&event.principal)) } }
+            td.name.event {
+                @if event.kind != EventKind::RefusedLogin { b { (visible(&resource(event))) } " " }
+                span.bad[event.kind != EventKind::Change] { (visible(&words(event))) }
+                @if event.count > 1 {
+                    " " span.soft { "(" (count(event.count)) " times since " (time(event.first_ms)) ")" }
+                }
+                @if let Some(command) = command {
+                    details {
+                        summary { "ACL that would allow it" }
+                        code { (visible(&command)) }
+                        p.soft { "An ACL that denies it goes before this one." }
+                    }
+                }
+            }
+            td.wide { (visible(&event.address)) }
+            td.number.wide { (broker) }
+        }
+    }
+}
+
+fn resource(event: &Event) -> String {
+    match ResourceType::from_code(event.resource_type) {
+        None => String::new(),
+        Some(ResourceType::Cluster) => "Cluster".to_owned(),
+        Some(kind) => format!("{} {}", kind.title(), event.resource),
+    }
+}
+
+/// The event, without its resource.
+fn words(event: &Event) -> String {
+    let Event { request, detail, .. } = event;
+    let tried = if detail.is_empty() { request } else { detail };
+    match (event.kind, missing_permission(event)) {
+        // A client that asks for the metadata of an unknown topic may have it created.
+        (EventKind::Change, _) if request == "Metadata" => format!("{detail}, at its first use"),
+        (EventKind::Change, _) => detail.clone(),
+        (EventKind::Refusal, Some((operation, _))) => {
+            format!("refused, lacks {operation:?}: {tried}")
+        }
+        (EventKind::Refusal, None) => {
+            format!("failed with {}: {tried}", ErrorCode::from_code(event.error_code).name())
+        }
+        (EventKind::RefusedLogin, _) if request.is_empty() => format!("login refused: {detail}"),
+        (EventKind::RefusedLogin, _) => format!("login by {request} refused: {detail}"),
+    }
+}

@@ -1,0 +1,64 @@
+//! `/brokers`: the brokers, the quorum and the moves under way. `?id=` is one broker, `?topic=` moves a topic's partitions.
+//!
+//! # Layout
+//! - `list`: all brokers; `quorum`: the replicas of the metadata log
+//! - `broker`: one broker's disks, replicas, configuration and log levels
+//! - `plans`: a drain, and a move of chosen partitions, each with its preview; `under_way`: progress, cancel, throttle
+
+mod broker;
+mod list;
+mod plans;
+mod quorum;
+mod under_way;
+
+use maud::{Markup, html};
+use ottla_cluster_view::moves::{Broker, BrokerState};
+use ottla_cluster_view::rights::Rights;
+
+use crate::parts::settings;
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+pub(super) async fn show(visit: &Visit) -> Answer {
+    let rights = Rights::on_cluster(visit.admin()).await?;
+    match (visit.number("id", "Broker")?, visit.given("topic")) {
+        (Some(id), _) => broker::show(visit, id, rights).await,
+        (None, Some(topic)) => plans::show_topic(visit, topic, rights).await,
+        (None, None) => list::show(visit, rights).await,
+    }
+}
+
+pub(super) async fn change(visit: &Visit) -> Answer {
+    match (visit.action(), visit.number("id", "Broker")?) {
+        (settings::SAVE, Some(id)) => broker::save(visit, id).await,
+        (broker::CORDON, Some(id)) => broker::cordon(visit, id, true).await,
+        (broker::UNCORDON, Some(id)) => broker::cordon(visit, id, false).await,
+        (plans::DRAIN, Some(id)) => plans::drain(visit, id).await,
+        (plans::MOVE, None) => plans::move_topic(visit, visit.text("topic")).await,
+        (under_way::CANCEL, None) => under_way::cancel(visit).await,
+        (under_way::UNTHROTTLE, None) => under_way::remove_throttle(visit).await,
+        _ => Err(Refusal::no_action()),
+    }
+}
+
+/// The state of a broker in a word or two.
+fn state(broker: &Broker) -> Markup {
+    let is_silent = broker.silence.as_ref().is_some_and(|error| error.code().is_none());
+    html! {
+        @match broker.state {
+            BrokerState::Fenced => { span.bad { "fenced" } }
+            BrokerState::Unregistered => { span.bad { "not registered" } }
+            BrokerState::Live => {
+                @if is_silent { span.bad { "no answer" } }
+                @else if broker.online().count() < broker.directories.len() { span.bad { "directory offline" } }
+                @else if broker.is_cordoned() { span.warn { "cordoned" } }
+                @else { span.good { "live" } }
+            }
+        }
+    }
+}
+
+/// Ids of brokers in their order: `1, 3`.
+fn ids(brokers: &[i32]) -> String {
+    brokers.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,140 @@
+//! All brokers with their load and disks, the moves under way, and the quorum.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::{OptionFuture, join, join3};
+use maud::{Markup, html};
+use ottla_client::Error;
+use ottla_client::admin::{AclOperation, QuorumInfo};
+use ottla_cluster_view::figures::{bytes, count, counted};
+use ottla_cluster_view::moves::{Broker, BrokerState, Placement, throttle};
+use ottla_cluster_view::patience::{for_controllers, within};
+use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::text::visible;
+
+use super::{quorum, state, under_way};
+use crate::parts::table::table;
+use crate::parts::values::or_dash;
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+/// Seconds between two loads of the page while replicas move.
+const REFRESH_SECONDS: u8 = 2;
+
+/// Facts beside the placement, for which the controller and each broker have to answer.
+struct Details {
+    moves: Result<(), Error>,
+    quorum: Result<QuorumInfo, Error>,
+    /// Throttles by broker.
+    rates: BTreeMap<i32, i64>,
+}
+
+pub(super) async fn show(visit: &Visit, rights: Rights) -> Answer {
+    let mut placement = Placement::outline(visit.admin()).await?;
+    let may_ask = rights.offers(AclOperation::Describe);
+    let details = match may_ask {
+        true => visit.in_time(details(visit, &mut placement, rights)).await,
+        false => None,
+    };
+    let quorum = details.as_ref().and_then(|details| details.quorum.as_ref().ok());
+    let is_changing = placement.moving().next().is_some()
+        || details.as_ref().is_some_and(|details| !details.rates.is_empty());
+    let down =
+        placement.brokers.values().filter(|broker| broker.state != BrokerState::Live).count();
+    visit.page("Brokers", html! {
+        div #brokers data-late[may_ask && details.is_none()] data-refresh=[is_changing.then_some(REFRESH_SECONDS)] {
+            p.facts {
+                span { (counted(placement.brokers.len(), "broker")) }
+                @if down > 0 { span.bad { (count(down)) " down" } }
+                span { (counted(placement.partitions.len(), "partition")) }
+            }
+            (brokers(visit, &placement, quorum))
+            @for broker in placement.brokers.values() {
+                @if let Some(error) = &broker.silence {
+                    p.warn { "The disks of broker " (broker.node.id) " are missing: " (visible(&error.to_string())) }
+                }
+            }
+            @if let Some(Details { moves, quorum, rates }) = &details {
+                h2 { "Moves" }
+                @match moves {
+                    Ok(()) => { (under_way::show(visit, &placement, rates, rights)) }
+                    Err(error) => { (Refusal::from(error.clone())) }
+                }
+                h2 { "Quorum" }
+                @match quorum {
+                    Ok(quorum) => { (quorum::show(visit, quorum)) }
+                    Err(error) => { (Refusal::from(error.clone())) }
+                }
+            } @else if may_ask {
+                p.soft { "Waiting for disks, moves and the quorum." }
+            } @else {
+                p.soft {
+                    "Only topics that you may describe are counted. "
+                    "Disks, moves and the quorum need Describe on the cluster."
+                }
+            }
+        }
+    })
+}
+
+async fn details(visit: &Visit, placement: &mut Placement, rights: Rights) -> Details {
+    let admin = visit.admin();
+    let live = placement.brokers.values().filter(|broker| broker.state == BrokerState::Live);
+    let live: Vec<i32> = live.map(|broker| broker.node.id).collect();
+    let rates = rights.offers(AclOperation::DescribeConfigs).then(|| throttle::rates(admin, &live));
+    let of_controllers = async {
+        let own = for_controllers(admin).await;
+        let moves = within("ListPartitionReassignments", own.list_partition_reassignments(None));
+        join(moves, within("DescribeQuorum", own.describe_metadata_quorum())).await
+    };
+    let ((moves, quorum), rates, ()) =
+        join3(of_controllers, OptionFuture::from(rates), placement.add_directories(admin)).await;
+    let moves = moves.map(|moves| placement.add_moves(moves));
+    Details { moves, quorum, rates: rates.unwrap_or_default() }
+}
+
+fn brokers(visit: &Visit, placement: &Placement, quorum: Option<&QuorumInfo>) -> Markup {
+    let loads = placement.loads();
+    let leaders: usize = loads.values().map(|load| load.leaders).sum();
+    let replicas: usize = loads.values().map(|load| load.replicas).sum();
+    let head = html! {
+        th { "Broker" } th { "State" } th.wide { "Address" } th.wide { "Rack" } th.wide { "Roles" }
+        th.number { "Leads" } th.number { "Replicas" } th.number.wide { "Size" } th.number.wide { "Disk free" }
+    };
+    let rows = html! {
+        @for (id, broker) in &placement.brokers {
+            @let load = loads.get(id).copied().unwrap_or_default();
+            tr {
+                td { a href=(visit.to().broker(*id)) { "Broker " (id) } }
+                td { (state(broker)) }
+                td.wide.mono { @if broker.node.port >= 0 { (visible(&broker.node.address())) } }
+                td.wide { (visible(broker.node.rack.as_deref().unwrap_or("–"))) }
+                td.wide { (roles(*id, quorum)) }
+                td.number { (with_skew(placement, broker, load.leaders, leaders)) }
+                td.number { (with_skew(placement, broker, load.replicas, replicas)) }
+                td.number.wide { (or_dash(broker.answers().then(|| bytes(broker.sizes.values().sum())))) }
+                td.number.wide { (or_dash(broker.online().filter_map(|disk| disk.usable_bytes).min().map(bytes))) }
+            }
+        }
+    };
+    table("Brokers", head, rows)
+}
+
+fn roles(id: i32, quorum: Option<&QuorumInfo>) -> &'static str {
+    match quorum {
+        Some(quorum) if quorum.leader_id == id => "broker, active controller",
+        Some(quorum) if quorum.voters.iter().any(|voter| voter.id == id) => "broker, controller",
+        _ => "broker",
+    }
+}
+
+/// A broker's share of a total, behind its distance from an even share.
+fn with_skew(placement: &Placement, broker: &Broker, share: usize, total: usize) -> Markup {
+    let skew = placement.skew_percent(share, total).filter(|_| broker.state == BrokerState::Live);
+    html! {
+        @if let Some(skew) = skew {
+            span.skew.wide title="Distance from an even share" { (format!("{skew:+}%")) } " "
+        }
+        (count(share))
+    }
+}

@@ -1,0 +1,58 @@
+//! The replicas of the metadata log, and how far each is behind the active controller.
+
+use maud::{Markup, html};
+use ottla_client::Uuid;
+use ottla_client::admin::{QuorumInfo, QuorumReplica};
+use ottla_cluster_view::figures::{count, counted, duration};
+
+use crate::parts::table::table;
+use crate::parts::values::or_dash;
+use crate::visit::Visit;
+
+/// Time without a fetch from which a replica is marked. One that runs fetches twice a second.
+const SILENCE_MS: i64 = 10_000;
+
+pub(super) fn show(visit: &Visit, quorum: &QuorumInfo) -> Markup {
+    let leader = quorum.voters.iter().find(|voter| voter.id == quorum.leader_id);
+    let end = leader.map_or(quorum.high_watermark, |leader| leader.log_end_offset);
+    // The times are those of the leader's clock.
+    let now_ms = leader.and_then(|leader| leader.last_fetch_ms).unwrap_or_else(|| visit.now_ms());
+    let row = |replica: &QuorumReplica, role: &str| {
+        let silence_ms = replica.last_fetch_ms.map(|fetch_ms| now_ms - fetch_ms);
+        let lag =
+            (replica.log_end_offset >= 0).then(|| count((end - replica.log_end_offset).max(0)));
+        let directory =
+            (replica.directory_id != Uuid::ZERO).then(|| replica.directory_id.to_string());
+        html! {
+            tr {
+                td { (replica.id) }
+                td { (role) }
+                td.number { (or_dash(lag)) }
+                td.number {
+                    @match silence_ms {
+                        _ if replica.id == quorum.leader_id => { "–" }
+                        Some(ms) if ms < SILENCE_MS => { (duration(ms)) " ago" }
+                        Some(ms) => { span.bad { "silent for " (duration(ms)) } }
+                        None => { span.bad { "never" } }
+                    }
+                }
+                td.wide.mono.soft { (or_dash(directory)) }
+            }
+        }
+    };
+    let head = html! {
+        th { "Node" } th { "Role" } th.number { "Lag, records" } th.number { "Last fetch" } th.wide { "Directory id" }
+    };
+    let rows = html! {
+        @for voter in &quorum.voters { (row(voter, if voter.id == quorum.leader_id { "leader" } else { "voter" })) }
+        @for observer in &quorum.observers { (row(observer, "observer")) }
+    };
+    html! {
+        p.facts {
+            span { (counted(quorum.voters.len(), "voter")) }
+            span { "epoch " (count(quorum.leader_epoch)) }
+            span { "high watermark " (count(quorum.high_watermark)) }
+        }
+        (table("Quorum", head, rows))
+    }
+}

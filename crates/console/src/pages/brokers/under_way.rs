@@ -1,0 +1,204 @@
+//! Moves under way: their progress, cancelling them, and the end of their throttle.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use maud::{Markup, html};
+use ottla_client::admin::AclOperation;
+use ottla_client::{Error, TopicPartition};
+use ottla_cluster_view::figures::{bytes, counted};
+use ottla_cluster_view::moves::{self, Partition, Placement, Progress, some_of, throttle};
+use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::text::shell_word;
+use serde_json::json;
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+
+use super::ids;
+use crate::parts::form::settle;
+use crate::parts::table::table;
+use crate::parts::values::link;
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+pub(super) const CANCEL: &str = "cancel";
+pub(super) const UNTHROTTLE: &str = "unthrottle";
+/// Field that names the partition whose move is cancelled; without it, all are.
+const PARTITION: &str = "partition";
+
+/// Partitions that a command line in a notice names.
+const PARTITIONS_OF_COMMAND_MAX: usize = 20;
+/// Tasks that wait for the end of moves, and the time between their looks. Any one of them removes all throttles.
+const WATCHERS_MAX: usize = 16;
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+static WATCHERS: Semaphore = Semaphore::const_new(WATCHERS_MAX);
+
+pub(super) fn show(
+    visit: &Visit,
+    placement: &Placement,
+    rates: &BTreeMap<i32, i64>,
+    rights: Rights,
+) -> Markup {
+    let moving: Vec<_> = placement.moving().collect();
+    let all: Progress =
+        moving.iter().map(|(key, partition)| placement.progress(key, partition)).sum();
+    let absent = placement.absent_destinations(moving.iter().map(|(_, partition)| *partition));
+    let may_cancel = rights.offers(AclOperation::Alter);
+    let (shown, pager) = visit.paged(&moving);
+    let head = html! {
+        th { "Partition" } th.wide { "From" } th { "To" } th.number { "Copied" } th.number.wide { "Of" }
+        @if may_cancel { th { span.unseen { "Action" } } }
+    };
+    let rows = html! { @for (key, partition) in shown { (row(visit, placement, key, partition, may_cancel)) } };
+    let cancel_all = html! {
+        p.full { "All partitions that move keep the replicas that they had. What was copied for them is deleted." }
+        button.danger { "Cancel all moves" }
+    };
+    html! {
+        @if moving.is_empty() {
+            p.soft { "No replica is moving. A broker's page drains it, a topic's partitions lead to their move." }
+        } @else {
+            p {
+                (counted(moving.len(), "move")) " under way: "
+                b { (all.percent()) "%" } " of " (bytes(all.total_bytes)) " copied."
+            }
+            @for id in &absent { p.bad { "Moves to broker " (id) " wait, because it is down." } }
+            div.rows-with-buttons { (table("Moves", head, rows)) }
+            (pager)
+            @if may_cancel && moving.len() > 1 { (visit.folded_form("Cancel all", CANCEL, cancel_all)) }
+        }
+        @if !rates.is_empty() { (throttles(visit, rates, rights)) }
+    }
+}
+
+pub(super) async fn cancel(visit: &Visit) -> Answer {
+    let mut moving = visit.admin().list_partition_reassignments(None).await?;
+    if let Some(named) = visit.given(PARTITION) {
+        moving.retain(|(key, _)| key.to_string() == named);
+    }
+    if moving.is_empty() {
+        return Err(Refusal::mistake("Nothing was cancelled: the move has ended."));
+    }
+    let keys: Vec<TopicPartition> = moving.iter().map(|(key, _)| key.clone()).collect();
+    moves::cancel(visit.admin(), &keys).await?;
+    let unthrottled = throttle::remove_ended(visit.admin(), &keys.iter().cloned().collect()).await;
+    let assignments: Vec<_> = moving.iter().map(|(key, one)| (key, &one.replicas[..])).collect();
+    let mut result = format!("Cancelled the move of {}.", some_of(&keys));
+    if let Err(error) = unthrottled {
+        result += &format!(" Its throttle may be left: {error}");
+    }
+    visit.done(&visit.here(), result, command(visit, &["--cancel"], &assignments))
+}
+
+pub(super) async fn remove_throttle(visit: &Visit) -> Answer {
+    let admin = visit.admin();
+    throttle::remove(admin).await?;
+    let brokers: Vec<i32> = admin.cluster().metadata().nodes.keys().copied().collect();
+    settle(|| async { throttle::rates(admin, &brokers).await.is_empty() }).await;
+    let keys = throttle::RATES.join(",");
+    let of_broker = |id: &i32| {
+        visit
+            .command("configs", &["--alter", "--broker", &id.to_string(), "--delete-config", &keys])
+    };
+    let commands: Vec<String> = brokers.iter().map(of_broker).collect();
+    visit.done(&visit.here(), "Removed the throttle.", Some(commands.join("; ")))
+}
+
+/// Removes the throttle when all moves have ended, as the user and for as long as the session lasts. After that the page
+/// offers it.
+pub(super) fn remove_throttle_at_end(visit: &Visit) {
+    let Ok(permit) = WATCHERS.try_acquire() else { return };
+    let session = Arc::clone(&visit.session);
+    tokio::spawn(async move {
+        let watching = async {
+            loop {
+                sleep(LOOK_INTERVAL).await;
+                match throttle::remove_if_idle(&session.admin).await {
+                    Ok(true) => return,
+                    Err(Error::Api(refusal)) if !refusal.code.is_retriable() => {
+                        return tracing::warn!("the throttle of moves is not removed: {refusal}");
+                    }
+                    Ok(false) | Err(_) => {}
+                }
+            }
+        };
+        tokio::select! {
+            () = watching => {}
+            () = session.ended() => {}
+        }
+        drop(permit);
+    });
+}
+
+/// A command line of `ottla reassign-partitions` with its file, for few partitions.
+pub(super) fn command(
+    visit: &Visit,
+    options: &[&str],
+    assignments: &[(&TopicPartition, &[i32])],
+) -> Option<String> {
+    if assignments.len() > PARTITIONS_OF_COMMAND_MAX {
+        return None;
+    }
+    let entry = |(key, replicas): &(&TopicPartition, &[i32])| {
+        let (topic, partition) = (&*key.topic, key.partition);
+        json!({"topic": topic, "partition": partition, "replicas": replicas})
+    };
+    let file =
+        json!({"version": 1, "partitions": assignments.iter().map(entry).collect::<Vec<_>>()});
+    let arguments = [&["--reassignment-json-file", "moves.json"][..], options].concat();
+    let command = visit.command("reassign-partitions", &arguments);
+    Some(format!("echo {} > moves.json; {command}", shell_word(&file.to_string())))
+}
+
+fn row(
+    visit: &Visit,
+    placement: &Placement,
+    key: &TopicPartition,
+    partition: &Partition,
+    may_cancel: bool,
+) -> Markup {
+    let (progress, name) = (placement.progress(key, partition), key.to_string());
+    let cancel = html! {
+        input type="hidden" name=(PARTITION) value=(name);
+        button aria-label={ "Cancel the move of " (name) } { "Cancel" }
+    };
+    html! {
+        tr {
+            td.name { (link(&visit.to().page(&["topics", &key.topic, "partitions"]), &name)) }
+            td.wide { (ids(&partition.origin())) }
+            td { (ids(&partition.target())) }
+            td.number {
+                @if partition.leader.is_none() { span.bad { "no leader" } } @else {
+                    progress.wide value=(progress.percent()) max="100" aria-label={ "Copied of " (name) } {}
+                    " " span.percent { (progress.percent()) "%" }
+                }
+            }
+            td.number.wide { (bytes(progress.total_bytes)) }
+            @if may_cancel { td { (visit.form(&visit.here(), CANCEL, cancel)) } }
+        }
+    }
+}
+
+fn throttles(visit: &Visit, rates: &BTreeMap<i32, i64>, rights: Rights) -> Markup {
+    let mut by_rate: BTreeMap<i64, Vec<i32>> = BTreeMap::new();
+    for (id, rate) in rates {
+        by_rate.entry(*rate).or_default().push(*id);
+    }
+    let removal = html! {
+        p.full {
+            "All brokers lose their limits for replication. Each move under way goes on at full speed, and so does "
+            "each topic that an operator has throttled."
+        }
+        button.danger { "Remove it for all" }
+    };
+    html! {
+        @for (rate, brokers) in &by_rate {
+            p { "Throttled to " (bytes(*rate)) "/s on broker" @if brokers.len() > 1 { "s" } " " (ids(brokers)) "." }
+        }
+        @if rights.offers(AclOperation::AlterConfigs) {
+            (visit.folded_form("Remove the throttle", UNTHROTTLE, removal))
+        }
+    }
+}

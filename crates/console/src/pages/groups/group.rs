@@ -1,0 +1,133 @@
+//! The page of one group: lag by partition, members, and the expiry of its offsets.
+
+use maud::{Markup, html};
+use ottla_cluster_view::figures::{count, counted, duration, rate};
+use ottla_cluster_view::groups::reset::Plan;
+use ottla_cluster_view::groups::{Group, Position, waiting_times};
+use ottla_cluster_view::text::visible;
+
+use super::{REFRESH_SECONDS, changes, kind, lag, rebalances, trend};
+use crate::parts::table::table;
+use crate::parts::values::{link, or_dash, time};
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+/// Members that are listed, those with most lag first.
+const MEMBERS_MAX: usize = 100;
+
+/// The page, with the `preview` of a reset if one was asked for.
+pub(super) async fn page(visit: &Visit, group: &Group, preview: Option<&Plan>) -> Answer {
+    let partitions = partitions(visit, group).await;
+    let forms = changes::forms(visit, group, preview).await;
+    // After a change, the address alone would not bring the same page.
+    let refresh = (!visit.asked.is_change).then_some(REFRESH_SECONDS);
+    visit.page(
+        &group.id,
+        html! {
+            div #group data-refresh=[refresh] {
+                (facts(visit, group))
+                @if let Some(refusal) = &group.refusal { (Refusal::from(refusal.clone())) }
+                (partitions)
+                (members(group))
+                (rebalances::rebalances(group))
+            }
+            // The forms come on by themselves once the members have gone.
+            div #changes data-refresh=[refresh.filter(|_| group.is_active())] { (forms) }
+        },
+    )
+}
+
+fn facts(visit: &Visit, group: &Group) -> Markup {
+    let has_offsets = group.positions.iter().any(|position| position.committed_at_ms.is_some());
+    html! {
+        p.facts {
+            @if group.lag().is_some() { span { "lag " b { (lag(group)) } } }
+            @if group.trend().is_some() { span { (trend(group.trend())) } }
+            span { (counted(group.members.len(), "member")) ", " b { (visible(&group.state)) } }
+            span { (kind(group)) @if !group.assignor.is_empty() { ", " (visible(&group.assignor)) } }
+            span { "coordinator " a href=(visit.to().broker(group.coordinator)) { "broker " (group.coordinator) } }
+            @match group.expires_at_ms().map(|at_ms| at_ms.saturating_sub(visit.now_ms())) {
+                Some(left_ms) if left_ms > 0 => { span { "offsets expire in " b { (duration(left_ms)) } } }
+                Some(_) => { span.warn { "offsets are about to expire" } }
+                None => { @if has_offsets { span { "offsets are kept while it reads" } } }
+            }
+        }
+    }
+}
+
+async fn partitions(visit: &Visit, group: &Group) -> Markup {
+    let (shown, pager) = visit.paged(&group.positions);
+    let ages = visit.in_time(waiting_times(visit.admin(), shown)).await;
+    let head = html! {
+        th { "Topic" } th.number { "Partition" } th.number.wide { "Offset" } th.number.wide { "End" }
+        th.number { "Lag" } th.number { "In time" } th.number.wide { "Reads/s" } th.wide { "Committed" }
+        th.wide { "Member" }
+    };
+    let age = |position: &Position| ages.as_ref()?.get(&position.partition).copied();
+    let rows =
+        html! { @for position in shown { (partition(visit, group, position, age(position))) } };
+    html! {
+        h2 { "Partitions" }
+        div #partitions data-late[ages.is_none()] {
+            @if shown.is_empty() { p.soft { "It has no offsets, and no partitions are assigned." } }
+            @else { (table("Partitions", head, rows)) (pager) }
+        }
+    }
+}
+
+fn partition(visit: &Visit, group: &Group, position: &Position, age_ms: Option<i64>) -> Markup {
+    let key = &position.partition;
+    // The search is not more exact than that.
+    let age = age_ms
+        .map(|ms| if ms < 2000 { "under 2 s".to_owned() } else { duration(ms / 1000 * 1000) });
+    let next = position.committed.filter(|_| position.lag() > Some(0) && position.missed() == 0);
+    html! {
+        tr {
+            td.name { (link(&visit.to().topic(&key.topic), &key.topic)) }
+            td.number { (key.partition) }
+            td.number.wide {
+                @match next {
+                    Some(offset) => { (link(&visit.to().record(&key.topic, key.partition, offset), &count(offset))) }
+                    None => { (or_dash(position.committed.map(count))) }
+                }
+            }
+            td.number.wide { (or_dash(position.log.as_ref().map(|log| count(log.end)))) }
+            td.number {
+                (or_dash(position.lag().map(count)))
+                @if position.missed() > 0 { br; span.bad { (count(position.missed())) " deleted unread" } }
+            }
+            td.number { (or_dash(age)) }
+            td.number.wide { (or_dash(position.read_rate.map(rate))) }
+            td.wide { @if let Some(at_ms) = position.committed_at_ms { (time(at_ms)) } @else { (or_dash(None)) } }
+            td.name.wide { (or_dash(group.member_of(position).map(|member| visible(member.name()).into_owned()))) }
+        }
+    }
+}
+
+fn members(group: &Group) -> Markup {
+    let mut members: Vec<_> = group.members.iter().map(|member| (member, None::<i64>)).collect();
+    for position in &group.positions {
+        if let Some((index, lag)) = position.member.zip(position.lag()) {
+            *members[index].1.get_or_insert(0) += lag;
+        }
+    }
+    members.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
+    let head = html! {
+        th { "Client" } th { "Host" } th.number { "Partitions" } th.number { "Lag" } th.wide { "Member id" }
+    };
+    let rows = html! {
+        @for (member, lag) in members.iter().take(MEMBERS_MAX) {
+            tr {
+                td.name { (visible(member.name())) }
+                td.name { (visible(member.host.trim_start_matches('/'))) }
+                td.number { (count(member.partitions.len())) }
+                td.number { (or_dash(lag.map(count))) }
+                td.name.wide.soft { (visible(&member.id)) }
+            }
+        }
+    };
+    html! {
+        @if !members.is_empty() { h2 { "Members" } (table("Members", head, rows)) }
+        @if members.len() > MEMBERS_MAX { p.soft { "And " (count(members.len() - MEMBERS_MAX)) " with less lag." } }
+    }
+}

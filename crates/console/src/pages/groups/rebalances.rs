@@ -1,0 +1,68 @@
+//! The last rebalances of a group, with their causes. Pure.
+
+use maud::{Markup, html};
+use ottla_client::wire::group_explanation::{Cause, Rebalance};
+use ottla_cluster_view::figures::{counted, duration};
+use ottla_cluster_view::groups::{Group, GroupKind};
+use ottla_cluster_view::text::visible;
+
+use crate::parts::values::time;
+
+pub(super) fn rebalances(group: &Group) -> Markup {
+    html! {
+        // Share groups do not rebalance.
+        @if group.kind != GroupKind::Share && group.refusal.is_none() {
+            h2 { "Why it rebalanced" }
+            @match &group.history {
+                None => { p.soft { "This broker cannot tell." } }
+                Some(history) if history.rebalances.is_empty() => {
+                    p.soft { "It has not since " (time(history.since_ms)) ", when its coordinator was loaded." }
+                }
+                Some(history) => { ol.causes { @for one in history.rebalances.iter().rev() { (rebalance(one)) } } }
+            }
+        }
+    }
+}
+
+fn rebalance(rebalance: &Rebalance) -> Markup {
+    let untold = i64::from(rebalance.cause_count) - rebalance.causes.len() as i64;
+    html! {
+        li {
+            @for one in &rebalance.causes { (cause(one)) }
+            @if untold > 0 { p { "And " (counted(untold, "more cause")) "." } }
+            p.soft {
+                (time(rebalance.began_at_ms)) " · "
+                @if rebalance.is_superseded { "the next began before it was over" }
+                @else if rebalance.took_ms < 0 { "under way" }
+                @else { "took " (duration(rebalance.took_ms)) ", then " (counted(rebalance.members, "member")) }
+            }
+        }
+    }
+}
+
+fn cause(cause: &Cause) -> Markup {
+    let words = match cause.kind.as_str() {
+        "member-joined" => "joined",
+        "member-rejoined" => "joined again",
+        "member-replaced" => "restarted",
+        "member-left" => "left",
+        "session-expired" => "sent no more heartbeats",
+        "rebalance-timed-out" => "did not follow the rebalance in time",
+        "sync-timed-out" => "did not fetch its assignment in time",
+        "subscription-changed" => "changed its subscription",
+        "assignor-changed" => "the assignor changed",
+        "topics-changed" => "topics or their partitions changed",
+        "group-too-large" => "the group is larger than group.max.size",
+        "protocol-upgraded" => "the group went over to the consumer protocol",
+        "protocol-downgraded" => "the group went back to the classic protocol",
+        other => other,
+    };
+    let client = if cause.client_id.is_empty() { &cause.member_id } else { &cause.client_id };
+    html! {
+        p {
+            b { (visible(client)) " " (visible(words)) }
+            @if !cause.host.is_empty() { ", at " (visible(cause.host.trim_start_matches('/'))) }
+            @if !cause.reason.is_empty() { ": “" (visible(&cause.reason)) "”" }
+        }
+    }
+}

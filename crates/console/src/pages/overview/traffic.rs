@@ -1,0 +1,112 @@
+//! Traffic of the cluster, its nodes, and the topics that grow fastest.
+
+use maud::{Markup, html};
+use ottla_cluster_view::figures::{bytes, count, rate};
+use ottla_cluster_view::health::{Facts, NodeFacts};
+use ottla_cluster_view::text::visible;
+use ottla_cluster_view::topics::{is_internal, led_partitions};
+use ottla_cluster_view::traffic::{DAY_MS, Point, rates, rates_by_topic, series};
+
+use crate::parts::chart::{Chart, chart};
+use crate::parts::table::table;
+use crate::parts::values::{link, or_dash};
+use crate::visit::Visit;
+
+const CHART_MINUTES: usize = 120;
+const GROWING_TOPICS_MAX: usize = 5;
+
+/// Rates of two hours beside yesterday's; nothing where no broker tells them.
+pub(super) fn charts(facts: &Facts) -> Markup {
+    let reports: Vec<_> = facts.nodes.values().filter_map(|node| node.report.as_ref()).collect();
+    let of = |title: &str, figure: fn(&Point) -> f64, text: fn(f64) -> String| {
+        let [mut values, yesterday] =
+            [0, DAY_MS].map(|ago| series(&reports, figure, facts.now_ms - ago, CHART_MINUTES));
+        // The chart names its last value, which should be that of the table below.
+        values[CHART_MINUTES - 1] = Some(reports.iter().map(|report| figure(&report.now)).sum());
+        chart(&Chart { title, since: "2 h ago", values: &values, yesterday: &yesterday, text })
+    };
+    let records = |records: f64| format!("{}/s", rate(records));
+    html! {
+        @if !reports.is_empty() {
+            h2 { "Last two hours" }
+            div.charts {
+                (of("Records in", |point| point.rates.records_in, records))
+                (of("Bytes in", |point| point.rates.bytes_in, byte_rate))
+                (of("Bytes out", |point| point.rates.bytes_out, byte_rate))
+            }
+        }
+    }
+}
+
+pub(super) fn nodes(visit: &Visit, facts: &Facts) -> Markup {
+    let head = html! {
+        th { "Node" } th { "Role" } th.number { "Leads" } th.number.wide { "Out of sync" } th.number { "Disk free" }
+        th.number.wide { "In" } th.number.wide { "Out" } th.number.wide { "Slow writes, ms" }
+    };
+    let rows = html! { @for (id, known) in &facts.nodes { (node(visit, facts, *id, known)) } };
+    html! { h2 { "Nodes" } (table("Nodes", head, rows)) }
+}
+
+fn node(visit: &Visit, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
+    let now = node.report.as_ref().map(|report| report.now);
+    let slow_write_ms = now.map(|now| now.slow_write_ms).filter(|ms| *ms > 0.0);
+    html! {
+        tr {
+            td.name {
+                @match &node.address {
+                    Some(address) => {
+                        (link(&visit.to().broker(id), &format!("Broker {id}"))) " " span.soft.wide { (visible(address)) }
+                    }
+                    None => { (id) }
+                }
+                @if let Some(rack) = &node.rack { " " span.soft { (visible(rack)) } }
+            }
+            td.bad[node.is_down()] { (facts.role(id)) }
+            td.number { (count(facts.led_by(id))) }
+            td.number.wide { (count(facts.out_of_sync(id))) }
+            td.number { (or_dash(node.room().map(|(free, _)| bytes(free)))) }
+            td.number.wide { (or_dash(now.map(|now| byte_rate(now.rates.bytes_in)))) }
+            td.number.wide { (or_dash(now.map(|now| byte_rate(now.rates.bytes_out)))) }
+            td.number.wide { (or_dash(slow_write_ms.map(rate))) }
+        }
+    }
+}
+
+/// The topics with most bytes a second; nothing while none is written to.
+pub(super) async fn growth(visit: &Visit, facts: &Facts) -> Markup {
+    let answers = |leader: Option<i32>| {
+        leader.and_then(|id| facts.nodes.get(&id)).is_some_and(|node| !node.is_down())
+    };
+    let mut partitions: Vec<_> = facts
+        .image
+        .topics
+        .values()
+        .filter(|topic| !is_internal(topic))
+        .flat_map(led_partitions)
+        .collect();
+    partitions.retain(|key| {
+        answers(facts.image.partition(&key.topic, key.partition).and_then(|known| known.leader))
+    });
+    let mut topics: Vec<_> =
+        rates_by_topic(&rates(visit.admin(), &partitions).await).into_iter().collect();
+    topics.retain(|(_, rates)| rates.bytes_in > 0.0);
+    topics.sort_by(|left, right| {
+        right.1.bytes_in.total_cmp(&left.1.bytes_in).then_with(|| left.0.cmp(&right.0))
+    });
+    let head = html! { th { "Topic" } th.number { "Records/s" } th.number.wide { "In" } th.number { "In a day" } };
+    let rows = html! {
+        @for (name, rates) in topics.iter().take(GROWING_TOPICS_MAX) {
+            tr {
+                td.name { (link(&visit.to().topic(name), name)) }
+                td.number { (rate(rates.records_in)) }
+                td.number.wide { (byte_rate(rates.bytes_in)) }
+                td.number { (bytes((rates.bytes_in * (DAY_MS / 1000) as f64) as i64)) }
+            }
+        }
+    };
+    html! { @if !topics.is_empty() { h2 { "Topics that grow fastest" } (table("Fastest growth", head, rows)) } }
+}
+
+fn byte_rate(per_second: f64) -> String {
+    format!("{}/s", bytes(per_second as i64))
+}

@@ -1,0 +1,103 @@
+//! Runs statements and shows their results. An address can fill the editor, and only a form runs it.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::services::Service;
+use ottla_cluster_view::services::sql::statements::{self, Options};
+use ottla_cluster_view::services::sql::{Outcome, Table};
+use ottla_cluster_view::text::{visible, visible_lines};
+
+use crate::parts::address::Address;
+use crate::parts::table::table;
+use crate::refusal::Refusal;
+use crate::visit::Visit;
+
+pub(super) const RUN: &str = "run";
+const STATEMENT: &str = "statement";
+
+/// Seconds for which a push query may run; the first is the default.
+const PUSH_SECONDS: [u64; 3] = [5, 15, 60];
+/// Characters of a value that are shown before the rest is unfolded.
+const CELL_CHARACTERS_MAX: usize = 2000;
+
+/// Address of the editor with a statement in it.
+pub(super) fn with_statement(visit: &Visit, statement: &str) -> Address {
+    visit.to().page(&["queries"]).with(STATEMENT, statement)
+}
+
+pub(super) fn form(visit: &Visit) -> Markup {
+    let times = PUSH_SECONDS.map(|seconds| (seconds.to_string(), format!("{seconds} s")));
+    visit.form(&visit.to().page(&["queries"]), RUN, html! {
+        (visit.text_area("Statement", STATEMENT, "", 6))
+        button.primary { "Run" }
+        (visit.select("SELECT reads from", "from", &[("oldest", "the oldest record"), ("newest", "now on")]))
+        (visit.select("Push queries end after", "seconds", &times))
+    })
+}
+
+/// Results of the statements that were typed. A failure follows the results of those before it.
+pub(super) async fn run(visit: &Visit, service: &Service) -> Result<Markup, Refusal> {
+    let seconds =
+        visit.number("seconds", "Seconds")?.filter(|seconds| PUSH_SECONDS.contains(seconds));
+    let options = Options {
+        push_time: Duration::from_secs(seconds.unwrap_or(PUSH_SECONDS[0])),
+        is_from_oldest: visit.text("from") != "newest",
+    };
+    let text = visit.text(STATEMENT).replace("\r\n", "\n");
+    let (outcomes, failure) = statements::run(service, &text, options).await;
+    let failure = failure.map(Refusal::from);
+    if outcomes.is_empty() {
+        return Err(
+            failure.unwrap_or_else(|| Refusal::mistake("Type a statement, such as SHOW STREAMS;"))
+        );
+    }
+    let names_each = outcomes.len() > 1 || failure.is_some();
+    let mut tables = 0;
+    Ok(html! {
+        h2 { "Result" }
+        @for outcome in &outcomes {
+            @if names_each { pre.statement { (visible_lines(&outcome.statement)) } }
+            (result(visit, outcome, &mut tables))
+        }
+        @if let Some(failure) = failure { (failure.hint("The statements after this one were not run.")) }
+    })
+}
+
+/// `tables` counts those of the page, which need names of their own.
+fn result(visit: &Visit, outcome: &Outcome, tables: &mut usize) -> Markup {
+    let first = *tables + 1;
+    *tables += outcome.tables.len();
+    html! {
+        @for (index, one) in outcome.tables.iter().enumerate() {
+            @if outcome.tables.len() > 1 && !one.name.is_empty() { h3 { (visible(&one.name)) } }
+            (rows(one, first + index))
+        }
+        @if !outcome.remarks.is_empty() {
+            div role="status" {
+                @for remark in &outcome.remarks { p { (visible_lines(remark)) } }
+                @if let Some(id) = &outcome.query { p { a href=(visit.to().query(id)) { "Open the query" } } }
+            }
+        }
+    }
+}
+
+fn rows(result: &Table, number: usize) -> Markup {
+    let head = html! { @for column in &result.columns { th { (visible(column)) } } };
+    let rows =
+        html! { @for row in &result.rows { tr { @for value in row { td { (cell(value)) } } } } };
+    html! {
+        @if !result.rows.is_empty() { div.result { (table(&format!("Result {number}"), head, rows)) } }
+        p.soft { (counted(result.rows.len(), "row")) }
+    }
+}
+
+fn cell(value: &str) -> Markup {
+    let end = value.char_indices().nth(CELL_CHARACTERS_MAX).map_or(value.len(), |(end, _)| end);
+    let (shown, rest) = value.split_at(end);
+    html! {
+        (visible_lines(shown))
+        @if !rest.is_empty() { details { summary { (count(rest.len())) " more bytes" } (visible_lines(rest)) } }
+    }
+}

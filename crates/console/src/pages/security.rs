@@ -1,0 +1,125 @@
+//! `/security`: users, ACLs and quotas under one filter, and the question whether a user may do something.
+//!
+//! # Layout
+//! - `users`: credentials of SCRAM; `quotas`: limits of users, clients and addresses
+//! - `acls`: entries, which a topic's page has too; `question`: "may Bob write there?"
+
+pub(super) mod acls;
+pub(super) mod question;
+mod quotas;
+mod users;
+
+use futures_util::future::join3;
+use maud::{Markup, html};
+use ottla_client::admin::{AclFilter, AclOperation};
+use ottla_cluster_view::figures::count;
+use ottla_cluster_view::rights::Rights;
+
+use crate::parts::layout::later;
+use crate::parts::table::LIST;
+use crate::visit::{Answer, Visit};
+
+/// Users and quotas on the page. Its pages are those of the ACLs; the filter finds the others.
+const ROWS_MAX: usize = 100;
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+pub(super) async fn show(visit: &Visit) -> Answer {
+    let rights = Rights::on_cluster(visit.admin()).await?;
+    if let Some(user) = visit.given(users::DELETED) {
+        return users::deletion(visit, user, rights);
+    }
+    if !rights.offers(AclOperation::Describe) && !rights.offers(AclOperation::DescribeConfigs) {
+        return visit.page(
+            "Security",
+            html! {
+                p.empty {
+                    "Users and ACLs need Describe on the cluster, quotas DescribeConfigs. "
+                    "A topic's Permissions tell what you may do there."
+                }
+            },
+        );
+    }
+    let (users, acls, quotas) = join3(
+        users::show(visit, rights),
+        acls::read(visit, &AclFilter::ANY),
+        quotas::show(visit, rights),
+    )
+    .await;
+    let question = match &acls {
+        Ok(Some(acls)) => Some(visit.in_time(question::show(visit, acls, None)).await),
+        _ => None,
+    };
+    visit.page("Security", html! {
+        (openness(visit, matches!(acls, Ok(None))))
+        @if let Some(question) = question { (later(visit, "question", "the brokers' settings", question)) }
+        div.bar.spaced { (visit.filter_box("Filter by user or resource", &[])) }
+        div id=(LIST) {
+            h2 { "Users" }
+            @match users { Ok(users) => { (users) } Err(refusal) => { (refusal) } }
+            h2 { "ACLs" }
+            @match acls {
+                Ok(Some(acls)) => { (acls::show(visit, acls, None, rights)) }
+                Ok(None) => { p.soft { "The brokers have no authorizer, so there are none." } }
+                Err(refusal) => { (refusal) }
+            }
+            h2 { "Quotas" }
+            @match quotas { Ok(quotas) => { (quotas) } Err(refusal) => { (refusal) } }
+        }
+    })
+}
+
+pub(super) async fn change(visit: &Visit) -> Answer {
+    match visit.action() {
+        users::SET => users::set(visit).await,
+        users::DELETE => users::delete(visit).await,
+        quotas::SET => quotas::set(visit).await,
+        quotas::REMOVE => quotas::remove(visit).await,
+        _ => acls::change(visit, None).await,
+    }
+}
+
+/// The steps that a cluster without logins or without an authorizer still has before it.
+fn openness(visit: &Visit, lacks_authorizer: bool) -> Markup {
+    let protocol = visit.client().get("security.protocol").map_or("PLAINTEXT", String::as_str);
+    let lacks_logins = protocol.eq_ignore_ascii_case("PLAINTEXT");
+    html! {
+        @if lacks_logins || lacks_authorizer {
+            section.open-cluster aria-label="The way to a secured cluster" {
+                p { b {
+                    @if !lacks_logins { "This cluster checks no permissions: each user may do everything." }
+                    @else if lacks_authorizer { "This cluster is open: each client that reaches it may do everything." }
+                    @else { "This listener asks for no login: its clients are User:ANONYMOUS." }
+                } }
+                ol {
+                    @if lacks_logins {
+                        li { "Add a user " code { "admin" } " below, while no login is needed for that." }
+                        li {
+                            "Give each node a certificate and a " code { "SASL_SSL" } " listener with "
+                            code { "sasl.enabled.mechanisms=SCRAM-SHA-512" } "."
+                        }
+                    }
+                    @if lacks_authorizer {
+                        li {
+                            "Set " code { "authorizer.class.name=" (AUTHORIZER) }
+                            ", name the administrator and the nodes' own principal in " code { "super.users" }
+                            ", and restart the nodes one by one."
+                        }
+                    }
+                    li { "Give each application a user and its ACLs." }
+                    @if lacks_logins { li { "Close the open listener." } }
+                }
+                p.soft { code { "docs/security.md" } " has all settings under \"Secure a node that has records\"." }
+            }
+        }
+    }
+}
+
+/// The first rows of a list, and a line that counts the others.
+fn first_rows<T>(rows: &[T]) -> (&[T], Markup) {
+    let (shown, others) = rows.split_at(rows.len().min(ROWS_MAX));
+    let more = count(others.len());
+    (
+        shown,
+        html! { @if !others.is_empty() { p.soft { "The filter finds the other " (more) "." } } },
+    )
+}

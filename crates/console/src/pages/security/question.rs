@@ -1,0 +1,101 @@
+//! "May Bob write there?": the form, and the answer with the ACL that decides. The question is part of the address.
+
+use maud::{Markup, html};
+use ottla_client::admin::{Acl, AclOperation, ResourceType};
+use ottla_cluster_view::permissions::{
+    ALLOW_WITHOUT_ACL, CLUSTER_NAME, Decision, Question, SUPER_USERS, set_keys, title,
+};
+use ottla_cluster_view::text::visible;
+
+use super::acls::{check_operation, chosen, operations, principal, resource_types, sentence};
+use crate::refusal::Refusal;
+use crate::visit::Visit;
+
+/// The form, and the answer of these ACLs if it was sent. With a `topic`, the question is about that.
+pub(in crate::pages) async fn show(
+    visit: &Visit,
+    acls: &[Acl],
+    topic: Option<&str>,
+) -> Result<Markup, Refusal> {
+    let answer = match question(visit, topic) {
+        Ok(None) => html! {},
+        Ok(Some(question)) => {
+            let set = set_keys(visit.admin()).await.ok();
+            answer(&question, &question.decide(acls), set.as_deref())
+        }
+        Err(refusal) => html! { (refusal) },
+    };
+    Ok(html! {
+        h2 { "Check a permission" }
+        form {
+            (visit.field("May the user", "may", ""))
+            (visit.select("Do", "do", &operations(topic)))
+            @if topic.is_none() {
+                (visit.select("On", "on", &resource_types()))
+                (visit.field("Named", "named", ""))
+            }
+            (visit.field("From the address", "from", ""))
+            button { "Check" }
+        }
+        (answer)
+    })
+}
+
+fn question(visit: &Visit, topic: Option<&str>) -> Result<Option<Question>, Refusal> {
+    let Some(user) = visit.given("may").map(str::trim) else { return Ok(None) };
+    let (resource, name) = match topic {
+        Some(topic) => (ResourceType::Topic, topic),
+        None => match chosen(visit, "on", ResourceType::ALL)? {
+            ResourceType::Cluster => (ResourceType::Cluster, CLUSTER_NAME),
+            resource => (resource, visit.text("named").trim()),
+        },
+    };
+    if user.is_empty() || name.is_empty() {
+        return Err(Refusal::mistake("The question needs a user and the name of a resource."));
+    }
+    let operation = chosen(visit, "do", AclOperation::ALL)?;
+    check_operation(operation, resource)?;
+    let address = visit.text("from").trim();
+    let parsed = (!address.is_empty()).then(|| address.parse()).transpose();
+    let address = parsed
+        .map_err(|_| Refusal::mistake(format!("From the address: {address} is no IP address.")))?;
+    Ok(Some(Question {
+        principal: principal(user),
+        address,
+        operation,
+        resource,
+        name: name.to_owned(),
+    }))
+}
+
+/// `set` has the keys that the broker has values for, if it has told.
+fn answer(question: &Question, decision: &Decision, set: Option<&[String]>) -> Markup {
+    let may_be_set = |key: &str| set.is_none_or(|set| set.iter().any(|known| known == key));
+    let is_uncertain = decision.is_unguarded && may_be_set(ALLOW_WITHOUT_ACL);
+    let Question { principal, resource, name, .. } = question;
+    let deed = format!("{} on {} {name}", title(question.operation), resource.title());
+    let (class, word, verb) = match decision.is_allowed {
+        true => ("good", "Yes", "may"),
+        false if is_uncertain => ("warn", "Perhaps", "has no ACL to"),
+        false => ("bad", "No", "may not"),
+    };
+    let hidden = if set.is_some() {
+        "which is set; brokers do not tell its value"
+    } else {
+        "which you cannot see"
+    };
+    html! {
+        div.decision role="status" {
+            p { b class=(class) { (word) ":" } " " (visible(principal)) " " (verb) " " (visible(&deed)) "." }
+            @if let Some(acl) = &decision.acl {
+                p { "This ACL decides: " (visible(&sentence(acl))) "." }
+            } @else if is_uncertain {
+                p { "No ACL names this resource, so the answer is " code { (ALLOW_WITHOUT_ACL) } ", " (hidden) "." }
+            } @else { p { "No ACL allows it." } }
+            @if decision.depends_on_host { p { "ACLs for single hosts count only when you give an address." } }
+            @if !decision.is_allowed && may_be_set(SUPER_USERS) {
+                p.soft { "The answer is yes for a user in " code { (SUPER_USERS) } ", " (hidden) "." }
+            }
+        }
+    }
+}

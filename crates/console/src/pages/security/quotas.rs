@@ -1,0 +1,175 @@
+//! Quotas of users, client ids and addresses.
+
+use maud::{Markup, html};
+use ottla_client::admin::{AclOperation, QuotaAlteration, QuotaEntity, QuotaFilter};
+use ottla_cluster_view::figures::{bytes, rate};
+use ottla_cluster_view::moves::throttle;
+use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::text::visible;
+
+use super::first_rows;
+use crate::parts::form::settle;
+use crate::parts::table::table;
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+pub(super) const SET: &str = "set-quota";
+pub(super) const REMOVE: &str = "remove-quota";
+
+/// Types of an entity: Kafka's name, the label of its field, and its name on the command line.
+const TYPES: [(&str, &str, &str); 3] = [
+    ("user", "For the user", "users"),
+    ("client-id", "For the client id", "clients"),
+    ("ip", "For the IP address", "ips"),
+];
+const KEYS: [&str; 5] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
+/// Name that stands for all who have no quota of their own.
+const DEFAULT: &str = "<default>";
+
+/// One limit of an entity.
+type Quota = (QuotaEntity, String, f64);
+
+pub(super) async fn show(visit: &Visit, rights: Rights) -> Result<Markup, Refusal> {
+    if !rights.offers(AclOperation::DescribeConfigs) {
+        return Ok(html! { p.soft { "Quotas need DescribeConfigs on the cluster." } });
+    }
+    let mut quotas = read(visit).await?;
+    let has_none = quotas.is_empty();
+    quotas.retain(|(entity, ..)| visit.passes_filter(&words(entity)));
+    let (shown, more) = first_rows(&quotas);
+    let may_alter = rights.offers(AclOperation::AlterConfigs);
+    let head = html! {
+        th { "For" } th { "Quota" } th.number { "Limit" } @if may_alter { th { span.unseen { "Action" } } }
+    };
+    let rows = html! {
+        @for (entity, key, value) in shown {
+            tr {
+                td.name { (visible(&words(entity))) }
+                td.name.mono { (visible(key)) }
+                td.number { (limit(key, *value)) }
+                @if may_alter { td { (visit.form(&visit.here(), REMOVE, removal(entity, key))) } }
+            }
+        }
+    };
+    let fields = html! {
+        @for (kind, label, _) in TYPES { (visit.field(label, &format!("for-{kind}"), "")) }
+        (visit.select("Quota", "quota", &KEYS.map(|key| (key, key))))
+        (visit.field("Limit", "limit", ""))
+        button.primary { "Set the quota" }
+        p.full.soft {
+            "Name a user, a client id, both, or an address; " code { (DEFAULT) } " stands for each one without a quota "
+            "of its own. Limits hold on each broker, and bytes may have a unit: 10MB."
+        }
+    };
+    Ok(html! {
+        @if has_none { p.soft { "No client is limited." } }
+        @else if shown.is_empty() { p.soft { "No quota has such a name." } }
+        @else { div.rows-with-buttons { (table("Quotas", head, rows)) } (more) }
+        @if may_alter { (visit.folded_form("New quota", SET, fields)) }
+    })
+}
+
+pub(super) async fn set(visit: &Visit) -> Answer {
+    let named = |(kind, ..): (&str, &str, &str)| match visit.text(&format!("for-{kind}")).trim() {
+        "" => None,
+        name => Some((kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()))),
+    };
+    let entity: QuotaEntity = TYPES.into_iter().filter_map(named).collect();
+    if entity.is_empty() {
+        return Err(Refusal::mistake("A quota needs a user, a client id or an IP address."));
+    }
+    let (key, typed) = (visit.text("quota"), visit.text("limit").trim());
+    let value = match key.ends_with("byte_rate") {
+        true => throttle::rate(typed).map(|rate| rate as f64),
+        false => typed.parse().ok().filter(|value: &f64| value.is_finite()),
+    };
+    let value = value
+        .ok_or_else(|| Refusal::mistake(format!("Limit: {typed} is no number that fits here.")))?;
+    alter(visit, entity, key, Some(value)).await
+}
+
+pub(super) async fn remove(visit: &Visit) -> Answer {
+    let part = |part: &str| match part.split_once('=') {
+        Some((kind, name)) => (kind.to_owned(), Some(name.to_owned())),
+        None => (part.to_owned(), None),
+    };
+    let entity = visit.asked.values("old.entity").map(part).collect();
+    alter(visit, entity, visit.text("old.quota"), None).await
+}
+
+async fn alter(visit: &Visit, entity: QuotaEntity, key: &str, value: Option<f64>) -> Answer {
+    let alteration =
+        QuotaAlteration { entity: entity.clone(), changes: vec![(key.to_owned(), value)] };
+    for (_, outcome) in visit.admin().alter_client_quotas(&[alteration], false).await? {
+        outcome?;
+    }
+    let shows = |quotas: Vec<Quota>| {
+        quotas.iter().find(|quota| quota.0 == entity && quota.1 == key).map(|quota| quota.2)
+            == value
+    };
+    settle(|| async { read(visit).await.is_ok_and(shows) }).await;
+    let (result, option, config) = match value {
+        Some(value) => (
+            format!("Set {key} of {} to {}.", words(&entity), limit(key, value)),
+            "--add-config",
+            format!("{key}={value}"),
+        ),
+        None => {
+            (format!("Removed {key} of {}.", words(&entity)), "--delete-config", key.to_owned())
+        }
+    };
+    let mut arguments = vec!["--alter", option, &config];
+    for (kind, name) in &entity {
+        let known = TYPES.iter().find(|(known, ..)| known == kind);
+        arguments.extend(["--entity-type", known.map_or(kind.as_str(), |(.., plural)| *plural)]);
+        match name {
+            Some(name) => arguments.extend(["--entity-name", name.as_str()]),
+            None => arguments.push("--entity-default"),
+        }
+    }
+    visit.done(&visit.here(), result, Some(visit.command("configs", &arguments)))
+}
+
+/// All quotas, by entity; the parts of each in the order of [`TYPES`].
+async fn read(visit: &Visit) -> Result<Vec<Quota>, Refusal> {
+    let mut quotas = Vec::new();
+    for mut found in visit.admin().describe_client_quotas(&QuotaFilter::default()).await? {
+        found.entity.sort_by_key(|(kind, _)| TYPES.iter().position(|(known, ..)| known == kind));
+        quotas.extend(
+            found.values.into_iter().map(|(key, value)| (found.entity.clone(), key, value)),
+        );
+    }
+    quotas.sort_by(|left, right| (&left.0, &left.1).cmp(&(&right.0, &right.1)));
+    Ok(quotas)
+}
+
+fn removal(entity: &QuotaEntity, key: &str) -> Markup {
+    html! {
+        @for (kind, name) in entity {
+            input type="hidden" name="old.entity" value={ (kind) @if let Some(name) = name { "=" (name) } };
+        }
+        input type="hidden" name="old.quota" value=(key);
+        button aria-label={ "Remove " (visible(key)) " of " (visible(&words(entity))) } { "Remove" }
+    }
+}
+
+/// An entity in words: `user bob, client-id <default>`.
+fn words(entity: &QuotaEntity) -> String {
+    let parts =
+        entity.iter().map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or(DEFAULT)));
+    parts.collect::<Vec<_>>().join(", ")
+}
+
+fn limit(key: &str, value: f64) -> String {
+    match key {
+        "request_percentage" => format!("{value}%"),
+        _ if key.ends_with("byte_rate") => format!("{}/s", bytes(value as i64)),
+        _ => format!("{}/s", rate(value)),
+    }
+}

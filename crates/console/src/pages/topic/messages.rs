@@ -1,0 +1,50 @@
+//! `/topics/NAME`: the topic's records, and the further steps that have to do with them.
+//!
+//! # Layout
+//! - `query`: the search that an address asks for
+//! - `list`: the page; `events`: its search goes on, or it is live; `rows`: parts of both; `timeline`: its bars
+//! - `record`: one record; `produce`: writing, also of a record again
+//! - `export`: all that match as a file; `delete`: records before an offset
+
+mod delete;
+mod events;
+mod export;
+mod list;
+mod produce;
+mod query;
+mod record;
+mod rows;
+mod timeline;
+
+use futures_util::FutureExt as _;
+
+use super::Topic;
+use crate::parts::address::Address;
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+pub(super) async fn show(visit: &Visit, topic: &Topic, page: &str) -> Answer {
+    let shown = match page {
+        "" => list::show(visit, topic).boxed(),
+        "events" => events::show(visit, topic).boxed(),
+        "record" => record::show(visit, topic).boxed(),
+        "export" => export::show(visit, topic).boxed(),
+        "delete" => delete::show(visit, topic).boxed(),
+        _ => return Err(Refusal::not_found("A topic has no such page.")),
+    };
+    shown.await
+}
+
+pub(super) async fn change(visit: &Visit, topic: &Topic, page: &str) -> Answer {
+    match (page, visit.action()) {
+        ("", produce::PRODUCE) => produce::send(visit, topic).boxed().await,
+        ("record", produce::REPEAT) => produce::repeat(visit, topic).boxed().await,
+        ("delete", delete::DELETE) => delete::change(visit, topic).boxed().await,
+        _ => Err(Refusal::no_action()),
+    }
+}
+
+/// Address of a further step.
+fn step(visit: &Visit, topic: &Topic, step: &str) -> Address {
+    visit.to().page(&["topics", &topic.name, step])
+}

@@ -1,0 +1,104 @@
+//! `/topics/NAME/events`: rows for a page that is open. Each event has the position behind its rows.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use maud::{Markup, html};
+use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::records::{Live, Sample, Tally};
+use tokio::time::Instant;
+
+use super::query::{Query, is_live, position};
+use super::rows::{self, ONWARD, PROGRESS, ROWS, ROWS_MAX, Rows};
+use crate::pages::topic::Topic;
+use crate::refusal::Refusal;
+use crate::streams::{Edit, Outlet};
+use crate::visit::{Answer, Visit};
+
+/// Time between two events of a search, and of a live view.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
+const LIVE_INTERVAL: Duration = Duration::from_millis(250);
+/// Rows in one event of a live view.
+const LIVE_ROWS_MAX: usize = 200;
+/// Time between two changes of the line above a live view, which screen readers speak.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
+    let (query, rows) = (Query::of(visit, topic)?, Rows::new(visit, topic));
+    match is_live(visit) {
+        true => visit.events(|outlet| follow(query, rows, outlet).boxed()),
+        false => visit.events(|outlet| search(query, rows, outlet).boxed()),
+    }
+}
+
+/// The line above a live view.
+pub(super) fn live_progress(tally: Tally, lag: i64) -> Markup {
+    html! {
+        span {
+            b { "Live" } ": "
+            @if tally.read == 0 { "waiting for new records" } @else { (counted(tally.read, "new record")) }
+        }
+        @if tally.matched < tally.read { " " span { (count(tally.matched)) " found" } }
+        @if lag > LIVE_ROWS_MAX as i64 { " " span { (count(lag)) " not read yet" } }
+    }
+}
+
+/// Searches until the page is full, or the topic is at its end.
+async fn search(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
+    let start = query.start;
+    let (mut search, mut selector) = query.open().await?;
+    loop {
+        let wanted = (ROWS_MAX as u64).saturating_sub(selector.tally.matched) as usize;
+        let records = search.step(&mut selector, wanted, SEARCH_INTERVAL).await?;
+        let is_last = search.is_done() || records.len() == wanted;
+        let mut edits = vec![
+            Edit::Append(ROWS, rows.all(&records)),
+            Edit::Fill(PROGRESS, rows::progress(&search, &selector, start)),
+        ];
+        edits.extend(is_last.then(|| Edit::Fill(ONWARD, rows.onward(&search, &selector, start))));
+        outlet.edit(edits, Some(&position(selector.tally, &search.cursor()))).await;
+        if is_last {
+            return Ok(());
+        }
+    }
+}
+
+/// Sends records as they come, the newest on top, until the browser leaves.
+async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
+    let Query { source, cursor, mut selector, .. } = query;
+    let mut live = Live::open(&source, cursor).await?;
+    let (mut told, mut told_at) =
+        (live_progress(Tally::default(), 0).into_string(), None::<Instant>);
+    loop {
+        let (due, mut sample) = (Instant::now() + LIVE_INTERVAL, Sample::new(LIVE_ROWS_MAX));
+        while Instant::now() < due {
+            for consumed in live.poll(due - Instant::now()).await? {
+                if let Some(record) = selector.select(&consumed).await {
+                    sample.offer(|| rows.row(&record));
+                }
+            }
+        }
+        let mut edits = Vec::from_iter(
+            (sample.offered > 0).then(|| Edit::Prepend(ROWS, newest_first(&sample))),
+        );
+        let progress = html! { (live_progress(selector.tally, live.lag())) (rows::warnings(live.gaps(), &selector)) };
+        if progress.0 != told && told_at.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
+            (told, told_at) = (progress.0.clone(), Some(Instant::now()));
+            edits.push(Edit::Fill(PROGRESS, progress));
+        }
+        if !edits.is_empty() {
+            outlet.edit(edits, Some(&position(selector.tally, live.cursor()))).await;
+        }
+    }
+}
+
+fn newest_first(sample: &Sample<Markup>) -> Markup {
+    html! {
+        @if sample.stride > 1 {
+            tr { td.warn.record-value colspan="6" {
+                "1 of " (count(sample.stride)) " shown: " (counted(sample.offered, "record")) " came at once"
+            } }
+        }
+        @for row in sample.kept.iter().rev() { (row) }
+    }
+}

@@ -1,0 +1,93 @@
+//! `/topics/NAME/export`: all records of a search as a file.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::IntoResponse as _;
+use futures_util::FutureExt as _;
+use ottla_cluster_view::records::export::{CSV_HEAD, csv_line, json_line};
+use ottla_cluster_view::records::{Record, Search, Selector};
+
+use super::query::Query;
+use crate::pages::topic::Topic;
+use crate::refusal::Refusal;
+use crate::streams::Outlet;
+use crate::visit::{Answer, Visit};
+
+/// Records in a piece of the file, and the time in which they are looked for.
+const PIECE_RECORDS_MAX: usize = 1000;
+const PIECE_PATIENCE: Duration = Duration::from_secs(1);
+
+/// A kind of file.
+struct Kind {
+    extension: &'static str,
+    media_type: &'static str,
+    head: &'static str,
+    line: fn(&Record) -> String,
+}
+
+const CSV: Kind = Kind {
+    extension: "csv",
+    media_type: "text/csv; charset=utf-8",
+    head: CSV_HEAD,
+    line: csv_line,
+};
+const JSON: Kind =
+    Kind { extension: "jsonl", media_type: "application/x-ndjson", head: "", line: json_line };
+
+pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
+    if !visit.config().exports {
+        return Err(Refusal::forbidden(
+            "This console saves no records: ottla.console.export.enable is false.",
+        ));
+    }
+    let kind = match visit.text("as") {
+        "csv" => CSV,
+        "json" => JSON,
+        _ => return Err(Refusal::mistake("Records are saved as csv or as json.")),
+    };
+    let (mut search, mut selector) = Query::of(visit, topic)?.open().await?;
+    // A refusal of the first fetch can still be a page.
+    let first = kind.head.to_owned() + &piece(&mut search, &mut selector, &kind).await?;
+    let headers = [
+        (CONTENT_TYPE, kind.media_type.to_owned()),
+        (
+            CONTENT_DISPOSITION,
+            format!("attachment; filename=\"{}.{}\"", topic.name, kind.extension),
+        ),
+    ];
+    let body = visit.stream(|outlet| send(first, search, selector, kind, outlet).boxed())?;
+    Ok((headers, body).into_response())
+}
+
+async fn send(
+    first: String,
+    mut search: Search,
+    mut selector: Selector,
+    kind: Kind,
+    outlet: Outlet,
+) -> Result<(), Refusal> {
+    outlet.send(first).await;
+    while !search.is_done() {
+        outlet.send(piece(&mut search, &mut selector, &kind).await?).await;
+    }
+    Ok(())
+}
+
+/// The next lines. A file with gaps would look whole, so there is none.
+async fn piece(
+    search: &mut Search,
+    selector: &mut Selector,
+    kind: &Kind,
+) -> Result<String, Refusal> {
+    let records = search.step(selector, PIECE_RECORDS_MAX, PIECE_PATIENCE).await?;
+    if let Some(gap) = search.gaps().pop() {
+        let refusal = Refusal::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("The file would not be whole. {gap}"),
+        );
+        return Err(refusal.hint("Save the other partitions one by one, or try again later."));
+    }
+    Ok(records.iter().map(kind.line).collect())
+}

@@ -1,0 +1,295 @@
+//! Writing records: from the form, and a record again.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use maud::{Markup, html};
+use ottla_client::admin::{AclOperation, IsolationLevel};
+use ottla_client::{Cluster, Producer, ProducerConfig, ProducerRecord, RecordHeader};
+use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::records::{
+    EncodeError, Encoder, Field, Format, Record, Search, Source, Start, has_schema_id,
+};
+use ottla_cluster_view::text::visible;
+
+use super::query::is_live;
+use super::{list, record};
+use crate::pages::topic::Topic;
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+pub(super) const PRODUCE: &str = "produce";
+pub(super) const REPEAT: &str = "repeat";
+
+/// Records of one form, and their bytes with the key and the headers that each of them gets.
+const RECORDS_MAX: usize = 100_000;
+const BYTES_MAX: usize = 32 << 20;
+/// Time for which a person waits for brokers to take records.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// Beginnings of headers that tell of a record's first way: traces, replication, dead letters.
+const OF_FIRST_WAY: [&str; 8] = [
+    "traceparent",
+    "tracestate",
+    "b3",
+    "x-b3-",
+    "uber-trace-id",
+    "__replicator",
+    "__connect.errors.",
+    "__dlq.errors.",
+];
+
+pub(super) fn form(visit: &Visit, topic: &Topic) -> Markup {
+    let here = visit.here().without(PRODUCE);
+    let formats =
+        [("", "The topic's schema, or text"), ("text", "Text"), ("json", "JSON"), ("hex", "Hex")];
+    let fields = html! {
+        label.field {
+            span { "Key" }
+            input name="key" value=(visit.text("key")) autofocus autocomplete="off" spellcheck="false";
+        }
+        (visit.select("Into partition", "into", &list::partitions(topic, "Any")))
+        (visit.select("Write as", "write-as", &formats))
+        label.choice { input type="checkbox" name="tombstone" checked[visit.given("tombstone").is_some()]; "Tombstone" }
+        (visit.text_area("Value", "value", "", 4))
+        (visit.text_area("Headers, a name=text on each line", "headers", "", 2))
+        details.full open[!visit.text("lines").is_empty()] {
+            summary { "Many records" }
+            label.field { span { "File" } input type="file" data-into="field-lines"; }
+            (visit.text_area("Lines, a record for each", "lines", "", 4))
+        }
+        button.primary { "Send" }
+        a.button href=(here) { "Cancel" }
+    };
+    html! { div.action { (visit.form(&here, PRODUCE, fields)) } }
+}
+
+pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
+    let partition = visit.number("into", "Into partition")?;
+    if partition.is_some_and(|wanted| {
+        topic.metadata.partitions.iter().all(|known| known.partition != wanted)
+    }) {
+        return Err(Refusal::mistake("Into partition: the topic has no such partition."));
+    }
+    let format = Format::parse(visit.text("write-as"))
+        .map_err(|reason| Refusal::mistake(format!("Write as: {reason}.")))?;
+    let key = match visit.text("key") {
+        "" => None,
+        key => {
+            // JSON and hex are choices for values. With any choice the registry is left alone.
+            let format = if format == Format::Auto { format } else { Format::Text };
+            Some(
+                encoder(visit, topic, Field::Key, format)
+                    .await?
+                    .encode(key)
+                    .map_err(|reason| unfit("Key", &reason))?,
+            )
+        }
+    };
+    let encoder = encoder(visit, topic, Field::Value, format).await?;
+    let (values, headers) = (values(visit, &encoder)?, headers(visit.text("headers"))?);
+    let shared = visit.text("key").len() + visit.text("headers").len() + size_of_val(&headers[..]);
+    if values.len() > RECORDS_MAX || shared.saturating_mul(values.len()) > BYTES_MAX {
+        return Err(Refusal::mistake(
+            "Nothing was written: these are too many records for a form.",
+        )
+        .hint("ottla console-producer takes files of any size."));
+    }
+    let template = ProducerRecord {
+        topic: topic.name.to_string(),
+        partition,
+        key,
+        headers,
+        ..ProducerRecord::default()
+    };
+    let records =
+        values.into_iter().map(|value| ProducerRecord { value, ..template.clone() }).collect();
+    let result = write(visit, records).await?;
+    let schema = encoder.schema().map(|name| format!(", in {name}")).unwrap_or_default();
+    let list = visit.to().topic(&topic.name);
+    let command =
+        schema.is_empty().then(|| visit.command("console-producer", &["--topic", &topic.name]));
+    visit.done(
+        &if is_live(visit) { list.with("live", "on") } else { list },
+        format!("{result}{schema}."),
+        command,
+    )
+}
+
+/// The form that writes the bytes of a record again.
+pub(super) fn repeat_form(visit: &Visit, topic: &Topic, record: &Record) -> Markup {
+    let is_masked = !visit.config().masks.of(&topic.name).is_empty();
+    let may_write = topic.rights.offers(AclOperation::Write);
+    if is_masked && !may_write {
+        return html! {};
+    }
+    let is_kept = |index: usize, name: &str| match visit.action() {
+        REPEAT => visit.asked.values("header").any(|kept| kept == index.to_string()),
+        _ => !OF_FIRST_WAY.iter().any(|start| name.to_lowercase().starts_with(start)),
+    };
+    visit.folded_form("Produce again", REPEAT, html! {
+        @if is_masked { input type="hidden" name="topic" value=(&*topic.name); }
+        @else { (visit.field("Into topic", "topic", if may_write { &topic.name } else { "" })) }
+        @if !record.headers.is_empty() {
+            fieldset.full {
+                legend { "With the headers" }
+                @for (index, header) in record.headers.iter().enumerate() {
+                    label.choice {
+                        input type="checkbox" name="header" value=(index) checked[is_kept(index, &header.name)];
+                        (visible(&header.name)) @if header.name.is_empty() { i { "empty name" } }
+                    }
+                }
+            }
+        }
+        button.primary { "Send" }
+        span.soft { "The bytes stay as they are; the time is new." }
+    })
+}
+
+pub(super) async fn repeat(visit: &Visit, topic: &Topic) -> Answer {
+    let target = visit.text("topic").trim();
+    let is_same = target == &*topic.name;
+    if !is_same && !visit.config().masks.of(&topic.name).is_empty() {
+        return Err(Refusal::forbidden(
+            "Nothing was written: another topic would show the fields that masks hide here.",
+        ));
+    }
+    if target.is_empty() {
+        return Err(Refusal::mistake("Into topic: the name is missing."));
+    }
+    // The producer would wait for a topic that does not exist.
+    Topic::find(visit, target).await?;
+    let (record, _) = record::find(visit, topic).await?;
+    let kept: Vec<usize> =
+        visit.asked.values("header").filter_map(|index| index.parse().ok()).collect();
+    let headers = record.headers.into_iter().enumerate().filter(|(index, _)| kept.contains(index));
+    let copy = ProducerRecord {
+        topic: target.to_owned(),
+        partition: is_same.then_some(record.partition),
+        timestamp: None,
+        key: record.key,
+        value: record.value,
+        headers: headers.map(|(_, header)| header).collect(),
+    };
+    let result = write(visit, vec![copy]).await?;
+    visit.done(&visit.to().topic(target), format!("{result}."), None)
+}
+
+/// An encoder for the chosen format, or for the topic's schema.
+async fn encoder(
+    visit: &Visit,
+    topic: &Topic,
+    field: Field,
+    format: Format,
+) -> Result<Encoder, Refusal> {
+    let Some(registry) = visit.registry_for_records().filter(|_| format == Format::Auto) else {
+        return Ok(Encoder::plain(format));
+    };
+    let error = match Encoder::latest(registry.registry_config(), &topic.name, field).await {
+        Ok(encoder) => return Ok(encoder),
+        Err(error) => error,
+    };
+    // A topic whose last record has no schema does not depend on the registry.
+    if matches!(error, EncodeError::RegistryAway(_)) {
+        let isolation = IsolationLevel::ReadCommitted;
+        let source = Source {
+            admin: visit.admin().clone(),
+            topic: topic.metadata.clone(),
+            partition: None,
+            isolation,
+        };
+        let last = Search::first(&source, Start::Newest).await;
+        if last.is_ok_and(|last| last.is_none_or(|last| !has_schema_id(&last, field))) {
+            return Ok(Encoder::plain(Format::Text));
+        }
+    }
+    Err(Refusal::mistake(format!("Nothing was written: {error}."))
+        .hint("The page Schemas tells more, and takes a login. To write without a schema, choose Write as: Text."))
+}
+
+/// The values of the form. All are checked before the first is written.
+fn values(visit: &Visit, encoder: &Encoder) -> Result<Vec<Option<Bytes>>, Refusal> {
+    let (value, lines) = (visit.text("value").replace("\r\n", "\n"), visit.text("lines"));
+    let encode = |label: &str, text: &str| {
+        encoder.encode(text).map(Some).map_err(|reason| unfit(label, &reason))
+    };
+    match (visit.given("tombstone"), value.is_empty(), lines.trim().is_empty()) {
+        (Some(_), true, true) => Ok(vec![None]),
+        (None, _, true) => Ok(vec![encode("Value", &value)?]),
+        (None, true, false) => {
+            let lines = (1_usize..)
+                .zip(lines.lines())
+                .filter(|(_, line)| !line.is_empty())
+                .take(RECORDS_MAX + 1);
+            lines.map(|(number, line)| encode(&format!("Line {number}"), line)).collect()
+        }
+        _ => Err(Refusal::mistake(
+            "Nothing was written: give only one of Value, Lines and Tombstone.",
+        )),
+    }
+}
+
+fn headers(lines: &str) -> Result<Vec<RecordHeader>, Refusal> {
+    let header = |line: &str| {
+        let (name, text) = line
+            .split_once(['=', ':'])
+            .ok_or_else(|| unfit("Headers", &format!("{line} is not name=text")))?;
+        Ok(RecordHeader {
+            key: name.trim().to_owned().into(),
+            value: Some(text.trim().to_owned().into()),
+        })
+    };
+    lines.lines().filter(|line| !line.trim().is_empty()).map(header).collect()
+}
+
+fn unfit(label: &str, reason: &str) -> Refusal {
+    Refusal::mistake(format!("{label}: {reason}.")).hint("Nothing was written.")
+}
+
+/// Writes as the user, and says so in a sentence without its full stop.
+async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Refusal> {
+    let client = visit.admin().cluster().config().clone();
+    let config = ProducerConfig {
+        client: client.clone(),
+        create_topics: false,
+        max_block: PATIENCE,
+        delivery_timeout: PATIENCE,
+        // The topic's own limit decides.
+        request_size_max: BYTES_MAX,
+        buffer_memory: BYTES_MAX,
+        ..ProducerConfig::new("")
+    };
+    let producer = Producer::over(Cluster::new(client)?, config);
+    let (total, mut deliveries, mut failure) = (records.len(), Vec::new(), None);
+    for record in records {
+        match producer.send(record).await {
+            Ok(delivery) => deliveries.push(delivery),
+            Err(error) => {
+                failure = Some(error);
+                break;
+            }
+        }
+    }
+    let mut written = Vec::new();
+    for delivery in deliveries {
+        match delivery.await {
+            Ok(place) => written.push(place),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    // Each record has its outcome already.
+    let _ = producer.close(PATIENCE).await;
+    match (failure, &written[..]) {
+        (Some(error), []) => Err(error.into()),
+        (Some(error), _) => Err(Refusal::from(error).hint(format!(
+            "{} of {} were written.",
+            count(written.len()),
+            counted(total, "record")
+        ))),
+        (None, [only]) => Ok(format!(
+            "Wrote the record to partition {}, offset {}",
+            only.partition.partition,
+            count(only.offset)
+        )),
+        (None, _) => Ok(format!("Wrote {}", counted(total, "record"))),
+    }
+}

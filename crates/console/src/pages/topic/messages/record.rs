@@ -1,0 +1,156 @@
+//! `/topics/NAME/record`: one record as a whole, and its way.
+
+use futures_util::future::join;
+use maud::{Markup, html};
+use ottla_client::ConsumerRecord;
+use ottla_client::admin::{AclOperation, IsolationLevel};
+use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::records::{Content, Field, Filter, Part, Record, Search, Source, Start};
+use ottla_cluster_view::text::{visible, visible_lines};
+
+use super::list::FORMATS;
+use super::query::{selector, source};
+use super::{produce, step};
+use crate::pages::topic::{Topic, flow};
+use crate::parts::layout::later;
+use crate::parts::values::{exact_time, link};
+use crate::refusal::Refusal;
+use crate::visit::{Answer, Visit};
+
+pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
+    let (consumed, is_committed) = find(visit, topic).await?;
+    let mut selector = selector(visit, topic, Filter::default())?;
+    let record = selector.select(&consumed).await.expect("the empty filter lets all pass");
+    let way = visit.in_time(flow::way(visit, topic, &consumed));
+    let parts = join(
+        part(visit, topic, Field::Value, &record.value),
+        part(visit, topic, Field::Key, &record.key),
+    );
+    let (way, (value, key)) = join(way, parts).await;
+    topic.page(visit, html! {
+        h2 { "Partition " (record.partition) ", offset " (count(record.offset)) }
+        (facts(visit, topic, &record))
+        @if !is_committed {
+            p.warn { "This record is not committed: its transaction was aborted, or it waits for one that is open." }
+        }
+        div.record {
+            div { (value) (formats(visit, topic)) }
+            div { (key) (headers(&record)) }
+        }
+        h3 { "Its way" }
+        (later(visit, "way", "the way of the record", way.map(Ok)))
+        (produce::repeat_form(visit, topic, &record))
+    })
+}
+
+/// The record that the address names, and whether consumers with `read_committed` get it.
+pub(super) async fn find(visit: &Visit, topic: &Topic) -> Result<(ConsumerRecord, bool), Refusal> {
+    let source = source(visit, topic)?;
+    let Some((partition, offset)) = source.partition.zip(visit.number::<i64>("offset", "Offset")?)
+    else {
+        return Err(Refusal::mistake("The address of a record has a partition and an offset."));
+    };
+    for isolation in [IsolationLevel::ReadCommitted, IsolationLevel::ReadUncommitted] {
+        let source = Source { isolation, ..source.clone() };
+        let first = Search::first(&source, Start::Offset(offset)).await?;
+        if let Some(record) = first.filter(|record| record.offset == offset) {
+            return Ok((record, isolation == IsolationLevel::ReadCommitted));
+        }
+    }
+    let hint = "It was deleted or compacted, is not written yet, or the offset is that of a transaction's marker.";
+    Err(Refusal::not_found(format!(
+        "Partition {partition} has no record at offset {}.",
+        count(offset)
+    ))
+    .hint(hint))
+}
+
+fn facts(visit: &Visit, topic: &Topic, record: &Record) -> Markup {
+    let from_here = visit
+        .to()
+        .topic(&topic.name)
+        .with("partition", record.partition)
+        .with("from", record.offset);
+    let deletion = step(visit, topic, "delete")
+        .with("partition", record.partition)
+        .with("before", record.offset);
+    html! {
+        p.facts {
+            span { (exact_time(record.timestamp_ms)) }
+            span { (counted(record.size(), "byte")) }
+            span { a href=(from_here) { "Read on from here" } }
+            @if topic.rights.offers(AclOperation::Delete) { span { a href=(deletion) { "Delete all before it" } } }
+        }
+    }
+}
+
+async fn part(visit: &Visit, topic: &Topic, field: Field, part: &Part) -> Markup {
+    let schema = match part.schema {
+        Some((_, id)) => schema(visit, &field.subject(&topic.name), id).await,
+        None => html! {},
+    };
+    html! {
+        h3 { (if field == Field::Key { "Key" } else { "Value" }) " " span.soft { (part.format()) (schema) } }
+        @if let Some(problem) = &part.problem { p.warn { "Not decoded: " (visible(problem)) "." } }
+        @match &part.content {
+            Content::Null => {}
+            Content::Hidden => { p.soft { "The topic has masks, and a value without fields is hidden whole." } }
+            // HTML drops a line feed that follows the tag.
+            content => { pre { "\n" (visible_lines(&content.lines())) } }
+        }
+    }
+}
+
+/// The subject and version of a schema: that of the topic if it is among those that have it.
+async fn schema(visit: &Visit, own_subject: &str, id: i32) -> Markup {
+    let versions = match visit.registry_for_records() {
+        Some(registry) => {
+            registry.get(&format!("/schemas/ids/{id}/versions")).await.unwrap_or_default()
+        }
+        None => serde_json::Value::Null,
+    };
+    let versions = versions.as_array().map_or(&[][..], Vec::as_slice);
+    let found =
+        versions.iter().find(|version| version["subject"] == own_subject).or(versions.first());
+    let found = found.and_then(|found| found["subject"].as_str().zip(found["version"].as_i64()));
+    html! {
+        ", schema " (id)
+        @if let Some((subject, version)) = found {
+            ": " (link(&visit.to().subject(subject).with("version", version), subject)) ", version " (version)
+        }
+    }
+}
+
+fn formats(visit: &Visit, topic: &Topic) -> Markup {
+    html! {
+        @if visit.config().masks.of(&topic.name).is_empty() {
+            p.facts {
+                span { "Show as" }
+                @for (format, name) in FORMATS {
+                    span {
+                        @if visit.text("format") == format { b { (name) } }
+                        @else { a href=(visit.here().with("format", format)) { (name) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn headers(record: &Record) -> Markup {
+    html! {
+        h3 { "Headers" @if record.headers.is_empty() { " " span.soft { "none" } } }
+        @if !record.headers.is_empty() {
+            dl.mono {
+                @for header in &record.headers {
+                    dt { (visible(&header.name)) }
+                    dd {
+                        @if header.value == Content::Null { i.soft { "null" } }
+                        @if matches!(header.value, Content::Bytes(_)) { i.soft { "hex" } " " }
+                        (visible(&header.value.text()))
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The rows of records, and the lines around them: the same in the page and in its events.
+
+use maud::{Markup, html};
+use ottla_cluster_view::figures::{bytes, count, counted};
+use ottla_cluster_view::records::{Content, Part, Record, Search, Selector, Start};
+use ottla_cluster_view::text::visible;
+
+use super::query::{CURSOR, with_search};
+use crate::pages::topic::Topic;
+use crate::parts::address::{Address, Addresses};
+use crate::parts::values::{exact_time, time};
+use crate::visit::Visit;
+
+/// Rows of a page.
+pub(super) const ROWS_MAX: usize = 100;
+/// Bytes of a key or a value in a row.
+const CELL_BYTES_MAX: usize = 2000;
+
+/// Ids of the elements that events change.
+pub(super) const ROWS: &str = "records";
+pub(super) const PROGRESS: &str = "progress";
+pub(super) const ONWARD: &str = "onward";
+
+/// The parts of a request that rows need. A stream of events outlives its request.
+pub(super) struct Rows {
+    to: Addresses,
+    topic: String,
+    format: String,
+    /// The first page of this search.
+    list: Address,
+}
+
+impl Rows {
+    pub(super) fn new(visit: &Visit, topic: &Topic) -> Self {
+        Self {
+            to: visit.to().clone(),
+            topic: topic.name.to_string(),
+            format: visit.text("format").to_owned(),
+            list: with_search(visit, visit.to().topic(&topic.name)),
+        }
+    }
+
+    pub(super) fn all(&self, records: &[Record]) -> Markup {
+        html! { @for record in records { (self.row(record)) } }
+    }
+
+    pub(super) fn row(&self, record: &Record) -> Markup {
+        let mut whole = self.to.record(&self.topic, record.partition, record.offset);
+        if !self.format.is_empty() {
+            whole = whole.with("format", &self.format);
+        }
+        html! {
+            tr {
+                td { a href=(whole) { (exact_time(record.timestamp_ms)) } }
+                td.number.wide { (record.partition) }
+                td.number.wide { (count(record.offset)) }
+                td { (cell(&record.key, &whole)) }
+                td.record-value { (cell(&record.value, &whole)) }
+                td.number.wide { (count(record.size())) }
+            }
+        }
+    }
+
+    /// The way on from a search that has stopped, or is under way.
+    pub(super) fn onward(&self, search: &Search, selector: &Selector, start: Start) -> Markup {
+        let is_full = selector.tally.matched >= ROWS_MAX as u64;
+        let next = html! {
+            a.button href=(self.list.clone().with(CURSOR, search.cursor())) {
+                @if !is_full { "Search on" } @else if start == Start::Newest { "Older" } @else { "Newer" }
+            }
+        };
+        html! {
+            @if search.is_done() {
+                @if selector.tally.matched == 0 { p.empty { "No record matches." } }
+            } @else if is_full { p.pager { (next) } }
+            @else { noscript { p.pager { (next) } } }
+        }
+    }
+}
+
+/// The table, whose body events may add to.
+pub(super) fn table(rows: Markup) -> Markup {
+    html! {
+        table.records aria-label="Messages" {
+            thead { tr {
+                th { "Time" } th.number.wide { "Partition" } th.number.wide { "Offset" }
+                th { "Key" } th { "Value" } th.number.wide { "Bytes" }
+            } }
+            tbody id=(ROWS) { (rows) }
+        }
+    }
+}
+
+/// A line on how far a search has read.
+pub(super) fn progress(search: &Search, selector: &Selector, start: Start) -> Markup {
+    let tally = selector.tally;
+    let goes_on = !search.is_done() && tally.matched < ROWS_MAX as u64;
+    html! {
+        @if selector.filters() { span { b { (count(tally.matched)) } " found" } " " }
+        span {
+            @if goes_on { "Searching: " }
+            (counted(tally.read, "record")) " read"
+            @if search.is_done() { ", to the end" }
+            @else if let Some(reached_ms) = search.reached_ms() {
+                @if start == Start::Newest { ", back to " } @else { ", up to " } (time(reached_ms))
+            }
+        }
+        @if !search.is_done() { " " span { "about " (count(search.offsets_left())) " left" } }
+        (warnings(search.gaps(), selector))
+    }
+}
+
+/// Reasons why records may be missing.
+pub(super) fn warnings(gaps: Vec<String>, selector: &Selector) -> Markup {
+    html! { @for sentence in gaps.into_iter().chain(selector.doubts()) { " " span.warn { (cut(&sentence)) } } }
+}
+
+fn cell(part: &Part, whole: &Address) -> Markup {
+    let text = part.content.text();
+    html! {
+        @if let Some(problem) = &part.problem { span.warn title=(cut(problem)) { "not decoded" } " " }
+        @if text.len() > CELL_BYTES_MAX {
+            a href=(whole) { "all " (bytes(part.size.try_into().unwrap_or(i64::MAX))) } " "
+        }
+        @match part.content {
+            Content::Null | Content::Hidden => { i.soft { (part.format()) } }
+            Content::Bytes(_) => { i.soft { "hex" } " " (cut(&text)) }
+            _ => { (cut(&text)) }
+        }
+    }
+}
+
+/// A text of a user, on one line and of bounded length.
+fn cut(text: &str) -> String {
+    let end = (0..=CELL_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or_default();
+    format!("{}{}", visible(&text[..end]), if end < text.len() { "…" } else { "" })
+}

@@ -1,0 +1,61 @@
+//! Bars of records over time. A click on one shows the records from its time on.
+
+use maud::{Markup, html};
+use ottla_cluster_view::figures::{count, counted, duration, moment};
+use ottla_cluster_view::records::{Start, Timeline, timeline};
+
+use super::query::{is_live, source, with_search};
+use crate::pages::topic::Topic;
+use crate::parts::values::time;
+use crate::refusal::Refusal;
+use crate::visit::Visit;
+
+/// Width of a bar with its gap, and height of the highest.
+const WIDTH: usize = 10;
+const HEIGHT: i64 = 40;
+
+/// Nothing where there is none: the search below it says what is wrong.
+pub(super) async fn bars(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
+    let found = match source(visit, topic) {
+        Ok(source) if !is_live(visit) => timeline(&source, visit.now_ms()).await,
+        _ => None,
+    };
+    Ok(found.map_or_else(|| html! {}, |found| figure(visit, topic, &found)))
+}
+
+fn figure(
+    visit: &Visit,
+    topic: &Topic,
+    Timeline { start_ms, step_ms, counts }: &Timeline,
+) -> Markup {
+    let most = counts.iter().copied().max().unwrap_or_default().max(1);
+    let list = with_search(visit, visit.to().topic(&topic.name));
+    let chosen = Start::parse(visit.text("from"), visit.now_ms());
+    let bar = |(index, records): (usize, &i64)| {
+        let from_ms = start_ms + index as i64 * step_ms;
+        let is_chosen =
+            matches!(chosen, Ok(Start::Time(time)) if (from_ms..from_ms + step_ms).contains(&time));
+        let height = (records.saturating_mul(HEIGHT) / most).max(2);
+        html! {
+            // The field From does the same by keyboard, without a stop for each bar.
+            a href=(list.clone().with("from", moment(from_ms).unwrap_or_default())) tabindex="-1" {
+                title { (counted(*records, "record")) }
+                rect.column x=(index * WIDTH) width=(WIDTH) height=(HEIGHT) {}
+                rect.chosen[is_chosen] x=(index * WIDTH + 1) y=(HEIGHT - height) width=(WIDTH - 2) height=(height) {}
+            }
+        }
+    };
+    html! {
+        figure.timeline {
+            svg viewBox=(format!("0 0 {} {HEIGHT}", counts.len() * WIDTH))
+                preserveAspectRatio="none" aria-hidden="true" {
+                @for step in counts.iter().enumerate().filter(|(_, records)| **records > 0) { (bar(step)) }
+            }
+            figcaption {
+                span { (time(*start_ms)) } " "
+                span { (duration(*step_ms)) " a bar, the highest " (count(most)) } " "
+                span { "now" }
+            }
+        }
+    }
+}

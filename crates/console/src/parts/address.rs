@@ -1,0 +1,128 @@
+//! Addresses of pages. No page writes one by hand, so all of them work behind a proxy. Pure.
+//!
+//! Topics have safe names. Ids of groups, subjects, connectors and users are any text, so they stand in the query.
+
+use std::fmt::{self, Display};
+
+use maud::{Markup, Render, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::visit::Asked;
+
+/// Signs that are encoded in a step of a path, in a parameter and in a form.
+pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+/// The addresses of one console.
+#[derive(Clone, Debug)]
+pub(crate) struct Addresses {
+    prefix: String,
+}
+
+/// A path with parameters.
+#[derive(Clone, Debug)]
+pub(crate) struct Address {
+    path: String,
+    parameters: Vec<(String, String)>,
+}
+
+impl Addresses {
+    pub(crate) fn new(prefix: String) -> Self {
+        Self { prefix }
+    }
+
+    /// The page at these steps; none for the overview.
+    pub(crate) fn page(&self, steps: &[&str]) -> Address {
+        let steps: Vec<_> =
+            steps.iter().map(|step| utf8_percent_encode(step, RESERVED).to_string()).collect();
+        Address { path: format!("{}/{}", self.prefix, steps.join("/")), parameters: Vec::new() }
+    }
+
+    pub(crate) fn topic(&self, name: &str) -> Address {
+        self.page(&["topics", name])
+    }
+
+    pub(crate) fn record(&self, topic: &str, partition: i32, offset: i64) -> Address {
+        self.page(&["topics", topic, "record"]).with("partition", partition).with("offset", offset)
+    }
+
+    pub(crate) fn group(&self, id: &str) -> Address {
+        self.page(&["groups"]).with("id", id)
+    }
+
+    pub(crate) fn subject(&self, subject: &str) -> Address {
+        self.page(&["schemas"]).with("subject", subject)
+    }
+
+    pub(crate) fn connector(&self, name: &str) -> Address {
+        self.page(&["connectors"]).with("name", name)
+    }
+
+    pub(crate) fn query(&self, id: &str) -> Address {
+        self.page(&["queries"]).with("id", id)
+    }
+
+    pub(crate) fn broker(&self, id: i32) -> Address {
+        self.page(&["brokers"]).with("id", id)
+    }
+
+    /// The address that was asked for.
+    pub(crate) fn of_request(&self, asked: &Asked) -> Address {
+        let steps: Vec<&str> = asked.path.iter().map(String::as_str).collect();
+        Address { parameters: asked.query.clone(), ..self.page(&steps) }
+    }
+
+    /// A path as the console's own: some proxies take the prefix off, others leave it.
+    pub(crate) fn without_prefix<'p>(&self, path: &'p str) -> &'p str {
+        let rest = path.strip_prefix(&self.prefix);
+        rest.filter(|rest| rest.is_empty() || rest.starts_with('/')).unwrap_or(path)
+    }
+}
+
+impl Address {
+    /// Sets a parameter, in place of those of its name.
+    pub(crate) fn with(self, name: &str, value: impl Display) -> Self {
+        let mut address = self.without(name);
+        address.parameters.push((name.to_owned(), value.to_string()));
+        address
+    }
+
+    pub(crate) fn without(mut self, name: &str) -> Self {
+        self.parameters.retain(|(known, _)| known != name);
+        self
+    }
+}
+
+impl Display for Address {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.path)?;
+        for (index, (name, value)) in self.parameters.iter().enumerate() {
+            let [name, value] = [name, value].map(|text| utf8_percent_encode(text, RESERVED));
+            write!(formatter, "{}{name}={value}", if index == 0 { '?' } else { '&' })?;
+        }
+        Ok(())
+    }
+}
+
+impl Render for Address {
+    fn render(&self) -> Markup {
+        html! { (self.to_string()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_id_stays_a_parameter_behind_the_prefix() {
+        let to = Addresses::new("/kafka".to_owned());
+        assert_eq!(to.page(&[]).to_string(), "/kafka/");
+        let group = to.group("../<a>&b").with("page", 1).with("page", 2);
+        assert_eq!(group.to_string(), "/kafka/groups?id=..%2F%3Ca%3E%26b&page=2");
+        let paths = ["/kafka", "/kafka/topics", "/topics", "/kafkas"];
+        assert_eq!(
+            paths.map(|path| to.without_prefix(path)),
+            ["", "/topics", "/topics", "/kafkas"]
+        );
+    }
+}

@@ -1,0 +1,172 @@
+//! The frame of every page: head, navigation, title, and the result of the last change.
+
+use axum::http::StatusCode;
+use axum::http::header::REFRESH;
+use axum::response::{Html, IntoResponse as _, Response};
+use maud::{DOCTYPE, Markup, html};
+use ottla_cluster_view::text::visible;
+
+use super::address::{Address, Addresses};
+use crate::refusal::Refusal;
+use crate::streams::ALERTS;
+use crate::visit::{Answer, Visit, WHOLE};
+
+/// Links of the navigation: name, path, and the key that follows `g`.
+const SECTIONS: [(&str, &str, &str); 10] = [
+    ("Overview", "", "o"),
+    ("Topics", "topics", "t"),
+    ("Groups", "groups", "g"),
+    ("Schemas", "schemas", "s"),
+    ("Connectors", "connectors", "c"),
+    ("Queries", "queries", "q"),
+    ("Brokers", "brokers", "b"),
+    ("Transactions", "transactions", "x"),
+    ("Security", "security", "u"),
+    ("Activity", "activity", "a"),
+];
+
+/// Result of a change.
+pub(crate) struct Notice {
+    pub(crate) result: String,
+    /// Command line that does the same.
+    pub(crate) command: Option<String>,
+}
+
+impl Visit {
+    /// A whole page, whose only `h1` is `title`.
+    pub(crate) fn page(&self, title: &str, content: Markup) -> Answer {
+        Ok(self.framed(title, content))
+    }
+
+    pub(crate) fn framed(&self, title: &str, content: Markup) -> Response {
+        // The script's requests for parts show no notice.
+        let notice =
+            self.given(WHOLE).is_none().then(|| self.session.notice.lock().take()).flatten();
+        let body = html! {
+            a.skip href="#main" { "Skip to content" }
+            (self.navigation())
+            main #main {
+                h1 { (visible(title)) }
+                div id=(ALERTS) { @if let Some(refusal) = &self.refusal { (refusal) } }
+                @if let Some(Notice { result, command }) = notice {
+                    div.notice role="status" {
+                        p { (visible(&result)) }
+                        @if let Some(command) = command { code { (visible(&command)) } }
+                    }
+                }
+                (content)
+            }
+            (keys())
+        };
+        document(self.to(), title, body)
+    }
+
+    fn navigation(&self) -> Markup {
+        let current = self.asked.path.first().map_or("", String::as_str);
+        html! {
+            nav.rail aria-label="Main" {
+                b.brand { "ottla" }
+                ul {
+                    @for (name, path, key) in SECTIONS {
+                        li { a href=(self.to().page(&[path])) data-go=(key) aria-current=[(path == current).then_some("page")] { (name) } }
+                    }
+                }
+                div.foot {
+                    @if let Some(user) = &self.session.user {
+                        span { (visible(user)) }
+                        (self.form(&self.to().page(&["login"]), "out", html! { button { "Log out" } }))
+                    }
+                    button.wide type="button" popovertarget="keys" { "Shortcuts" }
+                }
+            }
+        }
+    }
+}
+
+/// The name of the section that a path begins with.
+pub(crate) fn section(path: &[String]) -> Option<&'static str> {
+    let first = path.first().map_or("", String::as_str);
+    SECTIONS.iter().find(|(_, path, _)| *path == first).map(|(name, ..)| *name)
+}
+
+/// A page without navigation.
+pub(crate) fn plain(to: &Addresses, status: StatusCode, title: &str, content: Markup) -> Response {
+    let body = html! { main.alone #main { b.brand { "ottla" } h1 { (title) } (content) } };
+    (status, document(to, title, body)).into_response()
+}
+
+/// A page that only leads to another one. A browser that comes from another site holds back its cookie, and sends it then.
+pub(crate) fn leading_on(to: &Addresses, title: &str, next: &Address) -> Response {
+    let page = plain(to, StatusCode::OK, title, html! { p { a href=(next) { "Continue" } } });
+    ([(REFRESH, format!("0; url={next}"))], page).into_response()
+}
+
+/// The page for a request that reaches no session.
+pub(crate) fn refused(to: &Addresses, refusal: &Refusal) -> Response {
+    plain(to, refusal.status, "Refused", html! { (refusal) })
+}
+
+/// Links to the pages of one thing.
+pub(crate) fn tabs(label: &str, tabs: &[(&str, Address)], current: &str) -> Markup {
+    html! {
+        nav.tabs aria-label=(label) {
+            @for (name, address) in tabs {
+                a href=(address) aria-current=[(*name == current).then_some("page")] { (name) }
+            }
+        }
+    }
+}
+
+/// A part of a page as [`Visit::in_time`] returns it. In place of a late one stands a line that names the `awaited`
+/// thing; the script then asks for the whole page and takes the element of this `id` from it.
+pub(crate) fn later(
+    visit: &Visit,
+    id: &str,
+    awaited: &str,
+    part: Option<Result<Markup, Refusal>>,
+) -> Markup {
+    html! {
+        div id=(id) data-late[part.is_none()] {
+            @match part {
+                Some(Ok(part)) => (part),
+                Some(Err(refusal)) => (refusal),
+                None => p.soft { "Waiting for " (awaited) ". " noscript { a href=(visit.here().with(WHOLE, "")) { "Show" } } },
+            }
+        }
+    }
+}
+
+fn document(to: &Addresses, title: &str, body: Markup) -> Response {
+    let asset = |name| to.page(&["assets", name]);
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width";
+                title { (visible(title)) " · Ottla" }
+                link rel="icon" href=(asset("icon.svg"));
+                link rel="stylesheet" href=(asset("console.css"));
+                script type="module" src=(asset("console.js")) {}
+            }
+            body { (body) }
+        }
+    };
+    Html(document.into_string()).into_response()
+}
+
+fn keys() -> Markup {
+    html! {
+        section #keys popover aria-label="Shortcuts" {
+            dl {
+                dt { kbd { "/" } } dd { "filter" }
+                dt { kbd { "j" } " " kbd { "k" } } dd { "next and previous row; Enter opens it" }
+                dt { kbd { "l" } } dd { "live messages" }
+                @for (name, _, key) in SECTIONS { dt { kbd { "g" } " " kbd { (key) } } dd { (name) } }
+                dt { kbd { "?" } } dd { "this list; Esc closes it" }
+            }
+            label.choice { input type="checkbox" data-setting="no-keys"; "Switch shortcuts off" }
+            label.choice { input type="checkbox" data-setting="utc"; "Use UTC" }
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Parts of the pages about connectors, queries and schemas.
+
+use std::collections::HashMap;
+
+use maud::{Markup, html};
+use ottla_client::{Admin, Error};
+use ottla_cluster_view::figures::count;
+use ottla_cluster_view::groups::{self, Position};
+use ottla_cluster_view::services::Service;
+use ottla_cluster_view::text::{shell_word, visible};
+use ottla_http_client::Method;
+
+use super::table::table;
+use super::values::{link, or_dash};
+use crate::refusal::Refusal;
+use crate::visit::Visit;
+
+/// Topics that are named in one place at most.
+const TOPICS_MAX: usize = 10;
+
+/// A state in the word of its server.
+pub(crate) fn state(word: &str) -> Markup {
+    let class = match word {
+        "RUNNING" | "Stable" => "good",
+        "FAILED" | "ERROR" => "bad",
+        "Empty" => "soft",
+        _ => "warn",
+    };
+    html! { b class=(class) { (visible(word)) } }
+}
+
+/// Links to topics, separated by commas. `step` is the page of each; empty for its messages.
+pub(crate) fn topic_links(visit: &Visit, topics: &[String], step: &str) -> Markup {
+    let address = |topic: &str| match step {
+        "" => visit.to().topic(topic),
+        step => visit.to().page(&["topics", topic, step]),
+    };
+    html! {
+        @for (index, topic) in topics.iter().take(TOPICS_MAX).enumerate() {
+            @if index > 0 { ", " }
+            (link(&address(topic), topic))
+        }
+        @if topics.len() > TOPICS_MAX { " and " (count(topics.len() - TOPICS_MAX)) " more" }
+    }
+}
+
+/// The command that sends a request to a server. `data` is a body, or `@` and the name of a file with it.
+pub(crate) fn curl(service: &Service, method: &Method, path: &str, data: Option<&str>) -> String {
+    // Requests escape more than a reader needs.
+    let (urls, path) = (service.urls(), path.replace("%2D", "-").replace("%5F", "_"));
+    let url = format!("{}{path}", urls.split(',').next().unwrap_or_default());
+    let data = data
+        .map(|data| format!(" -H 'Content-Type: application/json' --data {}", shell_word(data)));
+    format!("curl -X {method} {}{}", shell_word(&url), data.unwrap_or_default())
+}
+
+/// The lag of each group that has one.
+pub(crate) async fn lags(admin: &Admin) -> HashMap<String, i64> {
+    let all = groups::all(admin).await.unwrap_or_default();
+    all.groups.into_iter().filter_map(|group| group.lag().map(|lag| (group.id, lag))).collect()
+}
+
+/// The lag of a sink or a query by partition, with a link to the first record that waits. `None` while it is late.
+pub(crate) fn backlog(
+    visit: &Visit,
+    group: &str,
+    positions: Option<Result<Vec<Position>, Error>>,
+    lag: fn(&Position) -> Option<i64>,
+) -> Markup {
+    let positions = match positions {
+        Some(Ok(positions)) => positions,
+        Some(Err(error)) => return html! { h2 { "Lag" } (Refusal::from(error)) },
+        None => return html! { h2 { "Lag" } p.soft { "Waiting for the brokers." } },
+    };
+    let (shown, pager) = visit.paged(&positions);
+    let head = html! { th { "Topic" } th.number { "Partition" } th.number { "Next offset" } th.number { "Lag" } };
+    let rows = html! {
+        @for position in shown {
+            @let (topic, partition) = (&*position.partition.topic, position.partition.partition);
+            tr {
+                td.name { (link(&visit.to().topic(topic), topic)) }
+                td.number { (partition) }
+                td.number {
+                    @match position.committed {
+                        Some(offset) if position.lag() > Some(0) && position.missed() == 0 => {
+                            a href=(visit.to().record(topic, partition, offset)) { (offset) }
+                        },
+                        offset => (or_dash(offset.map(|offset| offset.to_string()))),
+                    }
+                }
+                td.number { (or_dash(lag(position).map(count))) }
+            }
+        }
+    };
+    let total = positions.iter().filter_map(lag).reduce(i64::saturating_add);
+    html! {
+        h2 { "Lag" @if let Some(total) = total { ": " (count(total)) } }
+        @if positions.iter().any(|position| position.committed.is_some()) {
+            p.soft { "By the last commit of the group " a href=(visit.to().group(group)) { (visible(group)) } "." }
+        } @else {
+            p.soft { "Its group " (visible(group)) " has committed no offset that you may see." }
+        }
+        @if !shown.is_empty() { (table("Lag by partition", head, rows)) (pager) }
+    }
+}

@@ -1,0 +1,68 @@
+//! Tables, and long lists that are filtered and cut into pages on the server.
+
+use maud::{Markup, html};
+use ottla_cluster_view::figures::count;
+
+use crate::visit::Visit;
+
+/// Rows of a page.
+const ROWS_MAX: usize = 100;
+/// Id of the element that the script replaces while a filter is typed.
+pub(crate) const LIST: &str = "list";
+
+/// A table that scrolls sideways by itself where it is too wide. `head` has `th` elements, `rows` has `tr` elements.
+pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
+    html! {
+        div.scroll role="group" aria-label=(label) tabindex="0" {
+            table aria-label=(label) { thead { tr { (head) } } tbody { (rows) } }
+        }
+    }
+}
+
+impl Visit {
+    /// The search box of a list, which has to stand in an element with the id [`LIST`]. Parameters named in `kept` stay.
+    pub(crate) fn filter_box(&self, label: &str, kept: &[&str]) -> Markup {
+        html! {
+            form role="search" aria-label=(label) {
+                input type="search" name="filter" value=(self.text("filter")) aria-label=(label) placeholder=(label)
+                    data-filters=(LIST) autocomplete="off" spellcheck="false";
+                @for name in kept {
+                    @if let Some(value) = self.given(name) { input type="hidden" name=(name) value=(value); }
+                }
+            }
+        }
+    }
+
+    /// True if a name has the text of the search box, in any case.
+    pub(crate) fn passes_filter(&self, name: &str) -> bool {
+        let filter = self.text("filter").trim();
+        filter.is_empty() || name.to_lowercase().contains(&filter.to_lowercase())
+    }
+
+    /// The head of a column by which a list can be sorted. The first of a list has the empty `key`.
+    pub(crate) fn sorting_head(&self, name: &str, key: &str, class: &str) -> Markup {
+        let order = if key.is_empty() { "ascending" } else { "descending" };
+        html! {
+            th class=(class) aria-sort=[(self.text("sort") == key).then_some(order)] {
+                a href=(self.here().without("page").with("sort", key)) { (name) }
+            }
+        }
+    }
+
+    /// The rows of the page that is asked for, and the links to its neighbours.
+    pub(crate) fn paged<'a, T>(&self, rows: &'a [T]) -> (&'a [T], Markup) {
+        let pages = rows.len().div_ceil(ROWS_MAX).max(1);
+        let page = self.text("page").parse().unwrap_or(1).clamp(1, pages);
+        let shown = (page - 1) * ROWS_MAX..rows.len().min(page * ROWS_MAX);
+        let links = html! {
+            @if pages > 1 {
+                p.pager {
+                    span { (count(shown.start + 1)) " to " (count(shown.end)) " of " (count(rows.len())) }
+                    @if page > 1 { a.button href=(self.here().with("page", page - 1)) { "Previous" } }
+                    @if page < pages { a.button href=(self.here().with("page", page + 1)) { "Next" } }
+                }
+            }
+        };
+        (&rows[shown], links)
+    }
+}

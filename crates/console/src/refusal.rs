@@ -1,0 +1,141 @@
+//! Errors for people: Kafka's name for it, one sentence, and the next step.
+
+use axum::http::StatusCode;
+use maud::{Markup, Render, html};
+use ottla_client::{ApiError, Error, ErrorCode, ErrorKind};
+use ottla_cluster_view::services::{ServiceError, ServiceKind};
+use ottla_cluster_view::text::visible_lines;
+
+/// The reason why a page, a part of it or a change was not made.
+#[derive(Clone, Debug)]
+pub(crate) struct Refusal {
+    pub(crate) status: StatusCode,
+    /// Server whose login the page has to ask for.
+    pub(crate) login: Option<ServiceKind>,
+    code: Option<ErrorCode>,
+    sentence: String,
+    hint: Option<String>,
+}
+
+impl Refusal {
+    pub(crate) fn new(status: StatusCode, sentence: impl Into<String>) -> Self {
+        Self { status, login: None, code: None, sentence: sentence.into(), hint: None }
+    }
+
+    /// A mistake in a form or an address.
+    pub(crate) fn mistake(sentence: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, sentence)
+    }
+
+    pub(crate) fn forbidden(sentence: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, sentence)
+    }
+
+    pub(crate) fn not_found(sentence: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, sentence)
+    }
+
+    /// A form whose `action` the page does not have.
+    pub(crate) fn no_action() -> Self {
+        Self::mistake("This page has no such action.")
+    }
+
+    /// A server whose address the console was not given.
+    pub(crate) fn no_service(kind: ServiceKind) -> Self {
+        let name = kind.name();
+        let beside = match kind {
+            ServiceKind::Connect => String::new(),
+            _ => format!("Set ottla.{name}.listener, and the node runs one. "),
+        };
+        // Not a fault: a cluster need not have one.
+        Self::new(StatusCode::OK, format!("The console has no address of {kind}.")).hint(format!(
+            "{beside}Name one that runs elsewhere as ottla.console.{name}.url, or by ottla console --{name}."
+        ))
+    }
+
+    /// Adds the next step.
+    pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        let code = error.code();
+        let name = code.map_or("", ErrorCode::name);
+        let (status, hint) = match error.kind() {
+            _ if matches!(error, Error::Tls { .. }) => (
+                StatusCode::BAD_GATEWAY,
+                Some("Give the console an ssl.truststore.location with the brokers' authority."),
+            ),
+            ErrorKind::Network | ErrorKind::Timeout => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                Some("Load the page again in a moment. ottla status tells which brokers answer."),
+            ),
+            ErrorKind::Authentication => {
+                (StatusCode::FORBIDDEN, Some("Log out, and log in again."))
+            }
+            _ if name.ends_with("AUTHORIZATION_FAILED") => (
+                StatusCode::FORBIDDEN,
+                Some("Ask an administrator of the cluster for the permission."),
+            ),
+            _ if name.starts_with("UNKNOWN_TOPIC") || name.ends_with("NOT_FOUND") => {
+                (StatusCode::NOT_FOUND, None)
+            }
+            _ => (StatusCode::BAD_REQUEST, None),
+        };
+        Self { code, hint: hint.map(str::to_owned), ..Self::new(status, sentence(&error)) }
+    }
+}
+
+impl From<ApiError> for Refusal {
+    fn from(error: ApiError) -> Self {
+        Error::Api(error).into()
+    }
+}
+
+impl From<ServiceError> for Refusal {
+    fn from(error: ServiceError) -> Self {
+        let sentence = sentence(&error);
+        match error {
+            ServiceError::LoginNeeded { kind } => {
+                Self { login: Some(kind), ..Self::new(StatusCode::OK, sentence) }
+            }
+            // The worker's address has a default, so its absence is no fault of the page.
+            ServiceError::Away { kind: ServiceKind::Connect, .. } => Self::new(StatusCode::OK, sentence).hint(
+                "Start a worker with ottla connect-distributed config/connect-distributed.properties, or name \
+                 yours as ottla.console.connect.url.",
+            ),
+            ServiceError::Refused { status, .. } if status.is_client_error() => Self::new(status, sentence),
+            _ => Self::new(StatusCode::BAD_GATEWAY, sentence),
+        }
+    }
+}
+
+impl Render for Refusal {
+    fn render(&self) -> Markup {
+        html! {
+            div.alert role="alert" {
+                p {
+                    @if let Some(code) = self.code { b { (code.name()) } " " }
+                    (visible_lines(&self.sentence))
+                }
+                @if let Some(hint) = &self.hint { p.soft { (hint) } }
+            }
+        }
+    }
+}
+
+/// A message with a capital letter and a full stop.
+fn sentence(message: &dyn std::fmt::Display) -> String {
+    let mut text = message.to_string().trim_end().to_owned();
+    // The name of a key or a topic keeps its spelling.
+    let is_word = text.split(' ').next().is_some_and(|word| word.chars().all(char::is_alphabetic));
+    if let Some(first) = text.get_mut(..1).filter(|_| is_word) {
+        first.make_ascii_uppercase();
+    }
+    if !text.ends_with(['.', '?', '!']) {
+        text.push('.');
+    }
+    text
+}

@@ -1,0 +1,268 @@
+//! Listens, checks where a request comes from, finds its session and leads it to its page.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::{self, HeaderName, HeaderValue};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use ottla_cluster_view::logins::{Brake, Mechanism};
+use ottla_http_server::{
+    HttpListener, HttpServer, Peer, StartError, is_loopback, machine_name, parameters, read_body,
+};
+use parking_lot::Mutex;
+use percent_encoding::percent_decode_str;
+use subtle::ConstantTimeEq as _;
+use tokio::sync::Semaphore;
+
+use crate::pages::login::openid::{self, Waiting};
+use crate::parts::address::Addresses;
+use crate::parts::layout;
+use crate::refusal::Refusal;
+use crate::sessions::{self, Pending, Session, Sessions};
+use crate::sites::Sites;
+use crate::visit::{Asked, Visit};
+use crate::{ConsoleConfig, assets, pages};
+
+/// Largest form, and the largest of a browser that has not logged in.
+const FORM_BYTES_MAX: usize = 16 << 20;
+const LOGIN_BYTES_MAX: usize = 64 << 10;
+/// Searches, live views and exports of all sessions together.
+const STREAMS_MAX: usize = 128;
+/// Requests for the provider's endpoints that are under way. Any visitor can cause one.
+const DISCOVERIES_MAX: usize = 32;
+/// Time for requests under way when the console stops.
+const STOP_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Headers of every answer.
+const HEADERS: [(HeaderName, &str); 4] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         form-action 'self'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+         trusted-types parts",
+    ),
+    (header::CACHE_CONTROL, "no-store"),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    // With `no-referrer` browsers would send their forms with `Origin: null`.
+    (header::REFERRER_POLICY, "same-origin"),
+];
+
+/// A console that listens.
+pub struct ConsoleServer {
+    console: Arc<Console>,
+    http: HttpServer,
+}
+
+/// State that all requests share.
+pub(crate) struct Console {
+    pub(crate) config: ConsoleConfig,
+    pub(crate) sessions: Sessions,
+    pub(crate) brake: Mutex<Brake>,
+    /// Mechanism of the last login that has succeeded.
+    pub(crate) last_mechanism: Mutex<Option<Mechanism>>,
+    pub(crate) pending: Mutex<Pending<Waiting>>,
+    pub(crate) discoveries: Semaphore,
+    pub(crate) streams: Arc<Semaphore>,
+    pub(crate) addresses: Addresses,
+    sites: Sites,
+    /// Name of the cookie. It has the port, for cookies know no ports.
+    cookie: String,
+}
+
+impl ConsoleServer {
+    /// Listens. No broker is asked before a page is.
+    ///
+    /// # Errors
+    /// The address is taken, or none of this machine.
+    pub async fn start(config: ConsoleConfig) -> Result<Self, StartError> {
+        let address = &config.listener;
+        let listener =
+            HttpListener::bind(address, config.https.as_ref()).await.map_err(|error| {
+                StartError::new(format!("cannot listen on {address}"), error)
+                    .hint("choose another address as ottla.console.listener")
+            })?;
+        let public = config.public_url.clone();
+        let (origin, prefix) = public.map(|url| (url.origin, url.prefix)).unzip();
+        if config.asks_for_login() && !is_loopback(&address.authority) && !is_secure(&config) {
+            tracing::warn!(
+                "logins reach the console at {address} unencrypted; hint: listen on https://, or set \
+                 ottla.console.url to the address of a proxy with HTTPS"
+            );
+        }
+        let is_protected = config.asks_for_login() || address.is_secure;
+        let names = (!is_protected).then(|| vec![address.host(), machine_name()]);
+        let console = Arc::new(Console {
+            sessions: Sessions::new(),
+            brake: Mutex::default(),
+            last_mechanism: Mutex::default(),
+            pending: Mutex::new(Pending::new()),
+            discoveries: Semaphore::new(DISCOVERIES_MAX),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            addresses: Addresses::new(prefix.unwrap_or_default()),
+            sites: Sites { protocol: address.protocol(), public_origin: origin, names },
+            cookie: format!("ottla-console-{}", listener.address().port()),
+            config,
+        });
+        let state = Arc::clone(&console);
+        let http = HttpServer::start(listener, || Router::new().fallback(serve).with_state(state));
+        Ok(Self { console, http })
+    }
+
+    /// Address at which it listens, with its protocol.
+    #[must_use]
+    pub fn url(&self) -> String {
+        let listener = &self.console.config.listener;
+        format!("{}://{}:{}", listener.protocol(), listener.host(), self.http.address.port())
+    }
+
+    /// Ends all sessions, and stops listening.
+    pub async fn stop(self) {
+        self.console.sessions.end_all();
+        self.http.stop(STOP_PATIENCE).await;
+    }
+}
+
+impl Console {
+    /// Has the browser keep this id.
+    pub(crate) fn set_cookie(&self, response: &mut Response, id: &str) {
+        let secure = if is_secure(&self.config) { "; Secure" } else { "" };
+        let cookie = format!("{}={id}; Path=/; HttpOnly; SameSite=Strict{secure}", self.cookie);
+        let cookie = HeaderValue::try_from(cookie).expect("ids are Base64");
+        response.headers_mut().entry(header::SET_COOKIE).or_insert(cookie);
+    }
+
+    /// Protocol and host by which a browser reaches the console.
+    fn origin(&self, host: &str) -> String {
+        let Sites { public_origin, protocol, .. } = &self.sites;
+        public_origin.clone().unwrap_or_else(|| format!("{protocol}://{host}"))
+    }
+
+    /// The id in the browser's cookie.
+    fn browser_id(&self, head: &Parts) -> Option<String> {
+        let lines =
+            head.headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
+        let mut cookies =
+            lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.split_once('='));
+        let (_, id) = cookies.find(|(name, _)| name.trim() == self.cookie)?;
+        (1..=64).contains(&id.len()).then(|| id.to_owned())
+    }
+
+    /// The session of a request; `None` where the user has to log in first.
+    fn session(&self, asked: &Asked) -> Result<Option<Arc<Session>>, Refusal> {
+        let found = self.sessions.find(&asked.browser_id);
+        if found.is_some() || self.config.asks_for_login() {
+            return Ok(found);
+        }
+        let id = if asked.is_change { &asked.browser_id } else { sessions::SHARED };
+        if let Some(shared) = self.sessions.find(id) {
+            return Ok(Some(shared));
+        }
+        Ok(Some(self.sessions.store(id, Session::new(None, self.config.client.clone())?)))
+    }
+}
+
+/// True if browsers reach the console over HTTPS.
+fn is_secure(config: &ConsoleConfig) -> bool {
+    let is_proxy_secure = config.public_url.as_ref().map(|url| url.origin.starts_with("https:"));
+    is_proxy_secure.unwrap_or(config.listener.is_secure)
+}
+
+async fn serve(State(console): State<Arc<Console>>, request: Request) -> Response {
+    let answer = answer(&console, request).await;
+    let mut response =
+        answer.unwrap_or_else(|refusal| layout::refused(&console.addresses, &refusal));
+    for (name, value) in HEADERS {
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Refusal> {
+    let (head, body) = request.into_parts();
+    let is_change = match head.method {
+        Method::GET | Method::HEAD => false,
+        Method::POST => true,
+        _ => {
+            return Ok((StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET, HEAD, POST")])
+                .into_response());
+        }
+    };
+    let text =
+        |name| head.headers.get(name).map(|value: &HeaderValue| value.to_str().unwrap_or("?"));
+    // HTTP/2 has the name in the address.
+    let host = text(header::HOST).or(head.uri.authority().map(|authority| authority.as_str()));
+    let (host, origin) = (host.unwrap_or_default(), text(header::ORIGIN));
+    console.sites.check(host, origin, is_change).map_err(Refusal::forbidden)?;
+
+    let path = console
+        .addresses
+        .without_prefix(head.uri.path())
+        .split('/')
+        .filter(|step| !step.is_empty());
+    let path: Vec<String> =
+        path.map(|step| percent_decode_str(step).decode_utf8_lossy().into()).collect();
+    if let Some(asset) = assets::find(&path) {
+        return Ok(asset);
+    }
+    let known_id = console.browser_id(&head);
+    let peer = head.extensions.get::<Peer>().map(|peer| peer.address.ip());
+    let mut asked = Asked {
+        path,
+        query: parameters(head.uri.query().unwrap_or_default()),
+        form: Vec::new(),
+        is_change,
+        browser_id: known_id.clone().unwrap_or_else(sessions::random_id),
+        peer: peer.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
+    };
+    if asked.path == openid::CALLBACK && console.config.provider.is_some() {
+        // The browser has held back its cookie, and must not get a new one.
+        return Ok(openid::callback(&console.addresses, &asked));
+    }
+    let is_linked = head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site");
+    if is_linked && !is_change && known_id.is_none() && console.config.asks_for_login() {
+        // A new cookie would end the login of the one that is held back.
+        let to = &console.addresses;
+        return Ok(layout::leading_on(to, "Opening", &to.of_request(&asked)));
+    }
+    if is_change {
+        asked.form = form(console, &asked, body).await?;
+    }
+    let browser_id = asked.browser_id.clone();
+    let mut response = match console.session(&asked)? {
+        Some(session) => pages::answer(&mut Visit::new(Arc::clone(console), session, asked)).await,
+        None => pages::login::answer(console, &asked, &console.origin(host)).await,
+    };
+    if known_id.is_none() {
+        console.set_cookie(&mut response, &browser_id);
+    }
+    Ok(response)
+}
+
+/// Fields of a form that has the token of its browser.
+async fn form(
+    console: &Console,
+    asked: &Asked,
+    body: axum::body::Body,
+) -> Result<Vec<(String, String)>, Refusal> {
+    let is_stranger =
+        console.config.asks_for_login() && console.sessions.find(&asked.browser_id).is_none();
+    let bytes = read_body(body, if is_stranger { LOGIN_BYTES_MAX } else { FORM_BYTES_MAX }).await;
+    let bytes = bytes.map_err(|error| {
+        Refusal::new(error.status(), format!("The form was not read: {error}."))
+    })?;
+    let fields = parameters(&String::from_utf8_lossy(&bytes));
+    let token = fields.iter().find(|(name, _)| name == "token").map_or("", |(_, token)| token);
+    let expected = console.sessions.token(&asked.browser_id);
+    if !bool::from(token.as_bytes().ct_eq(expected.as_bytes())) {
+        return Err(Refusal::forbidden(
+            "Nothing was changed: the form is from before the last login or restart.",
+        )
+        .hint("Go back, load the page again and repeat the change."));
+    }
+    Ok(fields)
+}

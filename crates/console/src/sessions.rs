@@ -1,0 +1,265 @@
+//! Browsers and their logins.
+//!
+//! A cookie holds a random id, from which the token of forms is derived. A session is stored once there is something to
+//! remember, and ends after [`IDLE_MAX`] or with its bearer token. Passwords and bearer tokens live no longer than their session.
+
+pub(crate) mod bearer;
+mod login;
+mod pending;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use ottla_client::{Admin, ClientConfig, Cluster, Error};
+use ottla_cluster_view::Properties;
+use ottla_cluster_view::services::ServiceKind;
+use parking_lot::Mutex;
+use sha2::Sha256;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+
+pub(crate) use self::login::{Credentials, log_in};
+pub(crate) use self::pending::{Begun, Pending};
+use crate::parts::layout::Notice;
+
+/// Time without a request after which a session ends.
+const IDLE_MAX: Duration = Duration::from_mins(30);
+/// Stored sessions, in all and of one user. One more ends that which was idle longest.
+const SESSIONS_MAX: usize = 1000;
+const SESSIONS_OF_USER_MAX: usize = 20;
+/// Searches, live views and exports that one session has under way.
+const STREAMS_MAX: usize = 32;
+
+/// Id of the session that browsers share on a cluster without logins, until they change something. No cookie has it.
+pub(crate) const SHARED: &str = "";
+
+/// A user's clients, and what is remembered between requests.
+pub(crate) struct Session {
+    /// `None` on a cluster without logins.
+    pub(crate) user: Option<String>,
+    /// Settings for further clients, with the login.
+    pub(crate) client: Properties,
+    pub(crate) admin: Admin,
+    /// `user:password` for servers that have users of their own.
+    pub(crate) service_logins: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
+    /// Result of the last change, which the next page shows.
+    pub(crate) notice: Arc<Mutex<Option<Notice>>>,
+    pub(crate) streams: Arc<Semaphore>,
+    used_at: Arc<Mutex<Instant>>,
+    /// Expiry of its bearer token.
+    ends_at: Option<Instant>,
+    has_ended: watch::Sender<bool>,
+}
+
+impl Session {
+    /// A session with a client of its own, which connects with its first request.
+    pub(crate) fn new(user: Option<String>, client: Properties) -> Result<Self, Error> {
+        let cluster = Cluster::new(ClientConfig::from_properties(&client)?.config)?;
+        Ok(Self {
+            user,
+            client,
+            admin: Admin::new(cluster),
+            service_logins: Arc::default(),
+            notice: Arc::default(),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            used_at: Arc::new(Mutex::new(Instant::now())),
+            ends_at: None,
+            has_ended: watch::Sender::new(false),
+        })
+    }
+
+    /// Puts off the end for idleness.
+    pub(crate) fn touch(&self) {
+        *self.used_at.lock() = Instant::now();
+    }
+
+    /// Waits for its end.
+    pub(crate) async fn ended(&self) {
+        // The sender is part of the session.
+        let _ = self.has_ended.subscribe().wait_for(|has_ended| *has_ended).await;
+    }
+
+    fn used_at(&self) -> Instant {
+        *self.used_at.lock()
+    }
+
+    /// Time at which it ends unless it is used before.
+    fn deadline(&self) -> Instant {
+        let idle = self.used_at() + IDLE_MAX;
+        self.ends_at.map_or(idle, |ends_at| ends_at.min(idle))
+    }
+}
+
+type Stored = Mutex<HashMap<String, Arc<Session>>>;
+
+/// The stored sessions, by id.
+pub(crate) struct Sessions {
+    stored: Arc<Stored>,
+    /// Key from which tokens are derived.
+    secret: String,
+}
+
+impl Sessions {
+    pub(crate) fn new() -> Self {
+        Self { stored: Arc::default(), secret: random_id() }
+    }
+
+    /// The token that forms of this browser carry.
+    pub(crate) fn token(&self, id: &str) -> String {
+        let mac = Hmac::<Sha256>::new_from_slice(self.secret.as_bytes());
+        let mac = mac.expect("HMAC takes keys of any length").chain_update(id);
+        URL_SAFE_NO_PAD.encode(mac.finalize().into_bytes())
+    }
+
+    /// The session of this id, which counts as used.
+    pub(crate) fn find(&self, id: &str) -> Option<Arc<Session>> {
+        self.stored.lock().get(id).cloned().inspect(|session| session.touch())
+    }
+
+    /// Stores a session until it has been idle for too long, or its bearer token expires.
+    pub(crate) fn store(&self, id: &str, session: Session) -> Arc<Session> {
+        let session = Arc::new(session);
+        let mut stored = self.stored.lock();
+        let is_of_user = |other: &Session| session.user.is_some() && other.user == session.user;
+        let has_too_many =
+            stored.values().filter(|other| is_of_user(other)).count() >= SESSIONS_OF_USER_MAX;
+        if has_too_many || stored.len() >= SESSIONS_MAX {
+            let candidates = stored.iter().filter(|(_, other)| !has_too_many || is_of_user(other));
+            let oldest = candidates.min_by_key(|(_, other)| other.used_at());
+            let oldest = oldest.map(|(id, _)| id.clone());
+            end(oldest.and_then(|id| stored.remove(&id)));
+        }
+        end(stored.insert(id.to_owned(), Arc::clone(&session)));
+        tokio::spawn(expire(Arc::downgrade(&self.stored), id.to_owned(), Arc::clone(&session)));
+        session
+    }
+
+    /// Stores a session with a newer bearer token in place of `old`, unless that has ended. Streams of the old one go on
+    /// for half of the time that its token has left, so that brokers never refuse it; or until the new one ends.
+    fn replace(&self, id: &str, old: &Arc<Session>, new: Session) -> Option<Arc<Session>> {
+        let new = Arc::new(Session {
+            service_logins: Arc::clone(&old.service_logins),
+            notice: Arc::clone(&old.notice),
+            streams: Arc::clone(&old.streams),
+            used_at: Arc::clone(&old.used_at),
+            ..new
+        });
+        let mut stored = self.stored.lock();
+        *stored.get_mut(id).filter(|current| Arc::ptr_eq(current, old))? = Arc::clone(&new);
+        tokio::spawn(expire(Arc::downgrade(&self.stored), id.to_owned(), Arc::clone(&new)));
+        let (old, successor) = (Arc::clone(old), Arc::clone(&new));
+        let left = old.deadline().saturating_duration_since(Instant::now());
+        tokio::spawn(async move {
+            tokio::select! {
+                () = sleep(left / 2) => {}
+                () = successor.ended() => {}
+            }
+            end(Some(old));
+        });
+        Some(new)
+    }
+
+    pub(crate) fn end(&self, id: &str) {
+        end(self.stored.lock().remove(id));
+    }
+
+    pub(crate) fn end_all(&self) {
+        self.stored.lock().drain().for_each(|(_, session)| end(Some(session)));
+    }
+}
+
+/// An id that nobody can guess.
+pub(crate) fn random_id() -> String {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).expect("the system has random numbers");
+    URL_SAFE_NO_PAD.encode(bytes)
+}
+
+/// Ends the streams of a session. Its connections end with the last request that holds it.
+fn end(session: Option<Arc<Session>>) {
+    if let Some(session) = session {
+        session.has_ended.send_replace(true);
+    }
+}
+
+async fn expire(stored: Weak<Stored>, id: String, session: Arc<Session>) {
+    while Instant::now() < session.deadline() {
+        tokio::select! {
+            () = sleep_until(session.deadline()) => {}
+            () = session.ended() => return,
+        }
+    }
+    if let Some(stored) = stored.upgrade() {
+        let mut stored = stored.lock();
+        // A successor stays.
+        if stored.get(&id).is_some_and(|current| Arc::ptr_eq(current, &session)) {
+            stored.remove(&id);
+        }
+    }
+    end(Some(session));
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    /// A session that never connects.
+    fn session(user: &str) -> Session {
+        let client = Properties::from([("bootstrap.servers".into(), "127.0.0.1:1".into())]);
+        Session::new(Some(user.to_owned()), client).expect("valid settings")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn sessions_end_half_an_hour_after_their_last_request() {
+        let (sessions, begun) = (Sessions::new(), Instant::now());
+        let stored = sessions.store("a", session("ann"));
+        advance(IDLE_MAX / 2).await;
+        assert!(sessions.find("a").is_some());
+        stored.ended().await;
+        assert!(begun.elapsed() >= IDLE_MAX * 3 / 2);
+        assert!(sessions.find("a").is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn many_logins_of_one_user_end_only_that_users_sessions() {
+        let sessions = Sessions::new();
+        sessions.store("of bob", session("bob"));
+        for id in 0..=SESSIONS_OF_USER_MAX {
+            advance(Duration::from_secs(1)).await;
+            sessions.store(&id.to_string(), session("ann"));
+        }
+        assert_eq!(["of bob", "0", "1"].map(|id| sessions.find(id).is_some()), [true, false, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_renewed_session_outlasts_the_first_and_its_end_is_that_of_all_before() {
+        let (sessions, begun) = (Sessions::new(), Instant::now());
+        let until = |minutes| Session {
+            ends_at: Some(begun + Duration::from_mins(minutes)),
+            ..session("ann")
+        };
+        let first = sessions.store("a", until(5));
+        let second = sessions.replace("a", &first, until(10)).expect("it is stored");
+        first.ended().await;
+        assert_eq!(begun.elapsed().as_secs(), 150);
+        let third = sessions.replace("a", &second, until(15)).expect("it is stored");
+        sessions.end("a");
+        second.ended().await;
+        assert_eq!(begun.elapsed().as_secs(), 150);
+        assert!(sessions.replace("a", &third, until(20)).is_none());
+    }
+
+    #[test]
+    fn tokens_differ_by_browser_and_by_process() {
+        let sessions = Sessions::new();
+        assert_eq!(sessions.token("a"), sessions.token("a"));
+        assert_ne!(sessions.token("a"), sessions.token("b"));
+        assert_ne!(sessions.token("a"), Sessions::new().token("a"));
+    }
+}

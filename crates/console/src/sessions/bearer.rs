@@ -1,0 +1,129 @@
+//! Logins by OAUTHBEARER, with a token that a user has pasted or a provider has granted, and their renewal.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ottla_client::Error;
+use ottla_cluster_view::logins::{bearer_settings, is_bearer_token, is_let_in};
+use ottla_cluster_view::text::visible;
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use tokio::time::{Instant, sleep};
+
+use super::Session;
+use crate::provider::{Endpoints, ProviderError};
+use crate::server::Console;
+
+/// Longest time for which one token counts.
+const LIFETIME_MAX: Duration = Duration::from_hours(24 * 365);
+/// Least time between two requests for a new token.
+const RENEWAL_PAUSE_MIN: Duration = Duration::from_secs(1);
+
+/// The means to get a session's next token.
+pub(crate) struct Renewal {
+    pub(crate) endpoints: Endpoints,
+    pub(crate) refresh_token: String,
+}
+
+/// A session that ends with its token; `None` if that has expired, or the cluster refuses it. `lifetime` is what the
+/// provider has told of it.
+pub(crate) async fn log_in(
+    console: &Console,
+    token: &str,
+    lifetime: Option<Duration>,
+) -> Result<Option<Session>, Error> {
+    if !is_bearer_token(token) {
+        return Ok(None);
+    }
+    // The claims are believed because the cluster takes the token.
+    let claims = claims(token).unwrap_or_default();
+    let user = user(token, &claims, &console.config.name_claim);
+    let mut session = Session::new(Some(user), bearer_settings(&console.config.client, token))?;
+    let by_claim = time_left(&claims, session.admin.cluster().now_ms());
+    let left = by_claim.into_iter().chain(lifetime).min();
+    session.ends_at = left.map(|left| Instant::now() + left.min(LIFETIME_MAX));
+    let is_valid = left != Some(Duration::ZERO) && is_let_in(session.admin.cluster()).await?;
+    Ok(is_valid.then_some(session))
+}
+
+/// Gives a session a successor with a new token whenever half of its time is over. So an attempt that has failed is
+/// repeated ever sooner, until the session ends.
+pub(crate) async fn renew(
+    console: Arc<Console>,
+    id: String,
+    mut session: Arc<Session>,
+    mut renewal: Renewal,
+) {
+    let Some(provider) = &console.config.provider else { return };
+    while let Some(ends_at) = session.ends_at {
+        let pause = ends_at.saturating_duration_since(Instant::now()) / 2;
+        tokio::select! {
+            () = sleep(pause.max(RENEWAL_PAUSE_MIN)) => {}
+            () = session.ended() => return,
+        }
+        let user = visible(session.user.as_deref().unwrap_or_default()).into_owned();
+        let failed = format!("the console's login of {user} was not renewed");
+        let grant = match provider.refresh(&renewal.endpoints, &renewal.refresh_token).await {
+            Ok(grant) => grant,
+            Err(error) => {
+                tracing::info!("{failed}: {} {error}", provider.issuer.host);
+                match error {
+                    ProviderError::Refused { .. } => return,
+                    ProviderError::Failed(_) => continue,
+                }
+            }
+        };
+        // The old one may count no more.
+        renewal.refresh_token = grant.refresh_token.unwrap_or(renewal.refresh_token);
+        match log_in(&console, &grant.access_token, grant.lifetime).await {
+            Ok(Some(next)) => match console.sessions.replace(&id, &session, next) {
+                Some(next) => session = next,
+                None => return,
+            },
+            Ok(None) => tracing::info!("{failed}: the cluster refuses the new token"),
+            Err(error) => tracing::info!("{failed}: {error}"),
+        }
+    }
+}
+
+/// The claims of a JSON Web Token; `None` for a token of another kind.
+fn claims(token: &str) -> Option<Value> {
+    let claims = token.split('.').nth(1)?.trim_end_matches('=');
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
+}
+
+/// The user's name as brokers read it. A token that tells none is named by the beginning of its hash.
+fn user(token: &str, claims: &Value, claim: &str) -> String {
+    match claims[claim].as_str().map(str::trim) {
+        Some(name) if !name.is_empty() => name.to_owned(),
+        _ => format!("token {}", URL_SAFE_NO_PAD.encode(&Sha256::digest(token)[..6])),
+    }
+}
+
+fn time_left(claims: &Value, now_ms: i64) -> Option<Duration> {
+    let seconds = claims["exp"].as_f64()? - now_ms as f64 / 1000.0;
+    Some(Duration::from_secs_f64(seconds.clamp(0.0, LIFETIME_MAX.as_secs_f64())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_token_has_a_name_and_any_expiry_a_time() {
+        let read = |json: &str| {
+            let token = format!("e30.{}.", URL_SAFE_NO_PAD.encode(json));
+            let claims = claims(&token).unwrap_or_default();
+            (user(&token, &claims, "email"), time_left(&claims, 10_000))
+        };
+        let ann = read(r#"{"sub": "7", "email": " ann ", "exp": 12.5}"#);
+        assert_eq!(ann, ("ann".to_owned(), Some(Duration::from_millis(2500))));
+        assert_eq!(read(r#"{"exp": -1}"#).1, Some(Duration::ZERO));
+        assert_eq!(read(r#"{"exp": 1e300}"#).1, Some(LIFETIME_MAX));
+        for json in ["[]", "no JSON"] {
+            assert!(matches!(read(json), (name, None) if name.starts_with("token ")), "{json}");
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! `ottla cluster drain`: moves all replicas off a broker. Apache's tool has no such command.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use ottla_client::admin::Admin;
+use ottla_client::{Error, Uuid};
+use ottla_cluster_view::figures::{bytes, counted};
+use ottla_cluster_view::moves::{
+    self, BrokerState, CORDONED, Drain, Obstacle, Placement, Plan, Step, some_of, throttle,
+};
+use ottla_cluster_view::patience::within;
+use ottla_cluster_view::text::shell_word;
+use ottla_command_line::options::{Argument, Arguments, Command, Stop};
+use ottla_command_line::{connect, output};
+use tokio::time::{Instant, sleep};
+
+/// Time between two looks at the cluster: no event tells of a move's progress.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after which progress is printed although it has not changed.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Looks in a row that may fail, as they do while controllers elect a leader.
+const FAILED_LOOKS_MAX: u32 = 3;
+
+/// A drain as the command line asks for it.
+struct Order<'a> {
+    admin: &'a Admin,
+    id: i32,
+    /// Bytes a second.
+    rate: Option<i64>,
+    /// Options by which further commands reach this cluster.
+    connection: String,
+}
+
+/// Adds the options of this command to those that all have.
+pub(super) fn with_options(command: Command) -> Command {
+    let id = Argument::new(&["--id", "-i"], "The ID of the broker to drain.");
+    let throttle = "Bytes a second that each broker sends or receives for the moves, such as 50MB.";
+    command
+        .description(
+            "Cordons a broker and moves its replicas, those of internal topics too, to the other brokers. Ends with 0 \
+             when it holds none. Moves go on if the command is interrupted, and the same command takes them up again.",
+        )
+        .argument(id.number::<i32>("Integer").required())
+        .argument(Argument::new(&["--throttle"], throttle).placeholder("RATE"))
+        .argument(Argument::new(&["--dry-run"], "Print the moves, and change nothing.").flag())
+}
+
+/// Runs the command.
+pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
+    if admin.cluster().config().asks_controllers() {
+        return Err(refused("a drain has to ask brokers", "name one with --bootstrap-server"));
+    }
+    let no_rate = |text| {
+        refused(format!("--throttle {text} is no rate"), "give bytes a second, such as 50MB")
+    };
+    let rate =
+        arguments.text("throttle").map(|text| throttle::rate(text).ok_or_else(|| no_rate(text)));
+    let id = arguments.number("id").unwrap_or(-1);
+    let order = Order { admin, id, rate: rate.transpose()?, connection: connection(arguments) };
+    let placement = Placement::read(admin).await.map_err(failed)?;
+    order.check_nothing_is_hidden(&placement).await?;
+    if arguments.has("dry-run") {
+        return order.print_plan(&placement);
+    }
+    let mut drain = Drain::new(id);
+    let placement = order.follow(&mut drain, placement).await?;
+    order.check_nothing_is_hidden(&placement).await?;
+    order.remove_throttle(&drain).await;
+    output::line(format_args!("100%: broker {id} holds no replica."))?;
+    order.print_next_steps(&placement).await
+}
+
+/// Warns of the replicas that stay assigned to a broker which is unregistered.
+pub(super) async fn warn_of_replicas(admin: &Admin, arguments: &Arguments, id: i32) {
+    // Controllers tell nothing of topics.
+    if admin.cluster().config().asks_controllers() {
+        return;
+    }
+    let Ok(placement) = within("Metadata", Placement::outline(admin)).await else { return };
+    let mut topics: Vec<&str> = placement.on_broker(id).map(|(key, _)| &*key.topic).collect();
+    let replicas = counted(topics.len(), "replica");
+    topics.dedup();
+    if !topics.is_empty() {
+        output::warn(format_args!(
+            "broker {id} still has {replicas}, of {}; their partitions lack a copy from now on\n  \
+             hint: `ottla cluster drain {} --id {id}` gives them to other brokers",
+            some_of(topics),
+            connection(arguments)
+        ));
+    }
+}
+
+impl Order<'_> {
+    async fn check_nothing_is_hidden(&self, placement: &Placement) -> Result<(), Stop> {
+        let hidden = placement.hidden_topics(self.admin, self.id).await.map_err(failed)?;
+        if hidden.is_empty() { Ok(()) } else { Err(self.hindered(&Obstacle::Hidden(hidden))) }
+    }
+
+    fn print_plan(&self, placement: &Placement) -> Result<(), Stop> {
+        let plan = Plan::drain(placement, self.id).map_err(|obstacle| self.hindered(&obstacle))?;
+        for one in &plan.moves {
+            let size = bytes(one.bytes);
+            output::line(format_args!(
+                "{}: {:?} -> {:?}, {size}",
+                one.partition, one.from, one.to
+            ))?;
+        }
+        self.announce(placement, &plan, "Would move")?;
+        output::line("Nothing was changed: this is a dry run.")
+    }
+
+    /// Starts moves and tells their progress until the broker is empty; returns the last look.
+    async fn follow(&self, drain: &mut Drain, mut placement: Placement) -> Result<Placement, Stop> {
+        let (mut printed, mut printed_at) = (String::new(), Instant::now());
+        loop {
+            match drain.look(&placement) {
+                Err(obstacle) => {
+                    if !printed.is_empty() {
+                        self.remove_throttle(drain).await;
+                    }
+                    return Err(self.hindered(&obstacle));
+                }
+                Ok(Step::Done) => return Ok(placement),
+                Ok(Step::Wait) => {}
+                Ok(Step::Start(plan)) => {
+                    self.cordon(&placement).await?;
+                    moves::start(self.admin, &placement, &plan, self.rate).await.map_err(failed)?;
+                    self.announce(&placement, &plan, "Moving")?;
+                }
+            }
+            if let Some(line) = self.progress(drain, &placement)
+                && (line != printed || printed_at.elapsed() >= SILENCE_MAX)
+            {
+                output::line(&line)?;
+                (printed, printed_at) = (line, Instant::now());
+            }
+            placement = self.look_again().await?;
+        }
+    }
+
+    /// Keeps new topics, and the drains of other brokers, off this one. The drain does without that if it has to.
+    async fn cordon(&self, placement: &Placement) -> Result<(), Stop> {
+        let id = self.id;
+        if placement.brokers.get(&id).is_none_or(|broker| !broker.answers() || broker.is_cordoned())
+        {
+            return Ok(());
+        }
+        match within("IncrementalAlterConfigs", moves::cordon(self.admin, id, true)).await {
+            Ok(()) => output::line(format_args!("Cordoned broker {id}: new topics avoid it.")),
+            Err(error) => {
+                output::warn(format_args!(
+                    "broker {id} is not cordoned, and may get new topics: {error}"
+                ));
+                Ok(())
+            }
+        }
+    }
+
+    fn announce(&self, placement: &Placement, plan: &Plan, verb: &str) -> Result<(), Stop> {
+        let id = self.id;
+        if !plan.moves.is_empty() {
+            let (replicas, size) = (counted(plan.moves.len(), "replica"), bytes(plan.bytes()));
+            let pace = self.rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
+            output::line(format_args!("{verb} {replicas} with {size} off broker {id}{pace}."))?;
+        }
+        let leaving = placement.moving().filter(|(_, partition)| partition.removing.contains(&id));
+        let lists = [
+            ("Under way already", some_of(leaving.map(|(key, _)| key))),
+            ("Moves to this broker, which a drain cancels", some_of(&plan.cancelled)),
+            ("To follow when their present moves have ended", some_of(&plan.awaited)),
+        ];
+        for (title, names) in lists.iter().filter(|(_, names)| !names.is_empty()) {
+            output::line(format_args!("{title}: {names}"))?;
+        }
+        let closer = plan.moves.iter().filter(|one| one.loses_rack).map(|one| &one.partition);
+        let warnings = [
+            ("for want of a broker in another rack, these get fewer racks", some_of(closer)),
+            ("these have no leader, and cannot move", some_of(&plan.leaderless)),
+        ];
+        for (title, names) in warnings.iter().filter(|(_, names)| !names.is_empty()) {
+            output::warn(format_args!("{title}: {names}"));
+        }
+        Ok(())
+    }
+
+    /// A line of progress, while the broker has replicas.
+    fn progress(&self, drain: &Drain, placement: &Placement) -> Option<String> {
+        let held: Vec<_> = placement.on_broker(self.id).map(|(_, partition)| partition).collect();
+        let (progress, left) = (drain.progress(placement), counted(held.len(), "replica"));
+        let (percent, total) = (progress.percent(), bytes(progress.total_bytes));
+        let line = format!("{percent}% of {total}, {left} left");
+        let absent = placement.absent_destinations(held.iter().copied());
+        (!held.is_empty()).then(|| match absent.first() {
+            Some(absent) => format!("{line}; waiting for broker {absent}, which is down"),
+            None => line,
+        })
+    }
+
+    async fn look_again(&self) -> Result<Placement, Stop> {
+        let mut failures = 0;
+        loop {
+            sleep(LOOK_INTERVAL).await;
+            match Placement::read(self.admin).await {
+                Ok(placement) => return Ok(placement),
+                Err(_) if failures < FAILED_LOOKS_MAX => failures += 1,
+                Err(error) => {
+                    let hint = "the moves go on; repeat this command to follow them to their end";
+                    return Err(refused(connect::message(&error), hint));
+                }
+            }
+        }
+    }
+
+    /// Removes the throttle, which an earlier run may have set. Other moves keep theirs.
+    async fn remove_throttle(&self, drain: &Drain) {
+        let again = "repeat this command later to remove it";
+        match throttle::remove_ended(self.admin, &drain.partitions()).await {
+            Ok(true) => {}
+            Ok(false) => output::warn(format_args!(
+                "the throttle of earlier moves stays while others are under way; {again}"
+            )),
+            Err(error) => output::warn(format_args!("a throttle may be left: {error}; {again}")),
+        }
+    }
+
+    async fn print_next_steps(&self, placement: &Placement) -> Result<(), Stop> {
+        let Self { id, connection, .. } = self;
+        let state = placement.brokers.get(id).map(|broker| broker.state);
+        let mut steps = Vec::new();
+        let voter_directory = self.voter_directory().await;
+        match voter_directory {
+            Some(Uuid::ZERO) => steps.push(
+                "mind the quorum: it votes by controller.quorum.voters, and a majority of those has to run".to_owned(),
+            ),
+            Some(directory) => steps.push(format!(
+                "take its vote: ottla metadata-quorum {connection} remove-controller --controller-id {id} \
+                 --controller-directory-id {directory}"
+            )),
+            None => {}
+        }
+        if state == Some(BrokerState::Live) {
+            steps.push("stop it".to_owned());
+        }
+        if state.is_some() {
+            steps.push(format!("forget it: ottla cluster unregister {connection} --id {id}"));
+        }
+        if voter_directory.is_some_and(|directory| directory != Uuid::ZERO) {
+            steps.push(format!(
+                "forget its controller: ottla cluster unregister-controller {connection} --id {id}"
+            ));
+        }
+        if !steps.is_empty() {
+            output::line(format_args!("Next, to remove it for good:\n  {}", steps.join("\n  ")))?;
+        }
+        if placement.brokers.get(id).is_some_and(moves::Broker::is_cordoned) {
+            output::line(format_args!(
+                "To use it again:\n  ottla configs {connection} --alter --broker {id} --delete-config {CORDONED}"
+            ))?;
+        }
+        Ok(())
+    }
+
+    /// The directory id under which the node votes; zero in a quorum whose voters cannot change.
+    async fn voter_directory(&self) -> Option<Uuid> {
+        let quorum = within("DescribeQuorum", self.admin.describe_metadata_quorum()).await.ok()?;
+        quorum.voters.iter().find(|voter| voter.id == self.id).map(|voter| voter.directory_id)
+    }
+
+    fn hindered(&self, obstacle: &Obstacle) -> Stop {
+        refused(format!("cannot drain broker {}: {obstacle}", self.id), obstacle.hint())
+    }
+}
+
+/// The options of a command line that lead to the cluster.
+fn connection(arguments: &Arguments) -> String {
+    let given = |name| Some(format!("--{name} {}", shell_word(arguments.text(name)?)));
+    let options: Vec<_> =
+        ["bootstrap-server", "command-config"].into_iter().filter_map(given).collect();
+    options.join(" ")
+}
+
+fn refused(reason: impl Display, hint: &str) -> Stop {
+    Stop::refused(format!("error: {reason}\n  hint: {hint}"))
+}
+
+fn failed(error: Error) -> Stop {
+    Stop::refused(connect::message(&error))
+}

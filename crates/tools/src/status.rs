@@ -1,0 +1,186 @@
+//! `ottla status`: the faults of a cluster that need a person, and its nodes, on one screen.
+//!
+//! # Layout
+//! - `screen`: the text; `json`: the same for scripts
+
+mod json;
+mod screen;
+
+use std::io::IsTerminal as _;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use ottla_client::{Admin, Error, ErrorKind};
+use ottla_cluster_view::health::{Health, Sources};
+use ottla_cluster_view::services::{Service, ServiceKind, Services};
+use ottla_command_line::connect::{self, Properties};
+use ottla_command_line::options::{Options, Parser, Stop, end};
+use ottla_command_line::output;
+
+const ABOUT: &str = "Tells what needs a person in a cluster. Ends with 0 when nothing does, 1 when something does, \
+                     and 2 when no broker answers.\n\n\
+                     For a broker at localhost:9092 these servers are asked too, if they run:\n  \
+                     Kafka Connect   http://localhost:8083\n  \
+                     the SQL server  http://localhost:8088\n\
+                     Their logins are user:password, under these keys of --command-config:\n  \
+                     connect.basic.auth.user.info\n  \
+                     sql.basic.auth.user.info\n";
+
+const NEEDS_PERSON: u8 = 1;
+const NO_ANSWER: u8 = 2;
+
+/// The broker of a node without a configuration, and the servers that may run beside it.
+const USUAL_BROKER: &str = "localhost:9092";
+const USUAL_SERVERS: [(ServiceKind, &str); 2] =
+    [(ServiceKind::Connect, "http://localhost:8083"), (ServiceKind::Sql, "http://localhost:8088")];
+
+/// Time between two looks of `--watch`.
+const WATCH_INTERVAL: Duration = Duration::from_secs(5);
+/// Moves the cursor to the top, and clears the screen.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+/// The cluster to look at.
+struct Target {
+    brokers: String,
+    client: Properties,
+    services: Services,
+    optional: Vec<ServiceKind>,
+}
+
+/// Runs the verb.
+pub fn run(arguments: &[String]) -> ExitCode {
+    end(status(arguments))
+}
+
+fn status(arguments: &[String]) -> Result<(), Stop> {
+    let parser = parser();
+    let options = parser.parse(arguments)?;
+    options.help_or_version(ABOUT)?;
+    let target = Target::read(&options)?;
+    let (is_json, watches) = (options.has("json"), options.has("watch"));
+    connect::block_on(async {
+        let admin = Admin::new(connect::cluster(None, target.client.clone())?);
+        loop {
+            let looked = target.look(&admin).await;
+            if !watches {
+                return tell_once(&target.brokers, &looked, is_json);
+            }
+            output::line(match (&looked, is_json) {
+                (_, true) => json::json(&looked).to_string(),
+                (Ok(health), _) => frame(&admin, &screen::screen(&target.brokers, health)),
+                (Err(error), _) => frame(&admin, &no_answer(&target.brokers, error)),
+            })?;
+            tokio::time::sleep(WATCH_INTERVAL).await;
+        }
+    })
+}
+
+fn parser() -> Parser {
+    let mut parser = Parser::new();
+    parser.value("bootstrap-server", "Brokers of the cluster.").described_as("host:port");
+    let about_file = "File with settings of the client, and logins for the servers.";
+    parser.value("command-config", about_file).described_as("file");
+    for (kind, _) in USUAL_SERVERS {
+        parser.value(kind.name(), format!("Address of {kind}.")).described_as("url");
+    }
+    parser.flag("json", "Print one line of JSON with all findings.");
+    parser.flag("watch", "Look again every 5 seconds, until it is interrupted.");
+    parser
+}
+
+fn tell_once(brokers: &str, looked: &Result<Health, Error>, is_json: bool) -> Result<(), Stop> {
+    match looked {
+        _ if is_json => output::line(json::json(looked))?,
+        Ok(health) => output::line(screen::screen(brokers, health))?,
+        Err(_) => {}
+    }
+    let (err, code) = match looked {
+        Ok(health) if health.needs_person() => (String::new(), NEEDS_PERSON),
+        Ok(_) => return Ok(()),
+        Err(error) => (no_answer(brokers, error), NO_ANSWER),
+    };
+    Err(Stop { out: String::new(), err, code })
+}
+
+fn no_answer(brokers: &str, error: &Error) -> String {
+    let hint = match error.kind() {
+        ErrorKind::Authentication => "check the login and the trust store in --command-config",
+        _ if matches!(error, Error::Disconnected { .. }) => {
+            "a listener with TLS or logins needs --command-config"
+        }
+        _ => "`ottla start` runs a node; --bootstrap-server names another",
+    };
+    format!("error: no broker answers at {brokers}: {error}\n  hint: {hint}\n")
+}
+
+/// One screen of `--watch`, with its time.
+fn frame(admin: &Admin, text: &str) -> String {
+    let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
+    format!("{clear}{}\n{}\n", crate::moment::datetime(admin.cluster().now_ms()), text.trim_end())
+}
+
+impl Target {
+    fn read(options: &Options<'_>) -> Result<Self, Stop> {
+        let mut client = connect::command_config(options.text("command-config")?)?;
+        let configured = client.get("bootstrap.servers").map_or(USUAL_BROKER, String::as_str);
+        let brokers = options.text("bootstrap-server")?.unwrap_or(configured).to_owned();
+        connect::name_servers(&mut client, Some(&brokers), None);
+        for (key, value) in [("client.id", "ottla-status"), ("enable.metrics.push", "false")] {
+            client.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        }
+        let (mut services, mut optional) = (Vec::new(), Vec::new());
+        for (kind, usual) in USUAL_SERVERS {
+            let login = client.remove(&format!("{}.basic.auth.user.info", kind.name()));
+            let urls = match options.text(kind.name())? {
+                Some(urls) => urls,
+                // Servers on this machine have nothing to do with a cluster elsewhere.
+                None if brokers != USUAL_BROKER => continue,
+                None => {
+                    optional.push(kind);
+                    usual
+                }
+            };
+            services.push(
+                Service::trusted_by(&client, kind, urls).map_err(Stop::misused)?.with_login(login),
+            );
+        }
+        Ok(Self { brokers, client, services: services.into_iter().collect(), optional })
+    }
+
+    async fn look(&self, admin: &Admin) -> Result<Health, Error> {
+        let (client, services, optional) = (&self.client, &self.services, &self.optional);
+        Health::look(admin, &Sources { client, services, optional, has_logins: true }).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn brokers_of_the_command_config_go_before_the_usual_one() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "bootstrap.servers=a:1").unwrap();
+        let arguments = ["--command-config".to_owned(), file.path().display().to_string()];
+        let parser = parser();
+        assert_eq!(Target::read(&parser.parse(&arguments).unwrap()).unwrap().brokers, "a:1");
+    }
+
+    #[test]
+    fn usual_servers_are_asked_only_beside_the_usual_broker() {
+        let servers = |arguments: &str| {
+            let (parser, arguments) =
+                (parser(), arguments.split(' ').map(str::to_owned).collect::<Vec<_>>());
+            let target = Target::read(&parser.parse(&arguments).unwrap()).unwrap();
+            let urls = USUAL_SERVERS
+                .map(|(kind, _)| target.services.get(kind).map(Service::urls).unwrap_or_default());
+            (urls.join(" "), target.optional)
+        };
+        assert_eq!(servers("--bootstrap-server a:1"), (" ".to_owned(), Vec::new()));
+        let named = servers("--bootstrap-server localhost:9092 --sql b:2");
+        assert_eq!(
+            named,
+            ("http://localhost:8083 http://b:2".to_owned(), vec![ServiceKind::Connect])
+        );
+    }
+}

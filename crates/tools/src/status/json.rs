@@ -1,0 +1,60 @@
+//! A look at a cluster as JSON. Pure.
+
+use ottla_client::Error;
+use ottla_cluster_view::figures::moment;
+use ottla_cluster_view::health::{Facts, Finding, Gap, Health, NodeFacts};
+use serde_json::{Value, json};
+
+/// `status` is `well`, `needs-person` or `no-answer`, as the exit code is 0, 1 or 2.
+pub(super) fn json(looked: &Result<Health, Error>) -> Value {
+    let health = match looked {
+        Ok(health) => health,
+        Err(error) => return json!({ "status": "no-answer", "error": error.to_string() }),
+    };
+    let facts = &health.facts;
+    let gap =
+        |gap: &Gap| json!({ "part": gap.part, "reason": gap.reason, "needs_person": gap.is_fault });
+    let status = if health.needs_person() { "needs-person" } else { "well" };
+    json!({
+        "status": status,
+        "time": moment(facts.now_ms),
+        "cluster_id": facts.image.cluster_id,
+        "summary": facts.summary().join(", "),
+        "findings": health.findings.iter().map(finding).collect::<Vec<_>>(),
+        "unseen": facts.gaps.iter().map(gap).collect::<Vec<_>>(),
+        "nodes": facts.nodes.iter().map(|(id, known)| node(facts, *id, known)).collect::<Vec<_>>(),
+    })
+}
+
+fn finding(finding: &Finding) -> Value {
+    let record = finding.record.as_ref();
+    let record = record.map(|(key, offset)| {
+        let (topic, partition) = (&*key.topic, key.partition);
+        json!({ "topic": topic, "partition": partition, "offset": offset })
+    });
+    json!({
+        "urgency": finding.urgency.name(),
+        "rule": finding.rule,
+        "kind": finding.subject.kind(),
+        "name": finding.subject.name(),
+        "summary": format!("{} {}", finding.subject, finding.summary),
+        "cause": finding.cause,
+        "at_stake": finding.stake,
+        "next_step": finding.next_step,
+        "record": record,
+    })
+}
+
+fn node(facts: &Facts, id: i32, node: &NodeFacts) -> Value {
+    let now = node.report.as_ref().map(|report| report.now);
+    json!({
+        "id": id,
+        "address": node.address,
+        "role": facts.role(id),
+        "leads": facts.led_by(id),
+        "free_bytes": node.room().map(|(free, _)| free),
+        "bytes_in_per_second": now.map(|now| now.rates.bytes_in),
+        "bytes_out_per_second": now.map(|now| now.rates.bytes_out),
+        "slow_write_ms": now.map(|now| now.slow_write_ms),
+    })
+}

@@ -1,0 +1,284 @@
+// A walk through all pages of the console, by keyboard alone.
+//
+// `ottla console` serves the cluster that OTTLA_BOOTSTRAP names, which may be Apache Kafka's. Logins are tried on a node of
+// Ottla with the console beside it.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import kafkajs from "kafkajs";
+import { check, go, launch, open, tabTo, type } from "./browser.mjs";
+import { folder, host, ottla, properties, start, stopAll, until } from "./servers.mjs";
+
+const BOOTSTRAP = process.env.OTTLA_BOOTSTRAP;
+const skipsKafka = { skip: process.env.OTTLA_JUDGED === "kafka" };
+const [REGISTRY, CONNECT, SQL, CONSOLE] = [8081, 8083, 8088, 9021].map((port) => `http://${host}:${port}`);
+const MARKUP = "<img src=x onerror=alert(1)>";
+const ORDERS = 300;
+const SCHEMA = { type: "record", name: "Payment", fields: [{ name: "cents", type: "long" }] };
+
+const tool = (verb, ...words) => ottla([verb, "--bootstrap-server", BOOTSTRAP, ...words]);
+const produce = (topic, lines) =>
+  ottla(["console-producer", "--bootstrap-server", BOOTSTRAP, "--topic", topic, "--reader-property", "parse.key=true"], lines.join("\n"));
+
+async function post(url, body) {
+  const response = await fetch(url, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
+  assert.ok(response.ok, await response.text());
+}
+
+let browser, page;
+const find = (role, name, within = page) => within.getByRole(role, { name, exact: typeof name === "string" });
+const shows = (text, on = page) => on.getByRole("main").getByText(text).filter({ visible: true }).first().waitFor();
+const section = (name) => go(page, find("link", name, find("navigation", "Main")));
+const tab = (name) => go(page, find("link", name, find("navigation", "Topic")));
+const unfold = async (name) => {
+  await tabTo(page, page.locator("summary", { hasText: name }).first());
+  await page.keyboard.press("Enter");
+};
+
+function order(index) {
+  const country = ["AT", "DE", "CH"][index % 3];
+  const note = index === 6 ? `,"note":"${MARKUP}"` : "";
+  return `${country}-${index}\t{"order":${88213441870912000n + BigInt(index)},"total":${index}.5,"country":"${country}"${note}}`;
+}
+
+before(async () => {
+  const common = { "bootstrap.servers": BOOTSTRAP };
+  const worker = { ...common, listeners: CONNECT, "group.id": "workers", "value.converter.schemas.enable": false };
+  for (const part of ["key", "value"]) worker[`${part}.converter`] = "org.apache.kafka.connect.storage.StringConverter";
+  for (const [kind, topic] of [["config", "configs"], ["offset", "offsets"], ["status", "status"]]) {
+    Object.assign(worker, { [`${kind}.storage.topic`]: `connect-${topic}`, [`${kind}.storage.replication.factor`]: 1 });
+  }
+  const registry = { "kafkastore.bootstrap.servers": BOOTSTRAP, listeners: REGISTRY };
+  const sql = { ...common, listeners: SQL, "ksql.schema.registry.url": REGISTRY, "ksql.streams.state.dir": join(folder, "state") };
+  const servers = ["--listener", CONSOLE, "--registry", REGISTRY, "--connect", CONNECT, "--sql", SQL];
+  await start(["registry", properties("registry", registry)], `${REGISTRY}/subjects`);
+  await start(["connect-distributed", properties("worker", worker)], `${CONNECT}/health`);
+  await start(["sql-server", properties("sql", sql)], `${SQL}/info`);
+  await start(["console", "--bootstrap-server", BOOTSTRAP, ...servers], `${CONSOLE}/topics`);
+
+  for (const topic of ["orders", "payments", "notes"]) tool("topics", "--create", "--topic", topic, "--partitions", topic === "notes" ? "1" : "3");
+  produce("orders", Array.from({ length: ORDERS }, (_, index) => order(index)));
+  produce("notes", ['a\t{"text":"first"}', "b\tnot JSON"]);
+  for (const group of ["billing", MARKUP]) {
+    tool("consumer-groups", "--group", group, "--topic", "orders", "--reset-offsets", "--to-offset", "10", "--execute");
+  }
+  for (const fields of [SCHEMA.fields, [...SCHEMA.fields, { name: "currency", type: "string", default: "EUR" }]]) {
+    await post(`${REGISTRY}/subjects/payments-value/versions`, { schema: JSON.stringify({ ...SCHEMA, fields }) });
+  }
+  const sink = { "connector.class": "FileStreamSink", topics: "notes", file: join(folder, "notes.txt") };
+  const json = { "value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable": false };
+  await post(`${CONNECT}/connectors`, { name: "notes-to-file", config: { ...sink, ...json } });
+  await until("the sink fails", async () => (await (await fetch(`${CONNECT}/connectors/notes-to-file/status`)).text()).includes("FAILED"));
+
+  browser = await launch();
+  page = await open(browser, CONSOLE);
+});
+
+after(async () => {
+  await browser?.close();
+  await stopAll();
+});
+
+test("the overview names a failed connector, which shows its record and is restarted", async () => {
+  await page.goto("/");
+  await check(page, "overview");
+  await go(page, find("link", /notes-to-file/).first());
+  await shows("FAILED");
+  await check(page, "connector");
+  await go(page, find("link", /offset 1/).first());
+  await shows("not JSON");
+  await section("Connectors");
+  await check(page, "connectors");
+  await go(page, find("link", "notes-to-file"));
+  await go(page, find("button", "Restart"));
+  await shows("Restarted");
+});
+
+test("topics are filtered, created and configured", async () => {
+  await page.goto("/");
+  await page.keyboard.press("g");
+  await go(page, null, "t");
+  await check(page, "topics");
+  await page.keyboard.press("/");
+  await page.keyboard.type("pay");
+  await find("link", "orders").waitFor({ state: "detached" });
+  await page.keyboard.press("Escape");
+  await page.keyboard.press("j");
+  await go(page);
+  await find("heading", "payments").waitFor();
+
+  await section("Topics");
+  await unfold("New topic");
+  await type(page, find("textbox", "Name"), "no blanks");
+  await go(page);
+  await page.getByRole("alert").getByText("INVALID_TOPIC_EXCEPTION").waitFor();
+  await check(page, "refusal");
+  await type(page, find("textbox", "Name"), "refunds");
+  await go(page);
+  await tab("Configuration");
+  await type(page, find("textbox", "retention.ms"), "3600000");
+  await go(page);
+  await check(page, "configuration");
+  assert.match(tool("topics", "--describe", "--topic", "refunds"), /retention\.ms=3600000/);
+});
+
+test("messages are searched, shown exactly and never run", async () => {
+  await page.goto("/topics/orders");
+  await shows("records read");
+  await check(page, "messages");
+  await type(page, find("searchbox", "Filter messages"), "value.total < 7 and value.country = 'AT'");
+  await go(page);
+  await shows(MARKUP);
+  await shows("88213441870912006");
+  assert.equal(await page.locator("main tbody tr").count(), 3);
+  await go(page, page.locator("main tbody tr", { hasText: "AT-6" }).getByRole("link").first());
+  await shows("billing");
+  await check(page, "record");
+  for (const name of ["Partitions", "Groups", "Permissions", "Flow"]) {
+    await tab(name);
+    await check(page, `topic-${name.toLowerCase()}`);
+  }
+});
+
+test("a record is produced by its schema, and others come live", async () => {
+  await page.goto("/topics/payments");
+  await go(page, find("button", "Produce"));
+  await type(page, find("textbox", "Key"), "first");
+  await type(page, find("textbox", "Value"), '{"cents": 9007199254740993, "currency": "CHF"}');
+  await check(page, "produce");
+  await go(page, find("button", "Send"));
+  await shows("9007199254740993");
+  await tab("Schema");
+  await check(page, "topic-schema");
+
+  await page.goto("/topics/orders");
+  await go(page, null, "l");
+  await check(page, "live");
+  produce("orders", [order(ORDERS)]);
+  await shows(`AT-${ORDERS}`);
+  assert.equal(await page.locator("main tbody tr", { hasText: `AT-${ORDERS}` }).count(), 1);
+});
+
+test("a group shows its lag and is reset", async () => {
+  await section("Groups");
+  await check(page, "groups");
+  await go(page, find("link", MARKUP));
+  await find("heading", MARKUP).waitFor();
+  await section("Groups");
+  await go(page, find("link", "billing"));
+  await check(page, "group");
+  await tabTo(page, find("radio", "Oldest"));
+  while (!(await find("radio", "Newest").isChecked())) await page.keyboard.press("ArrowRight");
+  await go(page, find("button", /^Reset/));
+  const rows = tool("consumer-groups", "--describe", "--group", "billing").split("\n").filter((line) => line.startsWith("billing"));
+  assert.deepEqual(rows.map((row) => row.split(/\s+/)[5]), ["0", "0", "0"]);
+});
+
+test("schemas show their difference, and statements run", async () => {
+  await section("Schemas");
+  await check(page, "schemas");
+  await go(page, find("link", "payments-value"));
+  await shows("currency");
+  await check(page, "schema");
+  await section("Queries");
+  await type(page, find("textbox", "Statement"), `
+    CREATE STREAM orders (total DOUBLE, country STRING) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');
+    SELECT total FROM orders WHERE total > 298 AND total < 299;
+    CREATE STREAM large AS SELECT * FROM orders WHERE total > 200;`);
+  await go(page, find("button", "Run"));
+  await find("cell", "298.5").waitFor();
+  await check(page, "queries");
+  await go(page, find("link", "Open the query"));
+  await check(page, "query");
+});
+
+test("brokers, transactions, security and activity are shown", async () => {
+  for (const name of ["Transactions", "Security", "Activity", "Brokers"]) {
+    await section(name);
+    await check(page, name.toLowerCase());
+  }
+  await page.keyboard.press("j");
+  await go(page);
+  await check(page, "broker");
+});
+
+test("a form of another site changes nothing", async () => {
+  await page.goto("/topics");
+  const token = await page.locator("[name=token]").first().inputValue();
+  const fields = Object.entries({ token, action: "create", name: "foreign" }).map(([name, value]) => `<input name=${name} value="${value}">`);
+  // Another port of the same host is sent the cookie, and here it even has the token.
+  const site = createServer((_, response) => {
+    response.setHeader("Content-Type", "text/html").end(`<form method=post action=${CONSOLE}/topics>${fields.join("")}<button>Go</button></form>`);
+  });
+  await once(site.listen(0, host), "listening");
+  const foreign = await page.context().newPage();
+  await foreign.goto(`http://${host}:${site.address().port}/`);
+  site.close();
+  await go(foreign, find("button", "Go", foreign));
+  await foreign.getByRole("alert").getByText("may not use this console").waitFor();
+  await foreign.close();
+  assert.doesNotMatch(tool("topics", "--list"), /foreign/);
+});
+
+test("two users see and change only what is theirs", skipsKafka, async () => {
+  const [address, secured] = [`${host}:9192`, `http://${host}:9121`];
+  const login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=admin password=secret";
+  await start(["start", properties("secured", {
+    listeners: `SASL_PLAINTEXT://${address}`,
+    "log.dirs": join(folder, "secured"),
+    "sasl.enabled.mechanisms": "PLAIN",
+    "sasl.mechanism.inter.broker.protocol": "PLAIN",
+    "listener.name.sasl_plaintext.plain.sasl.jaas.config": `${login} user_admin=secret user_alice=hers user_bob=his;`,
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:admin",
+    "ottla.console.listener": secured,
+    "ottla.console.connect.url": CONNECT,
+  })], secured);
+  const client = { "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.jaas.config": `${login};` };
+  const admin = (verb, ...words) => ottla([verb, "--bootstrap-server", address, "--command-config", properties("admin", client), ...words]);
+  for (const [user, operation] of [["alice", "All"], ["bob", "Read"]]) {
+    admin("topics", "--create", "--topic", `of-${user}`);
+    admin("acls", "--add", "--allow-principal", `User:${user}`, "--operation", operation, "--topic", `of-${user}`);
+  }
+  for (const [user, password, other] of [["alice", "hers", "bob"], ["bob", "his", "alice"]]) {
+    const own = await open(browser, secured);
+    await own.goto("/topics");
+    await type(own, find("textbox", "User", own), user);
+    await type(own, find("textbox", "Password", own), "wrong");
+    await go(own);
+    await own.getByRole("alert").waitFor();
+    await check(own, "login");
+    await type(own, find("textbox", "Password", own), password);
+    await go(own, find("button", "Log in", own));
+    assert.equal(await find("link", `of-${other}`, own).count(), 0);
+    await go(own, find("link", `of-${user}`, own));
+    assert.equal(await find("button", "Produce", own).count(), user === "alice" ? 1 : 0);
+    await check(own, `of-${user}`);
+    for (const path of ["", "connectors", "groups", "brokers", "security", "activity", "transactions", `topics/of-${other}`]) {
+      await own.goto(`/${path}?whole`);
+      assert.doesNotMatch(await own.getByRole("main").innerText(), new RegExp(`notes-to-file|User:${other}|${path.includes(other) ? "partition" : `of-${other}`}`));
+    }
+    await go(own, find("button", "Log out", own));
+    await find("button", "Log in", own).waitFor();
+    await own.context().close();
+  }
+});
+
+test("the list of 5,000 topics comes within a second", async (context) => {
+  const admin = new kafkajs.Kafka({ brokers: [BOOTSTRAP], requestTimeout: 120_000 }).admin();
+  const topics = Array.from({ length: 5000 }, (_, index) => ({ topic: `many-${index}`, numPartitions: 1 }));
+  await admin.createTopics({ topics, waitForLeaders: false, timeout: 120_000 });
+  await admin.disconnect();
+  // The broker is busy with the new logs at first, and the machine with other lanes.
+  await until("a load within a second", async () => {
+    await page.goto("/topics?filter=many-");
+    const ms = await page.evaluate(() => performance.getEntriesByType("navigation")[0].domContentLoadedEventEnd);
+    context.diagnostic(`${Math.round(ms)} ms`);
+    return ms < 1000 && (await page.getByText("1 to 100 of 5,000").count());
+  });
+  await type(page, find("searchbox", "Filter topics"), "many-4999");
+  await find("link", "many-4999").waitFor();
+});

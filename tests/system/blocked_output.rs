@@ -1,0 +1,59 @@
+//! `ottla console-consumer` in front of a pipe that is not read, as with `| less`.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Stdio};
+
+use crate::harness::client::Client;
+use crate::harness::node::Setup;
+use crate::harness::tools::Tools;
+use crate::harness::wait::until_true;
+
+/// A consumer that is killed when it is dropped.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn consumer(setup: &Setup, group: &str, session_ms: u32) -> Running {
+    let mut command = setup.command();
+    command.args(["console-consumer", "--bootstrap-server", &setup.address().to_string()]);
+    command.args(["--topic", "lines", "--from-beginning", "--group", group]);
+    let session = format!("session.timeout.ms={session_ms}");
+    for property in ["group.protocol=classic", "heartbeat.interval.ms=200", &session] {
+        command.args(["--command-property", property]);
+    }
+    Running(command.stdout(Stdio::piped()).spawn().expect("the tool starts"))
+}
+
+#[test]
+fn a_consumer_whose_output_is_blocked_stays_in_its_group() {
+    let setup = Setup::new()
+        .set("group.initial.rebalance.delay.ms", 0)
+        .set("group.min.session.timeout.ms", 1000);
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic("lines", 1, &[]);
+    let line = "x".repeat(1000);
+    client.produce("lines", &vec![line.as_bytes(); 500]).expect("answered").expect("written");
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    let is = |group: &str, state: &str| {
+        tools
+            .run("consumer-groups", &["--describe", "--state", "--group", group])
+            .is_ok_and(|told| told.contains(state))
+    };
+    let mut blocked = consumer(&setup, "blocked", 3000);
+    let mut lines = BufReader::new(blocked.0.stdout.take().expect("a pipe")).lines();
+    assert!(lines.next().is_some());
+
+    // The end of a longer session that began later shows that the time has passed.
+    let witness = consumer(&setup, "witness", 4000);
+    until_true("the witness has joined", || is("witness", "Stable"));
+    drop(witness);
+    until_true("the session of the witness has ended", || is("witness", "Empty"));
+    assert!(is("blocked", "Stable"));
+    assert!(lines.take(499).map(|read| read.expect("a line")).eq(vec![line; 499]));
+}

@@ -1,0 +1,197 @@
+//! A browser without a script: it keeps its cookie, follows redirects and sends forms.
+
+use std::net::SocketAddrV4;
+use std::time::Duration;
+
+use hyper::header::HeaderMap;
+use hyper::{Method, Request};
+use ottla_http_client::escaped;
+use ottla_registry_client::http::exchange_over;
+use ottla_tls::ClientTls;
+use regex::Regex;
+use tokio::runtime;
+
+use crate::harness::node::Setup;
+use crate::harness::tools::Tools;
+use crate::harness::wait::until;
+
+/// Limit of a request.
+const ANSWER: Duration = Duration::from_secs(60);
+const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
+
+/// The password of each user of [`with_logins`].
+pub const PASSWORD: &str = "secret";
+
+/// Address of the console of a node.
+pub fn address(setup: &Setup) -> SocketAddrV4 {
+    SocketAddrV4::new(*setup.address().ip(), 9021)
+}
+
+/// Gives a node a console, which knows no worker of Kafka Connect.
+pub fn with_console(setup: Setup) -> Setup {
+    let address = address(&setup);
+    setup.set("ottla.console.listener", address).set("ottla.console.connect.url", "")
+}
+
+/// Has a node ask for logins and check ACLs: `admin` may do everything, `alice` and `bob` nothing yet.
+pub fn with_logins(setup: Setup) -> Setup {
+    let users =
+        ["admin", "alice", "bob"].map(|user| format!("user_{user}=\"{PASSWORD}\"")).join(" ");
+    let users = format!("{PLAIN} username=\"admin\" password=\"{PASSWORD}\" {users};");
+    let listeners = format!("SASL_PLAINTEXT://{}", setup.address());
+    setup
+        .set("listeners", listeners)
+        .set("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512")
+        .set("sasl.mechanism.inter.broker.protocol", "PLAIN")
+        .set("listener.name.sasl_plaintext.plain.sasl.jaas.config", users)
+        .set("listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config", SCRAM)
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("super.users", "User:admin")
+}
+
+/// The tools of a user of [`with_logins`].
+pub fn tools_of<'s>(setup: &'s Setup, user: &str) -> Tools<'s> {
+    let properties = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
+         sasl.jaas.config={PLAIN} username=\"{user}\" password=\"{PASSWORD}\";\n"
+    );
+    Tools::at(setup, setup.address().port(), properties)
+}
+
+/// An answer.
+pub struct Page {
+    pub status: u16,
+    pub headers: HeaderMap,
+    pub html: String,
+}
+
+impl Page {
+    /// The page as one reads it: without tags, with single blanks.
+    pub fn text(&self) -> String {
+        let text = Regex::new("<[^>]*>").expect("valid").replace_all(&self.html, " ");
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&")
+    }
+
+    /// Asserts that the page reads so somewhere.
+    #[track_caller]
+    pub fn says(&self, expected: &str) -> &Self {
+        let text = self.text();
+        assert!(text.contains(expected), "no {expected:?} on the page ({}): {text}", self.status);
+        self
+    }
+
+    /// Asserts that a text is nowhere in the page, nor in its markup.
+    #[track_caller]
+    pub fn lacks(&self, unexpected: &str) -> &Self {
+        let has_it = self.html.contains(unexpected) || self.text().contains(unexpected);
+        assert!(!has_it, "{unexpected:?} is on the page: {}", self.html);
+        self
+    }
+}
+
+/// One user's browser.
+pub struct Browser {
+    address: SocketAddrV4,
+    pub cookie: String,
+    /// Token of the last form that was seen.
+    pub token: String,
+    /// Trust in the console's certificate, for HTTPS.
+    pub tls: Option<ClientTls>,
+}
+
+impl Browser {
+    pub fn new(address: SocketAddrV4) -> Browser {
+        Browser { address, cookie: String::new(), token: String::new(), tls: None }
+    }
+
+    /// A browser of a user of [`with_logins`].
+    #[track_caller]
+    pub fn logged_in(address: SocketAddrV4, user: &str) -> Browser {
+        let mut browser = Browser::new(address);
+        browser.log_in(user, PASSWORD).says("Log out");
+        browser
+    }
+
+    /// Sends the form of the login.
+    #[track_caller]
+    pub fn log_in(&mut self, user: &str, password: &str) -> Page {
+        self.get("/login");
+        self.post("/login?next=/topics", "in", &[("user", user), ("password", password)])
+    }
+
+    /// A page with all its parts. A stream of events has to end by itself.
+    #[track_caller]
+    pub fn get(&mut self, path: &str) -> Page {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let page = self.send(Method::GET, &format!("{path}{separator}whole="), &[], String::new());
+        self.follow(page)
+    }
+
+    /// Loads a page until it reads so somewhere.
+    #[track_caller]
+    pub fn await_text(&mut self, path: &str, expected: &str) -> Page {
+        let what = format!("{path} says {expected}");
+        until(&what, || Some(self.get(path)).filter(|page| page.text().contains(expected)))
+    }
+
+    /// Sends a form, and returns the page to which it leads: that has the result, or the refusal.
+    #[track_caller]
+    pub fn post(&mut self, path: &str, action: &str, fields: &[(&str, &str)]) -> Page {
+        if self.token.is_empty() {
+            self.get("/topics");
+        }
+        let protocol = if self.tls.is_some() { "https" } else { "http" };
+        let origin = format!("{protocol}://{}", self.address);
+        let page = self.send(Method::POST, path, &[("Origin", &origin)], self.form(action, fields));
+        self.follow(page)
+    }
+
+    /// The body of a form with this browser's token.
+    pub fn form(&self, action: &str, fields: &[(&str, &str)]) -> String {
+        let own = [("token", self.token.as_str()), ("action", action)];
+        let fields = own.iter().chain(fields);
+        let pairs = fields.map(|(name, value)| format!("{}={}", escaped(name), escaped(value)));
+        pairs.collect::<Vec<_>>().join("&")
+    }
+
+    /// One request as it is given, with the cookie.
+    #[track_caller]
+    pub fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: String,
+    ) -> Page {
+        let mut request =
+            Request::builder().method(method).uri(path).header("Cookie", &self.cookie);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let request = request.body(body.into()).expect("a valid request");
+        let runtime =
+            runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let (tls, authority) = (self.tls.as_ref(), self.address.to_string());
+        let answer = runtime.block_on(exchange_over(tls, &authority, request, ANSWER));
+        let (head, body) = answer.expect("the console answers").into_parts();
+        if let Some(cookie) = head.headers.get("Set-Cookie").and_then(|line| line.to_str().ok()) {
+            cookie.split(';').next().unwrap_or_default().clone_into(&mut self.cookie);
+        }
+        let html = String::from_utf8_lossy(&body).into_owned();
+        if let Some((_, rest)) = html.split_once("name=\"token\" value=\"") {
+            rest.split('"').next().unwrap_or_default().clone_into(&mut self.token);
+        }
+        Page { status: head.status.as_u16(), headers: head.headers, html }
+    }
+
+    #[track_caller]
+    fn follow(&mut self, mut page: Page) -> Page {
+        while let Some(next) = page.headers.get("Location") {
+            let next = next.to_str().expect("an address").to_owned();
+            page = self.send(Method::GET, &next, &[], String::new());
+        }
+        page
+    }
+}

@@ -1,0 +1,169 @@
+//! Facts that only Ottla's brokers tell, and their pages: rates, a node's report, activity, partitions.
+
+use ottla_wire::additions::{Addition, NodeActivity, NodeReport, Rates};
+use ottla_wire::codec::RawTaggedField;
+use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_wire::messages::{DescribeClusterRequest, ListOffsetsRequest};
+
+use super::browser::{Browser, address, tools_of, with_console, with_logins};
+use crate::harness::client::{Client, now_ms};
+use crate::harness::cluster::{Cluster, Voters};
+use crate::harness::node::Setup;
+use crate::harness::tools::Tools;
+use crate::secured::CERTIFICATES;
+
+/// The tagged fields of a topic's first partition in ListOffsets.
+fn of_partition(
+    client: &mut Client,
+    topic: &str,
+    asked: Vec<RawTaggedField>,
+) -> Vec<RawTaggedField> {
+    let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
+    let topics =
+        vec![ListOffsetsTopic { name: topic.to_owned(), partitions, ..Default::default() }];
+    let request = ListOffsetsRequest {
+        replica_id: -1,
+        topics,
+        unknown_tagged_fields: asked,
+        ..Default::default()
+    };
+    let mut response = client.call(&request, 6).expect("answered");
+    response.topics.remove(0).partitions.remove(0).unknown_tagged_fields
+}
+
+/// The tagged fields of DescribeCluster.
+fn of_node(client: &mut Client, asked: Vec<RawTaggedField>) -> Vec<RawTaggedField> {
+    let request = DescribeClusterRequest { unknown_tagged_fields: asked, ..Default::default() };
+    client.call(&request, 0).expect("answered").unknown_tagged_fields
+}
+
+fn told<A: Addition>(fields: &[RawTaggedField]) -> A {
+    A::find(fields).expect("well-formed").expect("told")
+}
+
+#[test]
+fn rates_and_notes_are_told_only_to_clients_that_ask() {
+    let setup = with_console(Setup::new());
+    let listeners = format!("PLAINTEXT://{},SSL://{}:0", setup.address(), setup.address().ip());
+    let setup = setup
+        .set("listeners", listeners)
+        .set("ssl.keystore.type", "PEM")
+        .set("ssl.keystore.location", format!("{CERTIFICATES}/server.pem"))
+        .set("log.retension.ms", 5)
+        .set("num.io.threads", 8);
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic("orders", 2, &[]);
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    client.produce("orders", &[b"a", b"b", b"c"]).expect("answered").expect("written");
+    assert_eq!(client.read_all("orders").len(), 3);
+
+    assert!(of_partition(&mut client, "orders", Vec::new()).is_empty());
+    assert!(of_node(&mut client, Vec::new()).is_empty());
+    let rates: Rates = told(&of_partition(&mut client, "orders", vec![Rates::question()]));
+    assert!(
+        rates.records_in > 0.0 && rates.records_in <= 3.0 && rates.bytes_out > 0.0,
+        "{rates:?}"
+    );
+    let report: NodeReport = told(&of_node(&mut client, vec![NodeReport::question()]));
+    assert!(report.now.rates.bytes_in > 0.0 && report.now.slow_write_ms > 0.0, "{report:?}");
+    assert_eq!(report.idle_keys, ["log.retension.ms"]);
+    let [certificate] = &report.certificates[..] else { panic!("{report:?}") };
+    assert!(certificate.listener == "SSL" && certificate.expires_at_ms > now_ms(), "{report:?}");
+
+    let mut browser = Browser::new(address(&setup));
+    let page = "/topics/orders/partitions";
+    browser
+        .get(page)
+        .says("0 broker 1 1 0 3")
+        .says("1 broker 1 1 0 0 0 B 0 0 B 0 B")
+        .says("keys will move");
+    browser.post(page, "add", &[("total", "1")]).says("INVALID_PARTITIONS");
+    browser.post(page, "add", &[("total", "3")]).says("--partitions 3").says("2 broker 1");
+
+    let quota = ["--alter", "--client", "system", "--add-config", "producer_byte_rate=1000"];
+    tools.run("configs", &quota).expect("set");
+    client.produce("orders", &[&[0; 100_000]]).expect("answered").expect("written");
+    let asked = vec![NodeReport::question()];
+    let report: NodeReport = told(&of_node(&mut Client::to(node.address), asked));
+    let [held] = &report.throttled[..] else { panic!("{report:?}") };
+    assert_eq!((held.client_id.as_str(), held.quota.as_str()), ("system", "producer_byte_rate"));
+}
+
+#[test]
+fn activity_shows_changes_and_refusals_to_users_who_may_describe_the_cluster() {
+    let setup = with_logins(with_console(Setup::new()));
+    let node = setup.start();
+    let (admin, bob) = (tools_of(&setup, "admin"), tools_of(&setup, "bob"));
+    admin.create_topic("orders").expect("created");
+    node.says("resource=\"Topic:orders\" change=\"create, partitions: 1, replicas: 1\" principal=\"User:admin\"");
+    admin
+        .run("configs", &["--alter", "--topic", "orders", "--add-config", "retention.ms=7654321"])
+        .expect("set");
+    let user = ["--alter", "--user", "carol", "--add-config", "SCRAM-SHA-512=[password=xyzzy]"];
+    admin.run("configs", &user).expect("set");
+    for _ in 0..2 {
+        bob.create_topic("bobs").expect_err("not allowed");
+    }
+    bob.run("acls", &["--list"]).expect_err("not allowed");
+    Browser::new(address(&setup)).log_in("alice", "plugh").lacks("Log out");
+    node.says("user=\"alice\" mechanism=\"PLAIN\"");
+
+    let mut browser = Browser::logged_in(address(&setup), "admin");
+    browser
+        .await_text("/activity", "User:alice login by PLAIN refused")
+        .says("User:admin Topic orders create, partitions: 1")
+        .says("User:admin Topic orders set retention.ms")
+        .says("user carol: set a password")
+        .says("User:bob Cluster refused, lacks Describe: DescribeAcls")
+        .says("User:bob Topic bobs refused, lacks Create: create (2 times")
+        .says("--add --allow-principal User:bob --operation Create --topic=bobs")
+        .lacks("7654321")
+        .lacks("xyzzy")
+        .lacks("plugh");
+    browser.get("/activity?kind=changes&filter=CAROL").says("set a password").lacks("retention.ms");
+
+    let allow = ["--add", "--allow-principal", "User:bob", "--operation", "Create", "--topic=bobs"];
+    admin.run("acls", &allow).expect("added");
+    bob.create_topic("bobs").expect("allowed");
+    browser.get("/activity").says("add the ACL ALLOW User:bob CREATE on Topic:LITERAL:bobs from *");
+    let mut bobs = Browser::logged_in(address(&setup), "bob");
+    bobs.get("/activity").says("for users with Describe on the cluster").lacks("orders");
+    assert!(!node.output().contains("xyzzy") && !node.output().contains("plugh"));
+}
+
+#[test]
+fn a_client_without_permissions_is_told_nothing() {
+    let setup = Setup::new()
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    assert!(
+        of_node(&mut client, vec![NodeReport::question(), NodeActivity::question()]).is_empty()
+    );
+}
+
+#[test]
+fn partitions_explain_an_outage_and_get_their_preferred_leaders_back() {
+    let setups = vec![with_console(Setup::new()), Setup::new(), Setup::new()];
+    let mut cluster =
+        Cluster::start_on(setups, Voters::Configured, "auto.leader.rebalance.enable=false\n");
+    for (topic, replicas) in [("pair", "3:2"), ("lone", "3")] {
+        cluster.tool_in_time(
+            1,
+            "topics",
+            &["--create", "--topic", topic, "--replica-assignment", replicas],
+        );
+    }
+    let mut browser = Browser::new(address(cluster.setup(1)));
+    browser.await_text("/topics/lone/partitions", "0 broker 3");
+    cluster.stop(3);
+    browser.await_text("/topics/lone/partitions", "broker 3 is down: start it");
+    cluster.restart(3);
+
+    let page = "/topics/pair/partitions";
+    browser.await_text(page, "not the preferred one").says("Elect preferred leaders");
+    browser.post(page, "elect", &[]).says("Elected the preferred leader of 1 partition");
+    browser.await_text(page, "0 broker 3");
+    browser.await_text("/activity", "Topic pair elect leaders, partitions: 0");
+}

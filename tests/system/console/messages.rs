@@ -1,0 +1,457 @@
+//! A topic's records in the console and in `ottla tail`.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::process::Stdio;
+use std::time::Duration;
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use ottla_http_client::escaped;
+use ottla_serializers::{RegistryClient, RegistryClientConfig, Schema, SchemaType};
+use regex::Regex;
+use tokio::runtime;
+
+use super::browser::{Browser, Page, address, tools_of, with_console, with_logins};
+use crate::harness::client::{Client, now_ms};
+use crate::harness::cluster::{Cluster, Voters};
+use crate::harness::node::Setup;
+use crate::harness::records;
+use crate::harness::tools::Tools;
+use crate::harness::wait::until;
+
+const CONDITION: &str = "value.total > 200 and value.country = 'AT'";
+
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(work)
+}
+
+pub(super) fn write(setup: &Setup, records: impl IntoIterator<Item = ProducerRecord>) {
+    block_on(records::write(&records::at(&setup.address().to_string()), Vec::from_iter(records)));
+}
+
+/// Orders in turn over three partitions, one each second from `start_ms` on.
+fn orders(numbers: std::ops::Range<i64>, start_ms: i64) -> impl Iterator<Item = ProducerRecord> {
+    numbers.map(move |number| {
+        let country = if number % 50 == 0 { "AT" } else { "DE" };
+        let value =
+            format!(r#"{{"id":88213441870912315,"Total":{number}.10,"country":"{country}"}}"#);
+        let record = ProducerRecord::new("orders", value).with_key(format!("order#{number}"));
+        record.with_partition((number % 3) as i32).with_timestamp(start_ms + number * 1000)
+    })
+}
+
+/// The numbers of the orders in a text, in their order.
+fn numbers(text: &str) -> Vec<i64> {
+    let keys = Regex::new(r"order#(\d+)").expect("valid");
+    keys.captures_iter(text).map(|found| found[1].parse().expect("a number")).collect()
+}
+
+/// The address in the first attribute that a pattern finds.
+fn address_in(page: &Page, pattern: &str) -> Option<String> {
+    Some(Regex::new(pattern).expect("valid").captures(&page.html)?[1].replace("&amp;", "&"))
+}
+
+/// A page with the events that its search goes on by.
+fn searched(browser: &mut Browser, path: &str) -> Page {
+    let mut page = browser.get(path);
+    if let Some(events) = address_in(&page, r#"data-events="([^"]*)""#) {
+        page.html += &browser.get(&events).html.replace("\\\"", "\"");
+    }
+    page
+}
+
+/// The orders of all pages of a search.
+fn all_pages(browser: &mut Browser, first: &str) -> Vec<i64> {
+    let (mut found, mut next) = (Vec::new(), Some(first.to_owned()));
+    while let Some(path) = next {
+        let page = searched(browser, &path);
+        found.extend(numbers(&page.html));
+        next = address_in(&page, r#"href="([^"]*)">(?:Older|Newer)"#);
+    }
+    found
+}
+
+/// Reads a stream of events up to the first one with a text. Returns all of it, and the position of that event.
+fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
+    let mut stream = TcpStream::connect(address(setup)).expect("the console listens");
+    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
+    write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", address(setup)).expect("sent");
+    let (mut text, mut position) = (String::new(), String::new());
+    for line in BufReader::new(stream).lines() {
+        let line = line.expect("an event in time");
+        position = line.strip_prefix("id: ").map_or(position, str::to_owned);
+        text += &line;
+        if line.contains(expected) {
+            return (text, position);
+        }
+    }
+    panic!("the events end without {expected}: {text}");
+}
+
+#[test]
+fn records_are_merged_by_time_filtered_paged_and_saved() {
+    let setup = with_console(Setup::new());
+    let node = setup.start();
+    Client::to(node.address).create_topic("orders", 4, &[]);
+    let mut browser = Browser::new(address(&setup));
+    browser.get("/topics/orders").says("No records yet");
+    let start_ms = now_ms() - 3_600_000;
+    write(&setup, orders(0..450, start_ms));
+
+    browser
+        .get("/topics/orders")
+        .says(r#"{"id":88213441870912315,"Total":449.10,"#)
+        .says("a bar, the highest");
+    assert_eq!(all_pages(&mut browser, "/topics/orders"), Vec::from_iter((0..450).rev()));
+    assert_eq!(all_pages(&mut browser, "/topics/orders?from=oldest"), Vec::from_iter(0..450));
+    assert_eq!(all_pages(&mut browser, "/topics/orders?from=148&partition=1"), [445, 448]);
+    browser.get("/topics/orders?from=10m").says("No records since").says("The last came at");
+
+    let search = |filter: &str| format!("/topics/orders?filter={}", escaped(filter));
+    assert_eq!(all_pages(&mut browser, &search(CONDITION)), [400, 350, 300, 250, 200]);
+    assert_eq!(all_pages(&mut browser, &search("ORDER#35 :\"at\"")), [350]);
+    browser.get(&search("value.total >")).says("it ends too early").lacks("order#");
+    searched(&mut browser, &search("value.totl > 1"))
+        .says("value.totl is in none of")
+        .says("No record matches");
+    // A search that was left goes on behind its position.
+    let events = browser.get(&format!(
+        "/topics/orders/events?filter={}&resume=9-1-0-101.0.0.0",
+        escaped(CONDITION)
+    ));
+    assert_eq!(numbers(&events.html), [300]);
+    events.says("110 records read, to the end");
+
+    let file = browser
+        .get(&format!("/topics/orders/export?as=json&from=oldest&filter={}", escaped(CONDITION)));
+    assert_eq!(numbers(&file.html), [200, 250, 300, 350, 400]);
+    assert_eq!(browser.get("/topics/orders/export?as=csv").html.lines().count(), 1 + 450);
+
+    browser
+        .get("/topics/orders/delete?partition=1&before=100")
+        .says("up to 100 records in 1 partition and leaves 50");
+    let mut delete = |typed| {
+        browser.post(
+            "/topics/orders/delete",
+            "delete",
+            &[("offsets", ".100"), ("confirmation", typed)],
+        )
+    };
+    delete("order").says("Nothing was deleted");
+    delete("orders").says("Deleted the records before offset 100 of partition 1");
+    assert_eq!(all_pages(&mut browser, "/topics/orders?partition=1").len(), 50);
+    for path in ["record?partition=1&offset=99", "record?partition=9&offset=0", "other"] {
+        assert_eq!(browser.get(&format!("/topics/orders/{path}")).status, 404, "{path}");
+    }
+}
+
+#[test]
+fn aborted_records_are_hidden_unless_asked_for_and_markers_end_no_search() {
+    let setup = with_console(Setup::new());
+    let node = setup.start();
+    Client::to(node.address).create_topic("orders", 1, &[]);
+    block_on(async {
+        let pairs =
+            [("bootstrap.servers", node.address.to_string()), ("transactional.id", "t".to_owned())];
+        let producer =
+            Producer::new(ProducerConfig::from_pairs(pairs).expect("valid")).expect("a producer");
+        producer.init_transactions().await.expect("ready");
+        for (numbers, commits) in
+            [(0..2, true), (2..600, false), (600..601, true), (601..602, false)]
+        {
+            producer.begin_transaction().expect("begun");
+            for order in orders(numbers, now_ms()) {
+                drop(producer.send(order.with_partition(0)).await.expect("sent"));
+            }
+            producer.flush().await;
+            let ended = if commits {
+                producer.commit_transaction().await
+            } else {
+                producer.abort_transaction().await
+            };
+            ended.expect("ended");
+        }
+    });
+    let mut browser = Browser::new(address(&setup));
+    browser.await_text("/topics/orders", "order#600");
+    assert_eq!(all_pages(&mut browser, "/topics/orders"), [600, 1, 0]);
+    assert_eq!(all_pages(&mut browser, "/topics/orders?from=oldest"), [0, 1, 600]);
+    assert_eq!(all_pages(&mut browser, "/topics/orders?uncommitted=on").len(), 602);
+    browser
+        .get("/topics/orders/record?partition=0&offset=3")
+        .says("is not committed")
+        .says("order#2");
+    browser.get("/topics/orders/record?partition=0&offset=2").says("transaction's marker");
+}
+
+#[test]
+fn a_compacted_topic_is_read_to_its_end() {
+    let setup = with_console(Setup::new()).set("log.cleaner.backoff.ms", 100);
+    let node = setup.start();
+    let compacted =
+        [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    Client::to(node.address).create_topic("orders", 1, &compacted);
+    let key = |number: i64| ProducerRecord::new("orders", "").with_key(format!("order#{number}"));
+    write(&setup, [key(1)].into_iter().chain((0..3000).map(|_| key(2))));
+    let mut browser = Browser::new(address(&setup));
+    until("the cleaner has left gaps", || {
+        write(&setup, [key(3)]);
+        let text = browser.get("/topics/orders?filter=order%232").text();
+        (text.contains(" 1 found") && text.contains("to the end")).then_some(())
+    });
+    for from in ["newest", "oldest"] {
+        let mut found = all_pages(&mut browser, &format!("/topics/orders?from={from}"));
+        found.retain(|number| *number != 3);
+        assert_eq!(found, if from == "newest" { [2, 1] } else { [1, 2] });
+    }
+    browser.get("/topics/orders/record?partition=0&offset=1").says("deleted or compacted");
+}
+
+#[test]
+fn partitions_of_a_dead_broker_are_named_and_no_file_lacks_them() {
+    let setups = vec![with_console(Setup::new()), Setup::new(), Setup::new()];
+    let mut cluster = Cluster::start_on(setups, Voters::Configured, "");
+    cluster.tool_in_time(
+        1,
+        "topics",
+        &["--create", "--topic", "orders", "--replica-assignment", "1,2,3"],
+    );
+    write(cluster.setup(1), orders(0..6, now_ms()));
+    let mut browser = Browser::new(address(cluster.setup(1)));
+    cluster.kill(3);
+    let page = searched(&mut browser, "/topics/orders");
+    assert_eq!(numbers(&page.says("are left out: 2.").html), [4, 3, 1, 0]);
+    browser.get("/topics/orders/export?as=csv").says("would not be whole");
+}
+
+#[test]
+fn live_goes_on_from_its_position_after_a_restart_and_tells_of_bursts() {
+    let setup = with_console(Setup::new());
+    let node = setup.start();
+    Client::to(node.address).create_topic("orders", 3, &[]);
+    write(&setup, orders(0..2, now_ms()));
+    let page = Browser::new(address(&setup)).get("/topics/orders?live=on");
+    assert!(page.html.contains(r#"aria-pressed="true""#) && numbers(&page.html) == [1, 0]);
+    write(&setup, orders(2..3, now_ms()));
+    let events = address_in(&page, r#"data-events="([^"]*)""#).expect("events");
+    let (text, position) = events_until(&setup, &events, "order#2");
+    assert_eq!(numbers(&text), [2]);
+
+    node.kill();
+    let _node = setup.start();
+    write(&setup, orders(3..4, now_ms()));
+    let resumed = |position: &str| format!("/topics/orders/events?live=on&resume={position}");
+    let (text, position) = events_until(&setup, &resumed(&position), "order#3");
+    assert_eq!(numbers(&text), [3]);
+    write(&setup, orders(4..3000, now_ms()));
+    events_until(&setup, &resumed(&position), "came at once");
+}
+
+#[test]
+fn records_are_written_and_read_by_their_schemas() {
+    let setup = with_console(Setup::new());
+    let url = format!("http://{}:8081", setup.address().ip());
+    let setup = setup.set("ottla.registry.listener", &url);
+    let node = setup.start();
+    let mut browser = Browser::new(address(&setup));
+    let avro = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},
+        {"name":"TOTAL","type":["null","long"]},{"name":"country","type":"string"}]}"#;
+    let protobuf = r#"syntax = "proto3"; message Order { int64 id = 1; int64 TOTAL = 2; string country = 3; }"#;
+    let json = r#"{"type":"object","properties":{"id":{"type":"integer"}}}"#;
+    let order = |total| format!(r#"{{"id":88213441870912315,"TOTAL":{total},"country":"AT"}}"#);
+    for (topic, schema) in [
+        ("avro", Schema::new(SchemaType::Avro, avro)),
+        ("protobuf", Schema::new(SchemaType::Protobuf, protobuf)),
+        ("json", Schema::new(SchemaType::Json, json)),
+    ] {
+        let (page, subject) = (format!("/topics/{topic}"), format!("{topic}-value"));
+        Client::to(node.address).create_topic(topic, 1, &[]);
+        let id = until("the registry takes a schema", || {
+            let registry = RegistryClient::new(RegistryClientConfig::new(&url)).expect("a client");
+            block_on(registry.register(&subject, &schema, false)).ok()
+        });
+        let lines = format!("{}\r\n{}\r\n", order(200), order(201));
+        let wrong = format!("{lines}{{\"id\":\"x\"}}");
+        browser
+            .post(&page, "produce", &[("lines", &wrong)])
+            .says("Line 3: does not fit")
+            .says("No records yet");
+        browser
+            .post(&page, "produce", &[("lines", &lines)])
+            .says(&format!("Wrote 2 records, in version 1 of {subject}"));
+        let broken = format!("00 {id:08x} ff");
+        browser
+            .post(&page, "produce", &[("value", &broken), ("write-as", "hex")])
+            .says("not decoded hex 00 00");
+
+        let found = searched(&mut browser, &format!("{page}?filter={}", escaped(CONDITION)));
+        found.says(&order(201)).says("1 record could not be decoded").lacks(&order(200));
+        let record = browser.get(&format!("{page}/record?partition=0&offset=1"));
+        record.says("\"id\": 88213441870912315,").says(&format!("{subject} , version 1"));
+        let options =
+            [topic, "--registry", &url, "--from", "oldest", "--where", CONDITION, "--count", "1"];
+        let tail =
+            Tools::at(&setup, setup.address().port(), "").run("tail", &options).expect("printed");
+        assert!(tail.ends_with(&format!("null  {}\n", order(201))), "{tail}");
+    }
+}
+
+#[test]
+fn a_registry_that_is_silent_is_not_asked_for_each_record() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", silent.local_addr().expect("an address"));
+    let setup = with_console(Setup::new()).set("ottla.console.registry.url", url);
+    let node = setup.start();
+    Client::to(node.address).create_topic("orders", 1, &[]);
+    write(&setup, (1..=90).map(|id| ProducerRecord::new("orders", vec![0, 0, 0, 0, id, 2])));
+    let mut browser = Browser::new(address(&setup));
+    searched(&mut browser, "/topics/orders")
+        .says("90 records could not be decoded")
+        .says("does not answer");
+}
+
+#[test]
+fn masked_fields_show_nowhere() {
+    let setup = with_console(Setup::new()).set("ottla.console.masks", "pay*:card.number");
+    let node = setup.start();
+    ["payments", "open"]
+        .iter()
+        .for_each(|topic| Client::to(node.address).create_topic(topic, 1, &[]));
+    let values = [r#"{"card":{"number":"secret","kind":"visa"}}"#, r#"{"card":{"number":"secret""#];
+    write(&setup, values.map(|value| ProducerRecord::new("payments", value)));
+    let mut browser = Browser::new(address(&setup));
+    browser.get("/topics/payments").says("visa").says("hidden");
+    for path in [
+        "?",
+        "/export?as=csv&",
+        "/export?as=json&",
+        "/events?",
+        "/record?partition=0&offset=0&",
+        "/record?partition=0&offset=1&",
+    ] {
+        for format in ["", "text", "hex"] {
+            let page = browser.get(&format!("/topics/payments{path}format={format}"));
+            assert_eq!(page.lacks("secret").lacks("73 65 63").status, 200);
+        }
+    }
+    for filter in ["secret", "value.card.number like 's%'", "value like '%secret%'"] {
+        searched(&mut browser, &format!("/topics/payments?filter={}", escaped(filter)))
+            .says("No record matches");
+    }
+    let mut repeat = |topic| {
+        browser.post("/topics/payments/record?partition=0&offset=0", "repeat", &[("topic", topic)])
+    };
+    repeat("open").says("Nothing was written").lacks("secret");
+    repeat("payments").says("offset 2").lacks("secret");
+}
+
+#[test]
+fn users_read_write_and_repeat_as_themselves() {
+    let setup = with_console(with_logins(Setup::new())).set("ottla.console.export.enable", false);
+    let _node = setup.start();
+    let tools = tools_of(&setup, "admin");
+    for (topic, operation) in [("dead", "Read"), ("orders", "Write")] {
+        tools.create_topic(topic).expect("created");
+        let rule = [
+            "--add",
+            "--allow-principal",
+            "User:alice",
+            "--operation",
+            operation,
+            "--topic",
+            topic,
+        ];
+        tools.run("acls", &rule).expect("allowed");
+    }
+    let [mut admin, mut alice] =
+        ["admin", "alice"].map(|user| Browser::logged_in(address(&setup), user));
+    let long = format!("<b>\u{202e}{}end", "é".repeat(1500));
+    let fields =
+        [("key", "k"), ("value", long.as_str()), ("headers", "source=web\r\ntraceparent=00-4b")];
+    admin
+        .post("/topics/dead", "produce", &fields)
+        .says("partition 0, offset 0")
+        .says("all 3.0 KB <b><U+202E>é")
+        .lacks("éend");
+
+    const RECORD: &str = "/topics/dead/record?partition=0&offset=0";
+    alice.get("/topics/dead").says("all 3.0 KB").lacks("Produce").lacks("Delete old").lacks("CSV");
+    assert_eq!(alice.get("/topics/dead/export?as=csv").status, 403);
+    alice.get("/topics/orders").says("You may not read").says("Produce");
+    let record = alice.get(RECORD);
+    assert!(
+        record.says("éend").html.contains(r#"value="0" checked"#)
+            && !record.html.contains(r#"value="1" checked"#)
+    );
+    alice.post(RECORD, "repeat", &[("topic", "dead")]).says("AUTHORIZATION_FAILED");
+    alice.post(RECORD, "repeat", &[("topic", "orders"), ("header", "0")]).says("Wrote the record");
+    alice
+        .get("/topics/orders/record?partition=0&offset=0")
+        .says("AUTHORIZATION_FAILED")
+        .lacks("éend");
+    admin
+        .get("/topics/orders/record?partition=0&offset=0")
+        .says("éend")
+        .says("source web")
+        .lacks("traceparent");
+}
+
+#[test]
+fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
+    let setup = Setup::new();
+    let node = setup.start();
+    Client::to(node.address).create_topic("orders", 3, &[]);
+    write(&setup, orders(0..300, now_ms() - 3_600_000));
+    write(&setup, [ProducerRecord::new("orders", "\u{1b}[2J\u{9b}").with_key("k")]);
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    let tail = |options: &[&str]| tools.run("tail", &[&["orders"][..], options].concat());
+    let found = tail(&["--from", "oldest", "--where", CONDITION, "--count", "2", "--json"])
+        .expect("printed");
+    assert!(
+        numbers(&found) == [200, 250] && found.contains(r#""value":{"id":88213441870912315,"#),
+        "{found}"
+    );
+    for options in
+        [&["--from", "10m", "--count", "1"][..], &["--from", "0", "--key", "k", "--count", "1"]]
+    {
+        assert!(tail(options).expect("printed").ends_with("  k  ␛[2J<U+009B>\n"));
+    }
+    let told = tail(&["--where", "total > 1"]).expect_err("a mistake");
+    assert!(
+        told.starts_with("error: ")
+            && told.contains("total is unknown")
+            && told.lines().count() == 2,
+        "{told}"
+    );
+    assert!(
+        tools
+            .run("tail", &["other"])
+            .expect_err("no topic")
+            .contains("other does not exist\n  hint: ")
+    );
+
+    let mut command = setup.command();
+    command.args([
+        "tail",
+        "orders",
+        "--from",
+        "10m",
+        "--bootstrap-server",
+        &node.address.to_string(),
+    ]);
+    let mut child =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the tool starts");
+    let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
+    let first = lines.next();
+    write(&setup, orders(300..301, now_ms()));
+    let second = lines.next();
+    drop(lines);
+    write(&setup, orders(301..302, now_ms()));
+    let ended = child.wait_with_output().expect("it ends");
+    assert!(
+        first.is_some()
+            && second.is_some_and(|line| line.is_ok_and(|line| line.contains("order#300")))
+    );
+    assert!(ended.status.success() && ended.stderr.is_empty(), "{ended:?}");
+    assert_eq!(tools.run("consumer-groups", &["--list"]).expect("listed").trim(), "");
+}

@@ -1,0 +1,132 @@
+//! Logins, permissions, and requests of other sites.
+
+use std::fs;
+use std::net::SocketAddrV4;
+
+use hyper::Method;
+
+use super::browser::{Browser, PASSWORD, address, tools_of, with_console, with_logins};
+use crate::harness::node::Setup;
+use crate::harness::process::Process;
+use crate::harness::tools::Tools;
+
+#[test]
+fn users_see_and_change_only_what_is_theirs() {
+    let setup = with_logins(with_console(Setup::new()));
+    let node = setup.start();
+    let admin = tools_of(&setup, "admin");
+    for (user, operation) in [("alice", "All"), ("bob", "DescribeConfigs"), ("bob", "Describe")] {
+        let (topic, principal) = (format!("of-{user}"), format!("User:{user}"));
+        admin.run("topics", &["--create", "--if-not-exists", "--topic", &topic]).expect("created");
+        let acl =
+            ["--add", "--allow-principal", &principal, "--operation", operation, "--topic", &topic];
+        admin.run("acls", &acl).expect("added");
+    }
+
+    let mut stranger = Browser::new(address(&setup));
+    stranger.get("/topics").says("Log in").lacks("of-alice");
+    stranger.post("/topics", "create", &[("name", "x")]).says("Log in");
+    stranger.log_in("alice", "wrong").says("The user or the password is wrong").lacks("wrong\"");
+
+    let mut alice = Browser::logged_in(address(&setup), "alice");
+    let mut bob = Browser::logged_in(address(&setup), "bob");
+    alice.get("/topics").says("of-alice").lacks("of-bob");
+    bob.get("/topics/of-alice/config").says("TOPIC_AUTHORIZATION_FAILED").lacks("retention.ms");
+    bob.get("/topics/of-bob/config").says("retention.ms").lacks("Save").lacks("Delete");
+    let change = [("value.retention.ms", "60000"), ("shown.retention.ms", "")];
+    bob.post("/topics/of-bob/config", "save", &change).says("TOPIC_AUTHORIZATION_FAILED");
+    bob.post("/topics", "create", &[("name", "x")]).says("TOPIC_AUTHORIZATION_FAILED");
+    alice.post("/topics/of-alice/config", "save", &change).says("retention.ms is 60000");
+
+    // A link on another site comes without the cookie, and must not replace it.
+    let from_elsewhere = [("Sec-Fetch-Site", "cross-site")];
+    let mut linked = Browser::new(address(&setup));
+    let page = linked.send(Method::GET, "/topics?q=of", &from_elsewhere, String::new());
+    assert_eq!(page.headers["Refresh"], "0; url=/topics?q=of");
+    assert_eq!(linked.cookie, "");
+
+    let cookie = alice.cookie.clone();
+    alice.post("/login", "out", &[]).says("Log in");
+    stranger.cookie = cookie;
+    stranger.get("/topics").says("Log in").lacks("of-alice");
+    assert!(node.output().contains("User:alice is Denied to log in to the console"));
+    assert!(!node.output().contains(PASSWORD));
+}
+
+#[test]
+fn passwords_of_any_mechanism_and_with_any_signs_log_in_and_guesses_are_slowed() {
+    let setup = with_logins(with_console(Setup::new()));
+    let _node = setup.start();
+    let password = r#"a"b\n;c'd"#;
+    let credential = format!("SCRAM-SHA-512=[password={password}]");
+    let user = ["--alter", "--user", "carol", "--add-config", &credential];
+    tools_of(&setup, "admin").run("configs", &user).expect("a new user");
+    let mut carol = Browser::new(address(&setup));
+    let anonymous = (carol.get("/login"), carol.cookie.clone()).1;
+    carol.log_in("carol", password).says("Log out");
+    assert_ne!(carol.cookie, anonymous);
+    carol.get("/login?next=//example.org/").says("Overview");
+
+    let mut guesser = Browser::new(address(&setup));
+    let is_slowed =
+        (0..20).any(|_| guesser.log_in("bob", "guess").text().contains("Too many logins"));
+    assert!(is_slowed);
+}
+
+#[test]
+fn changes_need_the_origin_and_the_token_of_the_console() {
+    let setup =
+        with_console(Setup::new()).set("ottla.console.url", "https://tools.example.org/kafka");
+    let _node = setup.start();
+    let (mut browser, mut other) = (Browser::new(address(&setup)), Browser::new(address(&setup)));
+    let page = browser.get("/kafka/topics");
+    assert!(page.html.contains("href=\"/kafka/groups\""), "{}", page.html);
+    let header = |name| page.headers[name].to_str().expect("text");
+    assert!(header("Content-Security-Policy").starts_with("default-src 'none';"));
+    assert!(header("Set-Cookie").ends_with("HttpOnly; SameSite=Strict; Secure"));
+    other.get("/topics");
+
+    let own = format!("http://{}", address(&setup));
+    let (form, foreign_form) =
+        [&browser, &other].map(|of| of.form("create", &[("name", "a")])).into();
+    let mut send = |headers: &[(&str, &str)], form: &str| {
+        browser.send(Method::POST, "/topics", headers, form.to_owned()).status
+    };
+    assert_eq!(send(&[("Origin", "http://localhost:1")], &form), 403);
+    assert_eq!(send(&[("Origin", "null")], &form), 403);
+    assert_eq!(send(&[], &form), 403);
+    assert_eq!(send(&[("Origin", &own)], &foreign_form), 403);
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    other.get(&format!("/topics?{form}"));
+    assert_eq!(tools.run("topics", &["--list"]).expect("listed").trim(), "");
+    assert_eq!(send(&[("Origin", "https://tools.example.org")], &form), 303);
+    assert_eq!(tools.run("topics", &["--list"]).expect("listed").trim(), "a");
+}
+
+#[test]
+fn console_of_its_own_never_acts_by_the_login_of_its_file_and_outlasts_the_cluster() {
+    let setup = with_logins(Setup::new());
+    let node = setup.start();
+    // Leaves the administrator's file in the folder.
+    tools_of(&setup, "admin").create_topic("orders").expect("created");
+    fs::copy(setup.folder().join("client.properties"), setup.folder().join("admin.properties"))
+        .expect("copied");
+    let at = SocketAddrV4::new(*setup.address().ip(), 9022);
+    let mut console = Process::new("console", setup.folder(), env!("CARGO_BIN_EXE_ottla").into());
+    let line = format!(
+        "console --bootstrap-server {} --command-config admin.properties --listener {at}",
+        setup.address()
+    );
+    console.arguments = line.split(' ').map(str::to_owned).collect();
+    console.start(|_| std::net::TcpStream::connect(at).is_ok());
+
+    Browser::new(at).get("/topics").says("Log in").lacks("orders");
+    Browser::logged_in(at, "bob").get("/topics").lacks("orders");
+    let mut admin = Browser::logged_in(at, "admin");
+    admin.get("/topics").says("orders");
+    node.kill();
+    let page = admin.get("/topics");
+    assert_eq!(page.says("Log out").status, 503);
+    let _node = setup.start();
+    admin.await_text("/topics", "orders");
+}

@@ -1,0 +1,49 @@
+//! The list of topics, and a topic's configuration.
+
+use super::browser::{Browser, address, with_console};
+use crate::harness::node::Setup;
+use crate::harness::tools::Tools;
+
+#[test]
+fn topics_are_created_changed_and_deleted() {
+    let setup = with_console(Setup::new());
+    let _node = setup.start();
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    let mut browser = Browser::new(address(&setup));
+    browser.get("/topics").says("No topics yet");
+
+    let refused = browser.post("/topics", "create", &[("name", "<b>"), ("partitions", "3")]);
+    refused.says("INVALID_TOPIC_EXCEPTION").lacks("<b>\"");
+    assert!(refused.html.contains("name=\"partitions\" value=\"3\""), "what was typed stays");
+    let fields =
+        [("name", "orders"), ("partitions", "3"), ("settings", "retention.ms=3600000\r\n")];
+    browser.post("/topics", "create", &fields).says("--create --topic orders --partitions 3");
+    browser.get("/topics").says("orders 3 0 0 B 0 1 h");
+    browser.get("/topics?filter=RDER").says("orders");
+    browser.get("/topics?filter=other").says("No topic has such a name");
+
+    // Another user changes a key while the form is open.
+    tools
+        .run("configs", &["--alter", "--topic", "orders", "--add-config", "segment.ms=70000"])
+        .expect("set");
+    let form = [
+        ("value.retention.ms", ""),
+        ("shown.retention.ms", "3600000"),
+        ("value.segment.ms", "604800000"),
+        ("shown.segment.ms", "604800000"),
+        ("value.max.message.bytes", "5000"),
+        ("shown.max.message.bytes", "1048588"),
+    ];
+    browser
+        .post("/topics/orders/config", "save", &form)
+        .says("retention.ms has its default (was 3600000)");
+    let described = tools.run("topics", &["--describe", "--topic", "orders"]).expect("described");
+    assert!(described.contains("segment.ms=70000") && described.contains("max.message.bytes=5000"));
+    assert!(!described.contains("retention.ms"), "{described}");
+
+    let mut delete =
+        |typed| browser.post("/topics/orders/config", "delete", &[("confirmation", typed)]);
+    delete("order").says("Nothing was deleted");
+    delete("orders").says("Deleted the topic orders").says("No topics yet");
+    assert_eq!(browser.get("/topics/orders").status, 404);
+}

@@ -1,0 +1,98 @@
+//! The steps of `docs/backup.md`, with a folder for each machine and the test as its systemd.
+
+use std::fs;
+use std::path::Path;
+
+use super::pages::{blocks, read, section};
+use super::shell;
+use crate::harness::node::{Node, Setup};
+
+/// A machine on which the package is installed.
+struct Machine {
+    node: Option<Node>,
+    setup: Setup,
+}
+
+impl Machine {
+    /// One whose node runs, as after the installation.
+    fn new() -> Machine {
+        let setup = Setup::new();
+        let host = *setup.address().ip();
+        let setup = setup.file(&format!(
+            "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://{host}:9092\nlog.dirs=data\n\
+             offsets.topic.num.partitions=3\ngroup.initial.rebalance.delay.ms=0\nottla.sql.listener={host}:8088\n"
+        ));
+        Machine { node: Some(setup.start()), setup }
+    }
+
+    fn host(&self) -> String {
+        self.setup.address().ip().to_string()
+    }
+
+    /// Runs commands, in which `localhost` is this machine.
+    #[track_caller]
+    fn run(&self, script: &str) -> String {
+        shell::run(self.setup.folder(), &script.replace("localhost", &self.host()))
+    }
+
+    /// Follows a section of the page, with other words in place of some of its own.
+    #[track_caller]
+    fn follow(&mut self, title: &str, backups: &Path, words: &[(&str, String)]) {
+        let folder = self.setup.folder().display().to_string();
+        let mut script = blocks(section(&read("docs/backup.md"), title), "sh")
+            .replace("/var/lib/ottla", &folder)
+            .replace("/etc/ottla", &folder)
+            .replace("/backup", &backups.display().to_string());
+        for (word, other) in words {
+            script = script.replace(word, other);
+        }
+        for line in script.lines() {
+            match line {
+                "systemctl stop ottla" => drop(self.node.take().expect("it runs").stop()),
+                "systemctl start ottla" => self.node = Some(self.setup.start()),
+                _ if line.contains("systemctl") => panic!("the test cannot do this: {line}"),
+                _ => drop(self.run(line)),
+            }
+        }
+    }
+
+    /// Checks that it has the shop as it was at the backup, and takes further records.
+    #[track_caller]
+    fn has_the_shop(&self) {
+        let said = self.run(
+            "at='--bootstrap-server localhost:9092'
+             echo third | ottla console-producer $at --topic orders
+             ottla console-consumer $at --topic orders --group shop --max-messages 2
+             ottla configs $at --describe --topic orders
+             ottla sql http://localhost:8088 -e 'SHOW STREAMS;'",
+        );
+        assert!(said.starts_with("second\nthird\n"), "{said}");
+        assert!(said.contains("retention.ms=987654321") && said.contains("SALES"), "{said}");
+    }
+}
+
+#[test]
+fn a_backup_brings_records_offsets_and_statements_back_here_and_on_another_machine() {
+    let backups = tempfile::tempdir().expect("a folder");
+    let mut old = Machine::new();
+    old.run(
+        r#"at='--bootstrap-server localhost:9092'
+           ottla topics $at --create --topic orders --config retention.ms=987654321
+           printf 'first\nsecond\n' | ottla console-producer $at --topic orders
+           ottla console-consumer $at --topic orders --group shop --from-beginning --max-messages 1
+           ottla sql http://localhost:8088 -e \
+             "CREATE STREAM sales (line STRING) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='KAFKA');""#,
+    );
+    old.follow("Back up a node", backups.path(), &[]);
+    old.run("echo later | ottla console-producer --bootstrap-server localhost:9092 --topic orders");
+
+    old.follow("Restore a node", backups.path(), &[]);
+    old.has_the_shop();
+    old.node.take().expect("it runs").stop();
+    fs::remove_dir_all(&old.setup.data).expect("removed");
+
+    let mut new = Machine::new();
+    let hosts = [("old-host", old.host()), ("new-host", new.host())];
+    new.follow("Move to another machine", backups.path(), &hosts);
+    new.has_the_shop();
+}

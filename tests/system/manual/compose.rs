@@ -1,0 +1,117 @@
+//! The nodes of `packaging/docker-compose.yml` without containers: each has a folder and a loopback address.
+
+use std::net::{Ipv4Addr, TcpStream};
+use std::path::Path;
+
+use super::pages::read;
+use super::shell;
+use crate::harness::node::own_host;
+use crate::harness::process::Process;
+use crate::harness::wait::{until, until_true};
+
+const NAMES: [&str; 3] = ["node-1", "node-2", "node-3"];
+
+/// Lines that stand below this one and further right, without their indentation.
+fn below(text: &str, line: &str) -> String {
+    let depth = |line: &str| line.len() - line.trim_start().len();
+    let mut lines = text.lines().skip_while(|found| found.trim() != line);
+    let head = depth(lines.next().expect(line));
+    let lines = lines.take_while(|found| depth(found) > head);
+    lines.map(|found| format!("{}\n", &found[head + 2..])).collect()
+}
+
+/// Items of a list of a service.
+fn items(service: &str, key: &str) -> Vec<String> {
+    below(service, key).lines().map(|line| line.trim_start_matches("- ").to_owned()).collect()
+}
+
+/// The process of a service, whose own address stands for all of its container.
+fn container(file: &str, name: &'static str, hosts: [Ipv4Addr; 3], folder: &Path) -> Process {
+    let service = below(file, &format!("{name}:"));
+    let command = service.lines().find_map(|line| line.strip_prefix("command: "));
+    let mut script = format!(
+        "export {}\nset -- {}\n{}",
+        items(&service, "environment:").join(" "),
+        command.unwrap_or_default(),
+        below(file, "- |").replace("$$", "$")
+    );
+    for (other, host) in NAMES.into_iter().zip(hosts.map(|host| host.to_string())) {
+        script = script.replace(other, &host);
+        if other == name {
+            script = script.replace("0.0.0.0", &host);
+        }
+    }
+    let mut process = Process::new(name, &folder.join(name), "sh".into());
+    process.arguments = vec!["-ec".to_owned(), script];
+    process.environment = vec![("PATH", shell::search_path())];
+    process
+}
+
+/// Starts the nodes. The `localhost` that each advertises leads to the address that is given for it.
+fn start(
+    file: &str,
+    hosts: [Ipv4Addr; 3],
+    localhost: [Ipv4Addr; 3],
+    folder: &Path,
+) -> [Process; 3] {
+    let mut nodes = [0, 1, 2].map(|at| {
+        let file = file.replace("localhost", &localhost[at].to_string());
+        container(&file, NAMES[at], hosts, folder)
+    });
+    nodes.iter_mut().for_each(|node| node.start(|_| true));
+    for node in &mut nodes {
+        until_true("the node serves", || {
+            node.must_run();
+            node.output().contains("  stop with ")
+        });
+    }
+    nodes
+}
+
+/// Checks that a server stands behind each published port, and that only the host reaches it.
+fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
+    for (name, host) in NAMES.into_iter().zip(hosts) {
+        let service = below(file, &format!("{name}:"));
+        for published in items(&service, "ports:") {
+            let ports = published.strip_prefix("127.0.0.1:").expect("the host's loopback alone");
+            let (outer, inner) = ports.split_once(':').expect("two ports");
+            TcpStream::connect(format!("{host}:{inner}")).expect(&published);
+            // Clients are told the port of the container.
+            let is_advertised = service.contains(&format!("HOST_PORT={inner}\n"));
+            assert!(!is_advertised || outer == inner, "{published}");
+        }
+    }
+}
+
+#[test]
+fn the_nodes_of_the_compose_file_form_a_cluster_that_outlives_a_restart_and_one_of_them() {
+    let (file, folder) =
+        (read("packaging/docker-compose.yml"), tempfile::tempdir().expect("a folder"));
+    let hosts = NAMES.map(|_| own_host());
+    let run = |script: &str| shell::run(folder.path(), script);
+
+    // As the first container sees them, the addresses for the host all lead to itself.
+    let mut nodes = start(&file, hosts, [hosts[0]; 3], folder.path());
+    check_ports(&file, hosts);
+    let at = format!("--bootstrap-server {}:9094 --topic greetings", hosts[0]);
+    let create = format!("ottla topics {at} --create --if-not-exists --replica-assignment 2:3:1");
+    until("three brokers take a topic", || shell::attempt(folder.path(), &create).ok());
+    run(&format!("echo hello | ottla console-producer {at}"));
+    let page = run(&format!("curl --silent --fail http://{}:9021/topics/greetings", hosts[0]));
+    assert!(page.contains("hello"), "{page}");
+    nodes.iter_mut().for_each(Process::kill);
+
+    // As the host sees them, each leads to its node.
+    let mut nodes = start(&file, hosts, hosts, folder.path());
+    let at = at.replace(":9094", ":9092");
+    until_true("all replicas are in sync", || {
+        let described = run(&format!("ottla topics {at} --describe"));
+        let in_sync = described.split("Isr: ").nth(1).and_then(|rest| rest.split('\t').next());
+        in_sync.is_some_and(|ids| ids.split(',').count() == 3)
+    });
+    nodes[1].stop();
+    run(&format!("echo again | ottla console-producer {at}"));
+    let read =
+        run(&format!("ottla console-consumer {at} --partition 0 --offset 0 --max-messages 2"));
+    assert_eq!(read, "hello\nagain\n");
+}

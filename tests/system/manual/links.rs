@@ -1,0 +1,59 @@
+//! Links between the pages.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use regex::Regex;
+
+use super::pages::{path, read};
+
+/// Pages of a folder, named from the root of the tree.
+fn pages(folder: &str) -> Vec<String> {
+    let entries = fs::read_dir(path(folder)).expect("a folder");
+    let names = entries.map(|entry| entry.expect("readable").file_name());
+    let names = names.map(|name| format!("{folder}{}", name.to_string_lossy()));
+    names.filter(|name| name.ends_with(".md")).collect()
+}
+
+/// A page without its blocks of code.
+fn prose(page: &str) -> String {
+    page.split("```").step_by(2).collect()
+}
+
+/// Names under which GitHub links the headings of a page.
+fn anchors(page: &str) -> BTreeSet<String> {
+    let is_kept = |letter: &char| letter.is_alphanumeric() || " -_".contains(*letter);
+    let anchor = |line: &str| {
+        let title: String = line.chars().filter(is_kept).collect();
+        title.trim().to_lowercase().replace(' ', "-")
+    };
+    prose(page).lines().filter(|line| line.starts_with('#')).map(anchor).collect()
+}
+
+#[test]
+fn each_link_leads_to_a_file_and_a_heading() {
+    let link = Regex::new(r"\]\(([^):#\s]*)(?:#([^)]+))?\)").expect("a pattern");
+    let mut broken = Vec::new();
+    for page in ["", "docs/", "docs/adr/"].into_iter().flat_map(pages) {
+        let own = path(&page);
+        for found in link.captures_iter(&prose(&read(&page))) {
+            let target =
+                if found[1].is_empty() { own.clone() } else { own.with_file_name(&found[1]) };
+            let has = |anchor: &str| {
+                anchors(&fs::read_to_string(&target).unwrap_or_default()).contains(anchor)
+            };
+            if !target.exists() || found.get(2).is_some_and(|anchor| !has(anchor.as_str())) {
+                broken.push(format!("{page}: {}", &found[0]));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn the_index_leads_to_each_page() {
+    let index = read("docs/README.md");
+    let mut missing = pages("docs/");
+    missing.retain(|page| !index.contains(&page.replace("docs/", "](")));
+    assert_eq!(missing, ["docs/README.md"]);
+}

@@ -1,0 +1,110 @@
+//! `docs/sql-reference.md`: the parser takes its examples, they leave no statement out, and its tables of formats and
+//! functions are those of the code. `cargo xtask docs` writes the tables anew.
+
+use std::collections::{BTreeSet, HashMap};
+
+use ottla_sql::engine::property_names;
+use ottla_sql::formats::{FormatKind, support};
+use ottla_sql::functions::{Functions, Surroundings, description};
+use ottla_sql::parser::{RESERVED, STATEMENTS, script_as_written};
+use ottla_sql::types::{Column, SqlType};
+
+use super::pages::{blocks, read, section};
+
+#[path = "../../../crates/settings/tests/page/mod.rs"]
+mod page;
+
+const PAGE: &str = "sql-reference.md";
+
+/// Line behind which the page is made from the code.
+const MARK: &str = "<!-- from here on: written by cargo xtask docs -->\n";
+
+/// Forms of a function beyond which its row has the first ones alone.
+const FORMS_MAX: usize = 8;
+
+fn formats() -> String {
+    let mut text = "\n## Formats\n\n\
+        | format | schema in the registry | several columns | `DECIMAL`, `BOOLEAN`, times | `ARRAY`, `MAP`, `STRUCT` | a single column |\n\
+        |---|---|---|---|---|---|\n"
+        .to_owned();
+    let answer = |is: bool| if is { "yes" } else { "no" };
+    for kind in FormatKind::all() {
+        let takes = |types: &[SqlType]| {
+            types.iter().all(|one| {
+                support::check(&kind.into(), &[&Column::value("A", one.clone())], false).is_ok()
+            })
+        };
+        let (first, second) =
+            (Column::value("A", SqlType::String), Column::value("B", SqlType::String));
+        let simple = [SqlType::Decimal(4, 2), SqlType::Boolean, SqlType::Date, SqlType::Timestamp];
+        let nested =
+            [SqlType::array(SqlType::String), SqlType::map(SqlType::String, SqlType::String)];
+        let single = match (takes(&[SqlType::String]), kind.can_unwrap(), kind.is_always_bare()) {
+            (false, ..) => "no columns at all",
+            (_, true, _) => "wrapped or bare",
+            (_, _, true) => "bare",
+            _ => "wrapped",
+        };
+        text += &format!(
+            "| `{kind}` | {} | {} | {} | {} | {single} |\n",
+            answer(kind.has_registry()),
+            answer(support::check(&kind.into(), &[&first, &second], false).is_ok()),
+            answer(takes(&simple)),
+            answer(takes(&nested)),
+        );
+    }
+    text
+}
+
+/// A table of the functions of one kind.
+fn functions(all: &Functions, title: &str, is_listed: impl Fn(&str) -> bool) -> String {
+    let mut text = format!("\n## {title}\n\n| function | gives | takes |\n|---|---|---|\n");
+    let names: BTreeSet<&str> = all.names().filter(|name| is_listed(name)).collect();
+    for name in names {
+        let forms = all.forms(name).into_iter().map(|(signature, result)| match result {
+            Some(result) => format!("`({signature})` → `{result}`"),
+            None => format!("`({signature})`"),
+        });
+        let mut forms: Vec<String> = forms.collect();
+        forms.dedup();
+        if forms.is_empty() {
+            forms.push("[a lambda](#expressions)".to_owned());
+        } else if forms.len() > FORMS_MAX {
+            forms.truncate(FORMS_MAX);
+            forms.push(format!("more by `DESCRIBE FUNCTION {name};`"));
+        }
+        let gives = description(name).replace('|', "\\|");
+        text += &format!("| `{name}` | {gives} | {} |\n", forms.join("<br>"));
+    }
+    text
+}
+
+#[test]
+fn the_reference_of_sql_is_current() {
+    let found = read(&format!("docs/{PAGE}"));
+    let (written, _) = found.split_once(MARK).expect("the mark");
+    let all = Functions::new(&Surroundings::default());
+    let is_scalar = |name: &str| !all.is_aggregate(name) && !all.is_table_function(name);
+    let parts = [
+        formats(),
+        functions(&all, "Functions of a row", is_scalar),
+        functions(&all, "Functions of a group", |name| all.is_aggregate(name)),
+        functions(&all, "Functions that make rows", |name| all.is_table_function(name)),
+        format!("\n## Reserved words\n\nNames only in backticks: {}.\n", RESERVED.join(", ")),
+    ];
+    page::check(PAGE, &format!("{written}{MARK}{}", parts.concat()));
+}
+
+#[test]
+fn the_reference_of_sql_has_an_example_of_each_statement_and_names_each_property() {
+    let page = read(&format!("docs/{PAGE}"));
+    let examples = script_as_written(&blocks(&page, "sql"), &mut HashMap::new());
+    let examples = examples.unwrap_or_else(|error| panic!("{error}"));
+    let shown: BTreeSet<&str> =
+        examples.iter().filter_map(|example| example.text().split_whitespace().next()).collect();
+    assert_eq!(shown, STATEMENTS.iter().copied().collect::<BTreeSet<&str>>());
+    let properties = section(&page, "Properties");
+    let missing: Vec<&str> =
+        property_names().filter(|name| !properties.contains(&format!("`{name}`"))).collect();
+    assert!(missing.is_empty(), "{missing:?}");
+}
