@@ -10,12 +10,13 @@ use tooling::linted;
 use crate::tidy::generated;
 
 /// Tests that know a page.
-const PAGES: [&str; 5] = [
+const PAGES: [&str; 6] = [
     "the_page_of_keys_is_current",
     "the_page_of_client_keys_is_current",
     "the_page_of_streams_keys_is_current",
     "the_documented_table_of_apis_is_current",
     "the_pages_of_service_keys_are_current",
+    "the_reference_of_sql_is_current",
 ];
 
 /// Writes every generated page.
@@ -23,7 +24,7 @@ pub fn run(root: &Path) -> Result<()> {
     let arguments =
         ["test", "--quiet", "--workspace", "--lib", "--bin", "ottla", "--test", "documentation"];
     let mut command = linted(root, &arguments)?;
-    command.arg("--").args(PAGES).env("OTTLA_WRITE_DOCS", "1");
+    command.args(["--test", "system", "--"]).args(PAGES).env("OTTLA_WRITE_DOCS", "1");
     ensure!(command.status().context("cannot run cargo")?.success(), "a page was not written");
     generated::write_arrows(root)
 }

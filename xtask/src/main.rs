@@ -52,7 +52,7 @@ enum Verb {
     Nginx(Words),
     /// Follow an access log through Kafka Connect and Kafka Streams, with kill -9 on the way
     Pipeline(Words),
-    /// Write a tar, a Debian package and a Containerfile
+    /// Write a tar, a Debian package and the files of an image, with checksums
     Package(package::Options),
     /// Crash logs on a simulated disk, from seeds
     Sim(sim::Options),

@@ -53,6 +53,18 @@ impl Clients {
         Ok(folder.join("bin/python"))
     }
 
+    /// The Python of a virtual environment with pyiceberg and DuckDB.
+    pub fn iceberg_python(&self) -> Result<PathBuf> {
+        let folder = self.cache.join("iceberg-python");
+        self.python_environment(&folder, &self.sources("iceberg").join("requirements.txt"))?;
+        Ok(folder.join("bin/python"))
+    }
+
+    /// A class path with Apache Iceberg.
+    pub fn iceberg_jars(&self) -> Result<String> {
+        self.jars_for("iceberg", "iceberg")
+    }
+
     /// A folder with the clients of schema registries for node, and a copy of their suite.
     pub fn registry_js(&self) -> Result<PathBuf> {
         self.node_project("registry", &["registry.test.mjs"])
@@ -69,6 +81,11 @@ impl Clients {
     /// A folder with kafkajs, its codecs and a copy of its suite.
     pub fn kafkajs(&self) -> Result<PathBuf> {
         self.node_project("kafkajs", &["cluster.mjs", "kafkajs.test.mjs", "security.test.mjs"])
+    }
+
+    /// A folder with Playwright, axe-core and a copy of the walk through the console.
+    pub fn console(&self) -> Result<PathBuf> {
+        self.node_project("console", &["browser.mjs", "servers.mjs", "walk.test.mjs"])
     }
 
     /// A folder with what a project's lock file names, and copies of its files.
@@ -96,7 +113,7 @@ impl Clients {
     }
 
     /// The machine's Go, or one from PyPI where there is none that is new enough for the modules.
-    fn go_tool(&self) -> Result<PathBuf> {
+    pub fn go_tool(&self) -> Result<PathBuf> {
         let sources = self.sources("go");
         let serves = Command::new("go").args(["list", "-m"]).current_dir(&sources).output();
         if serves.is_ok_and(|done| done.status.success()) {
@@ -110,6 +127,14 @@ impl Clients {
     /// A class path with Apache Kafka, its clients and its tools.
     pub fn jars(&self) -> Result<String> {
         self.jars_for("java", "kafka")
+    }
+
+    /// A `plugin.path` with Debezium's connector for MariaDB.
+    pub fn debezium(&self) -> Result<PathBuf> {
+        let plugins = Clients { root: self.root.clone(), cache: self.cache.join("plugins") };
+        fs::create_dir_all(&plugins.cache)?;
+        plugins.jars_for("debezium", "debezium")?;
+        Ok(plugins.cache)
     }
 
     /// Fetches what a folder's Maven project names, and returns the class path of it.

@@ -1,4 +1,4 @@
-//! The tar: binary, launchers, configuration, completions and licence in one folder.
+//! The tar: binary, launchers, configuration, completions, manual, dashboard and alert rules in one folder.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,9 +6,9 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use super::{Package, copy, write};
+use super::{Package, copy, copy_all, write};
 
-/// Writes the tar and the Containerfile that takes it in.
+/// Writes the tar, the Containerfile that takes it in, and the compose file for that image.
 pub fn build(package: &Package) -> Result<PathBuf> {
     let name = format!("ottla-{}", package.version);
     let folder = package.folder.join(&name);
@@ -21,11 +21,15 @@ pub fn build(package: &Package) -> Result<PathBuf> {
             }
         }
     }
+    write(&folder.join("config/server.properties"), package.settings()?.as_bytes(), 0o644)?;
+    copy_all(&package.root.join("docs"), &folder.join("docs"))?;
+    copy_all(&package.root.join("packaging/monitoring"), &folder.join("monitoring"))?;
+    copy(&package.root.join("packaging/ottla.service"), &folder.join("ottla.service"), 0o644)?;
     for shell in ["bash", "zsh", "fish"] {
         let path = folder.join("completions").join(format!("ottla.{shell}"));
         write(&path, &package.completion(shell)?, 0o644)?;
     }
-    for file in ["LICENSE", "README.md", "CHANGELOG.md"] {
+    for file in ["LICENSE", "README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md"] {
         copy(&package.root.join(file), &folder.join(file), 0o644)?;
     }
     let archive = format!("{name}-linux-{}.tar.gz", std::env::consts::ARCH);
@@ -34,8 +38,9 @@ pub fn build(package: &Package) -> Result<PathBuf> {
     tar.arg(format!("--mtime=@{}", package.date)).args(["--file", &archive, &name]);
     ensure!(tar.current_dir(&package.folder).status()?.success(), "tar failed");
     let marks = [("@ARCHIVE@", archive.as_str()), ("@FOLDER@", &name)];
-    let containerfile = package.template("Containerfile", &marks)?;
-    write(&package.folder.join("Containerfile"), containerfile.as_bytes(), 0o644)?;
+    for file in ["Containerfile", "docker-compose.yml"] {
+        write(&package.folder.join(file), package.template(file, &marks)?.as_bytes(), 0o644)?;
+    }
     fs::remove_dir_all(folder)?;
     Ok(package.folder.join(archive))
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::{Package, copy, said, write};
+use super::{Package, copy, copy_all, said, write};
 
 /// Writes the package with Debian's `dpkg-deb`.
 pub fn build(package: &Package) -> Result<PathBuf> {
@@ -18,8 +18,7 @@ pub fn build(package: &Package) -> Result<PathBuf> {
         symlink("ottla", tree.join("usr/bin").join(name))?;
     }
     fs::create_dir_all(tree.join("var/lib/ottla"))?;
-    let settings = fs::read_to_string(package.root.join("config/server.properties"))?;
-    let settings = with_directory(&settings, "/var/lib/ottla/data")?;
+    let settings = with_directory(&package.settings()?, "/var/lib/ottla/data")?;
     write(&tree.join("etc/ottla/server.properties"), settings.as_bytes(), 0o644)?;
     let unit = package.template("ottla.service", &[])?;
     write(&tree.join("usr/lib/systemd/system/ottla.service"), unit.as_bytes(), 0o644)?;
@@ -32,7 +31,10 @@ pub fn build(package: &Package) -> Result<PathBuf> {
     }
     let documents = tree.join("usr/share/doc/ottla");
     copy(&package.root.join("LICENSE"), &documents.join("copyright"), 0o644)?;
-    copy(&package.root.join("docs/operations.md"), &documents.join("operations.md"), 0o644)?;
+    copy(&package.root.join("CHANGELOG.md"), &documents.join("CHANGELOG.md"), 0o644)?;
+    copy_all(&package.root.join("docs"), &documents)?;
+    copy_all(&package.root.join("config"), &tree.join("usr/share/ottla/config"))?;
+    copy_all(&package.root.join("packaging/monitoring"), &tree.join("usr/share/ottla/monitoring"))?;
     control(package, &tree)?;
     let architecture = architecture()?;
     let path = package.folder.join(format!("ottla_{}_{architecture}.deb", package.version));
@@ -87,6 +89,9 @@ fn architecture() -> Result<String> {
     said(Command::new("dpkg").arg("--print-architecture")).context("dpkg, of Debian")
 }
 
+/// Mark of a binary with packed relocations, and the first version of the C library that reads them.
+const PACKED_RELOCATIONS: (&[u8], (u32, u32)) = (b"GLIBC_ABI_DT_RELR", (2, 36));
+
 /// The newest version of the C library whose symbols the binary names.
 fn libc_version(binary: &Path) -> Result<String> {
     let bytes = fs::read(binary)?;
@@ -98,7 +103,10 @@ fn libc_version(binary: &Path) -> Result<String> {
         let mut numbers = text.split('.').map(str::parse::<u32>);
         Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
     });
-    let (major, minor) = versions.max().context("the binary names no version of the C library")?;
+    let (name, version) = PACKED_RELOCATIONS;
+    let packed = bytes.windows(name.len()).any(|window| window == name).then_some(version);
+    let newest = versions.chain(packed).max();
+    let (major, minor) = newest.context("the binary names no version of the C library")?;
     Ok(format!("{major}.{minor}"))
 }
 

@@ -1,14 +1,15 @@
-//! `cargo xtask package`: a tar, a Debian package and a Containerfile under `target/package`.
+//! `cargo xtask package`: a tar, a Debian package and the files of an image under `target/package`, with checksums.
 //!
 //! # Layout
 //! - `archive`: the folder that runs from anywhere, as a tar
 //! - `debian`: the package with a systemd unit
-//! - `trial`: installs both in a scratch root and sends a record through each
+//! - `trial`: installs each in a scratch root and follows the README there
 
 mod archive;
 mod debian;
 mod trial;
 
+use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -16,15 +17,24 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+/// Line of the configuration that packages switch on.
+const CONSOLE: &str = "ottla.console.listener=localhost:9021";
+
+/// File with the checksums of all others.
+const CHECKSUMS: &str = "SHA256SUMS";
+
 /// Options of `cargo xtask package`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Package this binary instead of building one
     #[arg(long, value_name = "PATH", env = "OTTLA_BINARY")]
     binary: Option<PathBuf>,
-    /// Install both packages in a scratch root and send a record through each (as root)
+    /// Install each package in a scratch root, and run the README's first commands there (as root)
     #[arg(long)]
     trial: bool,
+    /// Install this package of an earlier release in a scratch root, and have the new one take over from it (as root)
+    #[arg(long, value_name = "DEB")]
+    upgrade_from: Option<PathBuf>,
 }
 
 /// Everything that goes into a package.
@@ -47,6 +57,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         None => build(root)?,
     };
     let folder = root.join("target/package");
+    let earlier = options.upgrade_from.as_deref().map(|path| outside(path, &folder)).transpose()?;
+    let is_tried = options.trial || earlier.is_some();
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
@@ -57,17 +69,42 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         binary: binary.canonicalize().with_context(|| binary.display().to_string())?,
         version: version(&binary)?,
         date: said(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root))?,
-        compression: if options.trial { "-z1" } else { "-z6" },
+        compression: if is_tried { "-z1" } else { "-z6" },
     };
     let archive = archive::build(&package)?;
     let debian = debian::build(&package)?;
-    for path in [&archive, &debian, &package.folder.join("Containerfile")] {
-        println!("{}", path.display());
+    for name in write_checksums(&package.folder)? {
+        println!("{}", package.folder.join(name).display());
     }
-    if options.trial {
-        trial::run(&package, &archive, &debian)?;
+    if is_tried {
+        let built = trial::Built { package: &package, archive: &archive, debian: &debian };
+        trial::run(&built, options.trial, earlier.as_deref())?;
     }
     Ok(())
+}
+
+/// The whole path of a file that outlasts the folder of the results.
+fn outside(path: &Path, folder: &Path) -> Result<PathBuf> {
+    let path = path.canonicalize().with_context(|| path.display().to_string())?;
+    ensure!(
+        !folder.canonicalize().is_ok_and(|folder| path.starts_with(folder)),
+        "{} lies in the folder that is written anew\nhint: move it elsewhere",
+        path.display()
+    );
+    Ok(path)
+}
+
+/// Writes the checksums of a folder's files, and returns the names of all files.
+fn write_checksums(folder: &Path) -> Result<Vec<OsString>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        names.push(entry?.file_name());
+    }
+    names.sort();
+    let sums = said(Command::new("sha256sum").args(&names).current_dir(folder))?;
+    write(&folder.join(CHECKSUMS), format!("{sums}\n").as_bytes(), 0o644)?;
+    names.push(CHECKSUMS.into());
+    Ok(names)
 }
 
 /// The optimised binary that is distributed.
@@ -81,6 +118,7 @@ fn build(root: &Path) -> Result<PathBuf> {
     );
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--locked", "--release", "--bin", "ottla"]).current_dir(root);
+    cargo.env("OTTLA_PORTABLE", "1");
     ensure!(cargo.status()?.success(), "the build failed");
     Ok(tooling::target_folder(root).join("release/ottla"))
 }
@@ -113,7 +151,27 @@ fn copy(from: &Path, to: &Path, mode: u32) -> Result<()> {
     write(to, &fs::read(from).with_context(|| from.display().to_string())?, mode)
 }
 
+/// Copies the documents of a folder, and of those below it.
+fn copy_all(from: &Path, to: &Path) -> Result<()> {
+    for entry in fs::read_dir(from).with_context(|| from.display().to_string())? {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true => copy_all(&entry.path(), &to.join(entry.file_name()))?,
+            false => copy(&entry.path(), &to.join(entry.file_name()), 0o644)?,
+        }
+    }
+    Ok(())
+}
+
 impl Package {
+    /// The configuration of a node: that of the tree, with the console switched on.
+    fn settings(&self) -> Result<String> {
+        let settings = fs::read_to_string(self.root.join("config/server.properties"))?;
+        let off = format!("#{CONSOLE}");
+        ensure!(settings.contains(&off), "config/server.properties lacks the line {off}");
+        Ok(settings.replace(&off, CONSOLE))
+    }
+
     /// A file of `packaging/` with its marks replaced.
     fn template(&self, name: &str, marks: &[(&str, &str)]) -> Result<String> {
         let path = self.root.join("packaging").join(name);

@@ -3,7 +3,9 @@
 use super::Finding;
 use super::source::{File, Tree};
 
-const PURE: [&str; 18] = [
+const PURE: [&str; 20] = [
+    "data-files",
+    "tables",
     "wire",
     "java",
     "re2",

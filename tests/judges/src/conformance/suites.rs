@@ -49,6 +49,12 @@ pub enum Suite {
     Connect,
     /// Logins, certificates, rights and quotas of clients and tools, on a node with all of them
     Security,
+    /// The programs of `docs/languages.md`, on a plain node and on the secured cluster of `docs/security.md`
+    Manual,
+    /// A walk through the pages of the console in headless Chromium
+    Console,
+    /// Iceberg tables in MinIO, read by pyiceberg and DuckDB
+    Iceberg,
 }
 
 /// Counts and output of a suite.
@@ -72,7 +78,7 @@ impl std::fmt::Display for Suite {
 
 impl Suite {
     /// Suites that run when none is named. Apache Kafka's own tests take too long for that.
-    pub const UNLESS_NAMED: [Suite; 17] = [
+    pub const UNLESS_NAMED: [Suite; 20] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
         Suite::KafkaPython,
@@ -90,6 +96,9 @@ impl Suite {
         Suite::MovingGroups,
         Suite::Connect,
         Suite::Security,
+        Suite::Manual,
+        Suite::Console,
+        Suite::Iceberg,
     ];
 
     /// Runs the suite against the cluster at `bootstrap`.
@@ -128,11 +137,11 @@ impl Suite {
 
     fn command(self, clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
         match self {
-            Suite::Kafkajs => {
-                let mut command = Command::new("node");
-                command.args(["--test", "--test-concurrency=1", "--test-reporter=tap"]);
-                command.args(choice.named().map(|text| format!("--test-name-pattern={text}")));
-                command.arg("kafkajs.test.mjs").current_dir(clients.kafkajs()?);
+            Suite::Kafkajs => Ok(node_test(&clients.kafkajs()?, "kafkajs.test.mjs", choice)),
+            Suite::Console => {
+                let mut command = node_test(&clients.console()?, "walk.test.mjs", choice);
+                command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+                command.env("OTTLA_JUDGED", against.to_string());
                 Ok(command)
             }
             Suite::RegistryPython => {
@@ -142,11 +151,8 @@ impl Suite {
                 Ok(command)
             }
             Suite::RegistryJs => {
-                let mut command = Command::new("node");
-                command.args(["--test", "--test-reporter=tap"]);
-                command.args(choice.named().map(|text| format!("--test-name-pattern={text}")));
+                let mut command = node_test(&clients.registry_js()?, "registry.test.mjs", choice);
                 command.env("OTTLA_BINARY", ottla_binary(&clients.root));
-                command.arg("registry.test.mjs").current_dir(clients.registry_js()?);
                 Ok(command)
             }
             Suite::FranzGo | Suite::RegistryGo => {
@@ -187,6 +193,8 @@ impl Suite {
                 Ok(command)
             }
             Suite::Security => security(clients, against, choice),
+            Suite::Iceberg => iceberg(clients, against, choice),
+            Suite::Manual => manual(clients, against, choice),
             Suite::KafkaTests => {
                 kafka_tests(clients, against, choice, &clients.kafka_tests()?, "KafkaTests")
             }
@@ -233,6 +241,37 @@ fn security(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
     Ok(command)
 }
 
+/// It starts its own nodes, as the manual does.
+fn manual(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
+    if *against != Against::Ottla {
+        bail!("it judges Ottla alone");
+    }
+    let mut command = pytest_of(&clients.registry_python()?, "", choice);
+    command.current_dir(clients.sources("manual"));
+    command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
+    command.env("OTTLA_KAFKAJS", clients.kafkajs()?);
+    command.env("OTTLA_GO", clients.go_tool()?);
+    command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+    Ok(command)
+}
+
+/// It starts its own nodes, and their store.
+fn iceberg(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
+    if *against != Against::Ottla {
+        bail!("it judges Ottla alone");
+    }
+    let lists = ["OTTLA_TEST_SERVERS", "PATH"].map(std::env::var_os);
+    let mut folders = lists.iter().flatten().flat_map(std::env::split_paths);
+    if !folders.any(|folder| folder.join("minio").is_file()) {
+        bail!("minio is not installed (minio-server of conda-forge)");
+    }
+    let mut command = pytest_of(&clients.iceberg_python()?, "", choice);
+    command.current_dir(clients.sources("iceberg"));
+    command.env("OTTLA_ICEBERG_CLASSPATH", clients.iceberg_jars()?);
+    command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+    Ok(command)
+}
+
 /// It starts its own servers, of both kinds.
 fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
     if let Against::Running(address) = against {
@@ -271,6 +310,15 @@ fn cluster(
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     command.env("OTTLA_JUDGED", against.to_string());
     Ok(command)
+}
+
+/// Runs a file of tests with node.
+fn node_test(folder: &Path, file: &str, choice: Choice<'_>) -> Command {
+    let mut command = Command::new("node");
+    command.args(["--test", "--test-concurrency=1", "--test-reporter=tap"]);
+    command.args(choice.named().map(|text| format!("--test-name-pattern={text}")));
+    command.arg(file).current_dir(folder);
+    command
 }
 
 fn pytest(clients: &Clients, file: &str, choice: Choice<'_>) -> Result<Command> {

@@ -51,11 +51,20 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     cases.retain(|case| options.only.is_empty() || is_wanted(&case.name));
     for alike in cases.chunk_by(|one, next| one.settings == next.settings) {
         let settings = alike.first().map_or("", |case| case.settings);
-        let mut pair = side::Pair::start(root, options.binary.as_deref(), settings)?;
-        for case in alike {
-            play.case(&mut pair, case)?;
-        }
+        let start = || side::Pair::start(root, options.binary.as_deref(), settings);
+        let mut pair = start()?;
+        let open: Result<Vec<_>> = alike.iter().map(|case| play.case(&mut pair, case)).collect();
+        let mut open = open?;
         pair.stop()?;
+        // A case sees the topics and groups of those before it, so they are asked again too.
+        if let Some(last) = open.iter().rposition(|steps| !steps.is_empty()) {
+            let mut pair = start()?;
+            for (case, open) in alike[..=last].iter().zip(&mut open) {
+                play.ask_kafka_again(&mut pair, case, open)?;
+            }
+            pair.stop()?;
+        }
+        alike.iter().zip(&open).for_each(|(case, open)| play.fail(case, open));
     }
     play.close(options.only.is_empty()).close("exchanges differ")
 }

@@ -7,6 +7,7 @@ use super::side::{Pair, Side};
 use anyhow::{Result, bail};
 use ottla_wire::ApiKey;
 use ottla_wire::codec::Tree;
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 use tooling::Outcome;
@@ -21,9 +22,13 @@ const SETTLE_ATTEMPTS_MIN: u32 = 50;
 /// Longest wait of a step.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The codes of coordinators at work: CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS,
-/// COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR.
-const AT_WORK: [i16; 4] = [51, 14, 15, 16];
+/// Longest wait for a coordinator to load, which is never the answer that a case is about.
+const LOADING_PATIENCE: Duration = Duration::from_secs(60);
+
+/// COORDINATOR_LOAD_IN_PROGRESS. Any request may meet it, for Kafka names a coordinator before that has loaded.
+const LOADING: i16 = 14;
+/// The codes of coordinators at work: that one, CONCURRENT_TRANSACTIONS, COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR.
+const AT_WORK: [i16; 4] = [LOADING, 51, 15, 16];
 
 /// Requests that change nothing.
 const READING: [ApiKey; 22] = [
@@ -52,6 +57,21 @@ const READING: [ApiKey; 22] = [
     ApiKey::Heartbeat,
 ];
 
+/// The answers to one step.
+struct Exchange {
+    kafka: Tree,
+    ottla: Tree,
+    differences: Vec<Difference>,
+}
+
+/// A step whose answers differ without an explanation.
+pub struct Disagreement {
+    /// Position among the steps of its case.
+    step: usize,
+    ottla: Tree,
+    differences: Vec<Difference>,
+}
+
 /// A run over cases.
 pub struct Play {
     expected: Vec<Expected>,
@@ -65,34 +85,74 @@ impl Play {
         Play { expected, verbose, outcome: Outcome::default() }
     }
 
-    /// Asks every step of a case, also after one that differs.
-    pub fn case(&mut self, pair: &mut Pair, case: &Case) -> Result<()> {
+    /// Asks every step of a case, also after one that differs. Those that differ are not counted yet.
+    pub fn case(&mut self, pair: &mut Pair, case: &Case) -> Result<Vec<Disagreement>> {
+        let mut open = Vec::new();
+        for (position, exchange) in self.exchanges(pair, case)? {
+            let step = &case.steps[position];
+            let differences = self.judge(case, step, &exchange.differences);
+            if differences.is_empty() {
+                self.outcome.passed += 1;
+            } else {
+                open.push(Disagreement { step: position, ottla: exchange.ottla, differences });
+            }
+        }
+        Ok(open)
+    }
+
+    /// Asks a case again, and settles the steps to which Kafka now answers as Ottla did the first time: on a busy machine
+    /// Kafka differs from itself. Ottla gets no second try.
+    pub fn ask_kafka_again(
+        &mut self,
+        pair: &mut Pair,
+        case: &Case,
+        open: &mut Vec<Disagreement>,
+    ) -> Result<()> {
+        let again = self.exchanges(pair, case)?;
+        open.retain(|first| {
+            let step = &case.steps[first.step];
+            let is_settled =
+                again.get(&first.step).is_some_and(|second| {
+                    let found = differences(step.api, &second.kafka, &first.ottla);
+                    self.judge(case, step, &found).is_empty()
+                }) && first.differences.iter().all(|found| found.path != mistake_on("ottla"));
+            if is_settled {
+                println!("Kafka differs from itself in {}", place(case, step));
+                self.outcome.passed += 1;
+            }
+            !is_settled
+        });
+        Ok(())
+    }
+
+    /// Prints steps that differ, and counts them.
+    pub fn fail(&mut self, case: &Case, open: &[Disagreement]) {
+        for Disagreement { step, differences, .. } in open {
+            self.outcome.failed += 1;
+            println!("DIFF {}", place(case, &case.steps[*step]));
+            differences.iter().for_each(|difference| println!("     {difference}"));
+        }
+    }
+
+    /// The answers to a case, by the position of their step.
+    fn exchanges(&self, pair: &mut Pair, case: &Case) -> Result<BTreeMap<usize, Exchange>> {
         for side in [&mut pair.kafka, &mut pair.ottla] {
             side.symbols.forget();
         }
-        for step in &case.steps {
-            let place = format!("{} / {} ({} v{})", case.name, step.name, step.api, step.version);
-            let Some(found) = self.step(pair, case, step)? else { continue };
-            let unexplained = self.judge(case, step, &found);
-            if self.verbose && unexplained.is_empty() {
-                println!("ok   {place}");
+        let mut exchanges = BTreeMap::new();
+        for (position, step) in case.steps.iter().enumerate() {
+            let Some(exchange) = self.step(pair, case, step)? else { continue };
+            if self.verbose {
+                println!("asked {}", place(case, step));
             }
-            if unexplained.is_empty() {
-                self.outcome.passed += 1;
-                continue;
-            }
-            self.outcome.failed += 1;
-            println!("DIFF {place}");
-            for difference in unexplained {
-                println!("     {difference}");
-            }
+            exchanges.insert(position, exchange);
         }
         for (name, side) in [("kafka", &pair.kafka), ("ottla", &pair.ottla)] {
             if !side.alive() {
                 bail!("{name} ended in case {}:\n{}", case.name, side.log());
             }
         }
-        Ok(())
+        Ok(exchanges)
     }
 
     /// Counts explanations that explained nothing, if every case was asked.
@@ -104,8 +164,8 @@ impl Play {
         self.outcome
     }
 
-    /// The differences of one step; `None` when it was not asked or not answered yet.
-    fn step(&self, pair: &mut Pair, case: &Case, step: &Step) -> Result<Option<Vec<Difference>>> {
+    /// The answers to one step; `None` when it was not asked or not answered yet.
+    fn step(&self, pair: &mut Pair, case: &Case, step: &Step) -> Result<Option<Exchange>> {
         if step.mode == Mode::Restart {
             pair.restart()?;
             return Ok(None);
@@ -128,7 +188,7 @@ impl Play {
             let may_settle = step.mode == Mode::Ask && READING.contains(&step.api);
             let settled = !may_settle
                 || (Instant::now() > deadline && attempts >= SETTLE_ATTEMPTS_MIN)
-                || self.unexplained(case, step, &found).next().is_none();
+                || self.unexplained(case, step, &found.differences).next().is_none();
             if settled {
                 return Ok(Some(found));
             }
@@ -137,9 +197,9 @@ impl Play {
         }
     }
 
-    fn once(&self, pair: &mut Pair, step: &Step) -> Result<Option<Vec<Difference>>> {
+    fn once(&self, pair: &mut Pair, step: &Step) -> Result<Option<Exchange>> {
         let Pair { kafka, ottla } = pair;
-        let mut trees = Vec::new();
+        let mut trees = [Tree::Null, Tree::Null];
         for side in [&mut *kafka, &mut *ottla] {
             if side.send(step)?.is_none() {
                 return Ok(None);
@@ -149,24 +209,25 @@ impl Play {
             return Ok(None);
         }
         let mut mistakes = Vec::new();
-        for (name, side) in [("kafka", kafka), ("ottla", ottla)] {
+        for (index, (name, side)) in [("kafka", kafka), ("ottla", ottla)].into_iter().enumerate() {
             let tree = at_last(side, step)?;
             let learned = side.learn(step, &tree);
             let missing =
                 side.known.take_missing().into_iter().map(|name| format!("unknown {name}"));
             let wrong = missing.chain(learned.err()).filter(|_| !step.may_learn_nothing);
             mistakes.extend(wrong.map(|reason| Difference {
-                path: format!("the case on {name}"),
+                path: mistake_on(name),
                 kafka: reason,
                 ottla: String::new(),
             }));
-            trees.push(side.symbols.apply(&side.known, &tree));
+            trees[index] = side.symbols.apply(&side.known, &tree);
         }
+        let [kafka, ottla] = trees;
         if self.verbose {
-            println!("     {}", super::compare::shown("", &trees[0]));
+            println!("     {}", super::compare::shown("", &kafka));
         }
-        mistakes.extend(differences(step.api, &trees[0], &trees[1]));
-        Ok(Some(mistakes))
+        mistakes.extend(differences(step.api, &kafka, &ottla));
+        Ok(Some(Exchange { kafka, ottla, differences: mistakes }))
     }
 
     fn unexplained<'d>(
@@ -200,12 +261,22 @@ impl Play {
     }
 }
 
+fn place(case: &Case, step: &Step) -> String {
+    format!("{} / {} ({} v{})", case.name, step.name, step.api, step.version)
+}
+
+/// Path of a difference that says that a side has not told what its case needs.
+fn mistake_on(side: &str) -> String {
+    format!("the case on {side}")
+}
+
 /// A side's answer; when the step waits for something, the one that has it.
 fn at_last(side: &mut Side, step: &Step) -> Result<Tree> {
-    let deadline = Instant::now() + PATIENCE;
+    let begun = Instant::now();
     loop {
         let tree = side.receive(step)?.into_tree();
-        if Instant::now() > deadline || !is_early(step, &tree) {
+        let patience = if has_code(&tree, &[LOADING]) { LOADING_PATIENCE } else { PATIENCE };
+        if begun.elapsed() > patience || !is_early(step, &tree) {
             return Ok(tree);
         }
         thread::sleep(SETTLE_PAUSE);
@@ -216,13 +287,21 @@ fn at_last(side: &mut Side, step: &Step) -> Result<Tree> {
 /// Whether an answer comes before what the step waits for.
 fn is_early(step: &Step, tree: &Tree) -> bool {
     let leaves = tree.leaves();
-    let at_work = |leaf: &(String, &Tree)| {
-        leaf.0.ends_with("errorCode") && AT_WORK.iter().any(|code| *leaf.1 == Tree::from(*code))
+    let awaited: &[i16] = match (step.patient, step.mode) {
+        (true, _) => &AT_WORK,
+        (false, Mode::Ask) => &[LOADING],
+        (false, _) => &[],
     };
     let missing = step.until.as_ref().is_some_and(|(path, text)| {
         !leaves.iter().any(|(place, value)| place == path && reads(value, text))
     });
-    missing || (step.patient && leaves.iter().any(at_work))
+    missing || has_code(tree, awaited)
+}
+
+fn has_code(tree: &Tree, codes: &[i16]) -> bool {
+    tree.leaves().iter().any(|(path, value)| {
+        path.ends_with("errorCode") && codes.iter().any(|code| **value == Tree::from(*code))
+    })
 }
 
 /// Whether a value is the one that a case names by its text.

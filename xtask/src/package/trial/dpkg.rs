@@ -1,0 +1,112 @@
+//! The Debian package in a scratch root, by real dpkg. No systemd runs there, so the service is started by hand.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, Result, bail, ensure};
+
+use super::has_files;
+use super::machine::Machine;
+use crate::package::{CONSOLE, said};
+
+const SETTINGS: &str = "/etc/ottla/server.properties";
+const UNIT: &str = "usr/lib/systemd/system/ottla.service";
+
+/// Installed on a new machine.
+pub fn of_package(mut machine: Machine, debian: &Path) -> Result<()> {
+    let told = install(&mut machine, debian)?;
+    ensure!(told.contains("start the node by hand"), "no word on how to start it:\n{told}");
+    let files = [
+        "doc/ottla/README.md",
+        "ottla/monitoring/grafana-dashboard.json",
+        "bash-completion/completions/ottla",
+    ];
+    has_files(&machine.inside("/usr/share"), &files)?;
+    machine.adapt_file(&machine.inside(SETTINGS))?;
+    start_service(&mut machine)?;
+    machine.follow_readme()?;
+    machine.console_shows("greetings")
+}
+
+/// Verified beside the units of this machine, with the program where the package was installed to.
+pub fn of_unit(root: &Path) -> Result<()> {
+    let unit = fs::read_to_string(root.join(UNIT))?;
+    let program = format!("ExecStart={}/usr/bin/ottla", root.display());
+    let path = root.join("ottla.service");
+    fs::write(&path, unit.replace("ExecStart=/usr/bin/ottla", &program))?;
+    let mut verify = Command::new("systemd-analyze");
+    verify.args(["--man=no", "verify"]).arg(path);
+    let done = verify.output().context("systemd-analyze")?;
+    let complaints = String::from_utf8_lossy(&done.stderr).into_owned();
+    let complaints: Vec<&str> = complaints.lines().filter(|line| line.contains("ottla")).collect();
+    ensure!(complaints.is_empty(), "{}", complaints.join("\n"));
+    Ok(())
+}
+
+/// Installed over an earlier package whose node runs, with records, a group, and settings changed in its file and at run time.
+pub fn of_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Result<()> {
+    install(&mut machine, earlier)?;
+    let path = machine.inside(SETTINGS);
+    let changed = machine.adapt(&fs::read_to_string(&path)?) + "message.max.bytes=7654321\n";
+    fs::write(&path, &changed)?;
+    start_service(&mut machine)?;
+    let at = "--bootstrap-server localhost:9092 --topic orders";
+    machine.run(&format!(
+        "kafka-topics {at} --create --config retention.ms=987654321
+         seq 1 500 | kafka-console-producer {at}
+         kafka-console-consumer {at} --group shop --from-beginning --max-messages 100"
+    ))?;
+
+    install(&mut machine, debian)?;
+    ensure!(fs::read_to_string(&path)? == changed, "the upgrade has changed {SETTINGS}");
+    machine.run(&format!("seq 501 1000 | kafka-console-producer {at}"))?;
+    machine.stop()?;
+    // A file that was kept gets the console only by its owner's hand.
+    fs::write(&path, changed + &machine.adapt(CONSOLE))?;
+    start_service(&mut machine)?;
+
+    for (options, first) in [("--from-beginning", 1), ("--group shop", 101)] {
+        let wanted: Vec<String> = (first..=1000).map(|number| number.to_string()).collect();
+        let count = wanted.len();
+        let read = machine
+            .run(&format!("kafka-console-consumer {at} {options} --max-messages {count}"))?;
+        ensure!(read == wanted.join("\n"), "{options} does not read {first} to 1000");
+    }
+    let settings = machine.run(&format!("kafka-configs {at} --describe --all"))?;
+    for setting in ["retention.ms=987654321", "max.message.bytes=7654321"] {
+        ensure!(settings.contains(setting), "{setting} is lost:\n{settings}");
+    }
+    machine.follow_readme()?;
+    machine.console_shows("orders")
+}
+
+/// Installs a package as `docs/install.md` does, and returns what dpkg prints.
+fn install(machine: &mut Machine, debian: &Path) -> Result<String> {
+    let root = &machine.root;
+    for folder in ["var/lib/dpkg/updates", "var/lib/dpkg/info", "etc"] {
+        fs::create_dir_all(root.join(folder))?;
+    }
+    for file in ["var/lib/dpkg/status", "etc/passwd", "etc/group", "etc/shadow"] {
+        fs::File::options().create(true).append(true).open(root.join(file))?;
+    }
+    let mut dpkg = Command::new("dpkg");
+    dpkg.arg(format!("--root={}", root.display()));
+    dpkg.arg(format!("--log={}", root.join("dpkg.log").display()));
+    dpkg.args(["--force-script-chrootless", "--force-depends", "--force-confold", "--install"]);
+    machine.programs = machine.inside("/usr/bin");
+    said(dpkg.arg(debian))
+}
+
+/// Starts the command of the unit, as the package's own user.
+fn start_service(machine: &mut Machine) -> Result<()> {
+    let users = fs::read_to_string(machine.inside("/etc/passwd"))?;
+    let user = users.lines().find(|line| line.starts_with("ottla:")).context("no user ottla")?;
+    let ids: Vec<u32> = user.split(':').skip(2).take(2).filter_map(|id| id.parse().ok()).collect();
+    let [user, group] = ids[..] else { bail!("no ids in {user}") };
+    let unit = fs::read_to_string(machine.root.join(UNIT))?;
+    let value =
+        |key: &'static str| unit.lines().find_map(|line| line.strip_prefix(key)).context(key);
+    let home = machine.inside(value("WorkingDirectory=")?);
+    machine.start_as((user, group), &home, value("ExecStart=")?.split_whitespace())
+}

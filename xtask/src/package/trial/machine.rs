@@ -1,0 +1,182 @@
+//! A scratch root that stands for a machine. Its `localhost` is a loopback address that nothing else uses.
+
+use std::fs;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use tooling::{last_lines, spawn_logged};
+
+use crate::package::said;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+pub struct Machine {
+    pub root: PathBuf,
+    /// Folder of the package's commands.
+    pub programs: PathBuf,
+    host: String,
+    readme: String,
+    node: Option<Process>,
+}
+
+/// A process that ends with the trial.
+struct Process {
+    child: Child,
+    output: PathBuf,
+}
+
+impl Machine {
+    /// An empty one below `scratch`, for the README of a work tree.
+    pub fn new(scratch: &Path, number: u8, tree: &Path) -> Result<Machine> {
+        let root = scratch.join(number.to_string());
+        fs::create_dir_all(&root)?;
+        let [_, _, high, low] = std::process::id().to_be_bytes();
+        let host = format!("127.{}.{low}.{number}", high.max(1));
+        let readme = fs::read_to_string(tree.join("README.md"))?;
+        Ok(Machine { programs: root.clone(), root, host, readme, node: None })
+    }
+
+    /// The place of one of its absolute paths.
+    pub fn inside(&self, path: &str) -> PathBuf {
+        self.root.join(path.trim_start_matches('/'))
+    }
+
+    /// Settings or commands with its own address and its own folder for records.
+    pub fn adapt(&self, text: &str) -> String {
+        text.replace("localhost", &self.host)
+            .replace("0.0.0.0", &self.host)
+            .replace("://:", &format!("://{}:", self.host))
+            .replace("log.dirs=/", &format!("log.dirs={}/", self.root.display()))
+    }
+
+    pub fn adapt_file(&self, path: &Path) -> Result<()> {
+        Ok(fs::write(path, self.adapt(&fs::read_to_string(path)?))?)
+    }
+
+    /// Starts the node, and waits until it serves.
+    pub fn start(&mut self, command: &mut Command) -> Result<()> {
+        // Its console would ask the worker of the real localhost.
+        command.args(["--override", "ottla.console.connect.url="]);
+        let mut node = Process::spawn(command, self.root.join("node.log"))?;
+        node.prints("  stop with ")?;
+        self.node = Some(node);
+        Ok(())
+    }
+
+    /// The same as a user and group, in their folder. Words that are absolute paths are those of this machine.
+    pub fn start_as<'w>(
+        &mut self,
+        (user, group): (u32, u32),
+        home: &Path,
+        words: impl Iterator<Item = &'w str>,
+    ) -> Result<()> {
+        let mut words =
+            words.map(|word| if word.starts_with('/') { self.inside(word) } else { word.into() });
+        let mut command = Command::new(words.next().context("an empty command")?);
+        command.args(words).current_dir(home).uid(user).gid(group);
+        self.start(&mut command)
+    }
+
+    /// Stops the node as a service manager does.
+    pub fn stop(&mut self) -> Result<()> {
+        let mut node = self.node.take().context("no node runs")?;
+        kill_process(Pid::from_child(&node.child), Signal::TERM)?;
+        let status = until("the node ends", || Ok(node.child.try_wait()?))?;
+        ensure!(
+            status.success(),
+            "the node ended with {status}:\n{}",
+            last_lines(&node.output, 20)
+        );
+        Ok(())
+    }
+
+    /// Runs commands that succeed, and returns what they print.
+    pub fn run(&self, script: &str) -> Result<String> {
+        let seconds = PATIENCE.as_secs().to_string();
+        said(self.command("timeout").args([&seconds, "sh", "-ec", &self.adapt(script)]))
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let path = std::env::var("PATH").unwrap_or_default();
+        let mut command = Command::new(program);
+        command.env("PATH", format!("{}:{path}", self.programs.display()));
+        command.env_remove("OTTLA_BINARY").current_dir(&self.root);
+        command
+    }
+
+    /// Runs the README's first commands. The last one shows `hello`, and goes on until it is ended.
+    pub fn follow_readme(&self) -> Result<()> {
+        let mut blocks = self.readme.split("```").skip(1).step_by(2);
+        let block = blocks.find(|block| block.contains("greetings"));
+        let lines = block.context("the README has no commands for greetings")?.lines().skip(1);
+        let lines = lines.filter(|line| line.contains("greetings"));
+        let mut lines: Vec<String> = lines.map(|line| self.typed(line)).collect();
+        let last = format!("exec {}", lines.pop().context("no commands")?);
+        self.run(&lines.join("\n"))?;
+        let mut reader = self.command("sh");
+        reader.args(["-c", &self.adapt(&last)]);
+        Process::spawn(&mut reader, self.root.join("reader.log"))?.prints("hello")
+    }
+
+    /// A command of the README with the names that this package has, and never without an address.
+    fn typed(&self, line: &str) -> String {
+        let mut line = line.split(" #").next().unwrap_or_default().replace("bin/", "");
+        if !self.programs.join("kafka-topics.sh").exists() {
+            line = line.replace(".sh ", " ");
+        }
+        if !line.contains("--bootstrap-server") {
+            line += " --bootstrap-server localhost:9092";
+        }
+        line
+    }
+
+    /// Fails unless the console lists this topic.
+    pub fn console_shows(&self, topic: &str) -> Result<()> {
+        let page = self.run("curl --silent --show-error --fail http://localhost:9021/topics")?;
+        ensure!(page.contains(topic), "the console does not show {topic}:\n{page}");
+        Ok(())
+    }
+}
+
+impl Process {
+    fn spawn(command: &mut Command, output: PathBuf) -> Result<Process> {
+        fs::write(&output, "")?;
+        // A launcher would prefer that program to the one beside it.
+        let child = spawn_logged(command.env_remove("OTTLA_BINARY"), &output)?;
+        Ok(Process { child, output })
+    }
+
+    /// Waits until it has printed a text.
+    fn prints(&mut self, text: &str) -> Result<()> {
+        let seen = until(text, || {
+            let has_ended = self.child.try_wait()?.is_some();
+            let is_there = fs::read_to_string(&self.output)?.contains(text);
+            ensure!(is_there || !has_ended, "the process has ended");
+            Ok(is_there.then_some(()))
+        });
+        seen.with_context(|| last_lines(&self.output, 20))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both fail only when the process has ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn until<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        if let Some(seen) = look()? {
+            return Ok(seen);
+        }
+        ensure!(Instant::now() < deadline, "not seen in {PATIENCE:?}: {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
