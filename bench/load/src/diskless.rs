@@ -213,6 +213,9 @@ fn heartbeat(
         ..BrokerHeartbeatRequest::default()
     };
     let response = peer.call(&request, 1)?;
-    ensure!(response.error_code == 0, "the heartbeat of broker {broker_id} failed: {response:?}");
+    // A busy controller drops heartbeats that have waited too long, and brokers send the next.
+    let code = ErrorCode::from_code(response.error_code);
+    let is_usual = matches!(code, ErrorCode::None | ErrorCode::RequestTimedOut);
+    ensure!(is_usual, "the heartbeat of broker {broker_id} failed: {response:?}");
     Ok(response)
 }

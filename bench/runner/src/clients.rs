@@ -66,15 +66,14 @@ pub fn libraries(suite: &mut Suite) -> Result<()> {
                 },
             )?;
             let mut groups = 0..;
-            suite.compare(
-                &format!("{size} consumed, beside {other}"),
-                sides,
-                |suite, library| {
-                    let group = format!("group.id={size}-{other}-{}", groups.next().unwrap_or(0));
-                    let settings = [&CONSUMER[..], &[&group]].concat();
-                    load.measure(suite, &node, library, ["consume", &input], &settings)
-                },
-            )?;
+            let mut consume = |suite: &Suite, library| {
+                let group = format!("group.id={size}-{other}-{}", groups.next().unwrap_or(0));
+                let settings = [&CONSUMER[..], &[&group]].concat();
+                load.measure(suite, &node, library, ["consume", &input], &settings)
+            };
+            // The input may have left the page cache meanwhile, and the first side would pay for that alone.
+            consume(suite, Library::Ottla)?;
+            suite.compare(&format!("{size} consumed, beside {other}"), sides, consume)?;
         }
         delete_topic(suite, &node, &input)?;
     }

@@ -1,11 +1,13 @@
 //! K1: Kafka Connect's worker, with a file source and a file sink, before the same node.
 
+pub mod changes;
+mod mariadb;
+mod worker;
+
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
-use std::io::{BufRead as _, BufReader, BufWriter, Read as _, Write as _};
-use std::net::TcpStream;
+use std::io::{BufWriter, Write as _};
 use std::path::PathBuf;
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,7 +16,6 @@ use anyhow::{Result, ensure};
 use super::server::{Home, Process, Side, now_ns};
 use super::suite::Suite;
 use super::tools::Tools;
-use tooling::free_port;
 
 const PATIENCE: Duration = Duration::from_secs(300);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
@@ -111,19 +112,14 @@ impl Place {
 
     /// Starts a standalone worker with both connectors. Returns the milliseconds until it was healthy.
     fn start(&self, tools: &Tools, side: Side, bootstrap: &str) -> Result<(f64, Process)> {
-        let address = format!("127.0.0.1:{}", free_port()?);
         let file = |name: &str| self.folder.join(name);
-        let mut settings = format!(
-            "bootstrap.servers={bootstrap}\nlisteners=http://{address}\noffset.storage.file.filename={}\n",
-            file("offsets").display()
-        );
+        let mut settings = format!("bootstrap.servers={bootstrap}\n");
         for side in ["key", "value"] {
             writeln!(
                 settings,
                 "{side}.converter=org.apache.kafka.connect.storage.StringConverter"
             )?;
         }
-        fs::write(file("worker.properties"), settings)?;
         let name = &self.name;
         let connector = |kind: &str, topics: &str, path: PathBuf| {
             format!(
@@ -133,26 +129,8 @@ impl Place {
         };
         fs::write(file("source.properties"), connector("Source", "topic", file("in.txt")))?;
         fs::write(file("sink.properties"), connector("Sink", "topics", file("out.txt")))?;
-        let mut command = match side {
-            Side::Ottla => {
-                let mut command = Command::new(&tools.binary);
-                command.arg("connect-standalone");
-                command
-            }
-            Side::Kafka => {
-                let mut command = tools.worker_java()?;
-                command.arg("org.apache.kafka.connect.cli.ConnectStandalone");
-                command
-            }
-        };
-        command.args(["worker", "source", "sink"].map(|name| file(&format!("{name}.properties"))));
-        let worker = Process::spawn(&mut command, &self.folder, &address)?;
-        let deadline = Instant::now() + PATIENCE;
-        while !is_healthy(&address) {
-            worker.resident_mb()?;
-            ensure!(Instant::now() < deadline, "the worker never became healthy");
-            thread::sleep(LOOK_AGAIN);
-        }
+        let connectors = [file("source.properties"), file("sink.properties")];
+        let worker = worker::start(tools, side, &self.folder, &settings, &connectors)?;
         Ok(((now_ns() - worker.started_ns) as f64 / 1e6, worker))
     }
 }
@@ -162,16 +140,4 @@ impl Drop for Place {
         // Files that cannot be removed lie in a temporary folder.
         let _ = fs::remove_dir_all(&self.folder);
     }
-}
-
-fn is_healthy(address: &str) -> bool {
-    let asked = || -> std::io::Result<String> {
-        let mut stream = TcpStream::connect(address)?;
-        stream.set_read_timeout(Some(Duration::from_secs(15)))?;
-        write!(stream, "GET /health HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
-        let mut line = String::new();
-        BufReader::new(stream.take(1000)).read_line(&mut line)?;
-        Ok(line)
-    };
-    asked().is_ok_and(|line| line.contains(" 200 "))
 }

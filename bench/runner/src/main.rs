@@ -48,9 +48,12 @@ struct Options {
     /// The workloads; S1, S2, P1 and P2 when none is named
     #[arg(value_enum, ignore_case = true)]
     workloads: Vec<Workload>,
-    /// Every workload: most of an hour for one pair, since each warms up by itself
+    /// Every workload: an hour or two for one pair
     #[arg(long, conflicts_with = "workloads")]
     all: bool,
+    /// Only the cases whose name holds this
+    #[arg(long, value_name = "TEXT")]
+    case: Option<String>,
     /// Number of pairs of measurements
     #[arg(long, default_value_t = 5)]
     pairs: usize,
@@ -117,6 +120,8 @@ enum Workload {
     Q1,
     /// Kafka Connect: a file through a topic into another file
     K1,
+    /// Kafka Connect: a table of MariaDB and its changes, beside Debezium
+    K2,
     /// Applications on ottla-streams beside Kafka Streams
     X1,
     /// Queries in SQL beside the same topologies written by hand
@@ -129,6 +134,17 @@ enum Workload {
 
 impl Workload {
     const USUAL: [Workload; 4] = [Workload::S1, Workload::S2, Workload::P1, Workload::P2];
+
+    /// True for those that leave nothing behind and measure no memory: one after the other, they warm up once.
+    fn shares_servers(self) -> bool {
+        use Workload::{F1, F2, P1, P2, P3, P4, P5, T1};
+        matches!(self, P1 | P2 | P3 | P4 | P5 | F1 | F2 | T1)
+    }
+
+    /// True unless it does without the programs of `bench/load`.
+    fn needs_load(self) -> bool {
+        !matches!(self, Workload::K1 | Workload::K2)
+    }
 }
 
 impl fmt::Display for Workload {
@@ -152,7 +168,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
         [] => Workload::USUAL.to_vec(),
         named => named.to_vec(),
     };
-    let mut suite = Suite::prepare(root, options)?;
+    let mut suite = Suite::prepare(root, options, &workloads)?;
     for workload in &workloads {
         println!("bench: {workload}");
         suite.begin(*workload);
@@ -181,6 +197,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::G2 => coordinators::loading(&mut suite)?,
             Workload::Q1 => queues::share_groups(&mut suite)?,
             Workload::K1 => connect::files(&mut suite)?,
+            Workload::K2 => connect::changes::table(&mut suite)?,
             Workload::X1 => streams::applications(&mut suite)?,
             Workload::X2 => sql::queries(&mut suite)?,
             Workload::R1 => registry::ten_thousand(&mut suite)?,

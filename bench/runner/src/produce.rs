@@ -3,6 +3,7 @@
 use super::server::{Duo, Process, Side};
 use super::suite::{Figures, Suite, number};
 use anyhow::{Context, Result};
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub const GIGABYTE: f64 = 1e9;
@@ -55,10 +56,14 @@ pub fn delete_topic(suite: &Suite, process: &Process, topic: &str) -> Result<()>
     suite.tools.load(&arguments).map(|_| ())
 }
 
-/// Both servers, warm: a minute of batches and of single records each.
-pub fn warm_duo(suite: &Suite) -> Result<Duo> {
-    let duo = Duo::start(&suite.tools)?;
+/// Both servers, warm: a minute of batches and of single records each, unless the last workload has left them so.
+pub fn warm_duo(suite: &mut Suite) -> Result<Rc<Duo>> {
+    if let Some(duo) = &suite.warm {
+        return Ok(Rc::clone(duo));
+    }
+    let duo = Rc::new(Duo::start(&suite.tools)?);
     warm_up(suite, &duo)?;
+    suite.warm = Some(Rc::clone(&duo));
     Ok(duo)
 }
 

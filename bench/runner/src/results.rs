@@ -17,8 +17,9 @@ const WHOLE_TABLE: &str = "bench/results/README.md";
 const PAGE: &str = "docs/benchmarks.md";
 const TABLE_BEGINS: &str = "<!-- headlines: written by `cargo xtask bench` -->\n";
 const TABLE_ENDS: &str = "<!-- end of headlines -->\n";
-/// Sides that Ottla is compared with: the server, for X2 a topology without SQL, for L1 other client libraries.
-const COMPARED_WITH: [&str; 4] = ["kafka", "by hand", "librdkafka", "java"];
+/// Sides that Ottla is compared with: the server, for X2 a topology without SQL, for L1 other client libraries, for M4
+/// itself with fewer partitions.
+const COMPARED_WITH: [&str; 5] = ["kafka", "by hand", "librdkafka", "java", "a fifth"];
 const KAFKA_VERSION: &str = "4.4.0";
 
 /// Rows of the page for users: workload, case, figure, and the words for it.
@@ -155,7 +156,8 @@ pub fn write_table(root: &Path) -> Result<()> {
 fn whole_table(rows: &[Row], last: Option<&Line>) -> String {
     let mut table = String::from(
         "# Results\n\nWritten by `cargo xtask bench`; [docs/benchmarks.md](../../docs/benchmarks.md) has the workloads and the method.\n\
-         For X2 the second column is the same topology written by hand, for L1 the client that the case names.\n\n\
+         For X2 the second column is the same topology written by hand, for L1 the client that the case names,\n\
+         for M4 Ottla with a fifth of the partitions, for K2 Debezium.\n\n\
          | workload | case | figure | Ottla | Kafka | ratio, median (min..max) | pairs |\n\
          |---|---|---|--:|--:|--:|--:|\n",
     );

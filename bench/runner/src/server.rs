@@ -183,6 +183,16 @@ impl Process {
         self.told(usage::resident_mb(self.child.id()))
     }
 
+    /// Most resident memory so far, in millions of bytes.
+    pub fn peak_mb(&self) -> Result<f64> {
+        self.told(usage::peak_mb(self.child.id()))
+    }
+
+    /// End of its log.
+    pub fn log(&self) -> String {
+        last_lines(&self.log, LOG_LINES)
+    }
+
     /// Open descriptors.
     pub fn descriptors(&self) -> Result<f64> {
         Ok(fs::read_dir(format!("/proc/{}/fd", self.child.id()))?.count() as f64)
@@ -208,7 +218,7 @@ impl Process {
 
     /// A figure, or the end of the log of a server that has ended.
     fn told(&self, figure: Result<f64>) -> Result<f64> {
-        figure.with_context(|| format!("the server ended:\n{}", last_lines(&self.log, LOG_LINES)))
+        figure.with_context(|| format!("the server ended:\n{}", self.log()))
     }
 
     /// Sends it a signal, by name.
@@ -224,11 +234,7 @@ impl Process {
         self.signal("TERM")?;
         let deadline = Instant::now() + STOP_PATIENCE;
         while self.child.try_wait()?.is_none() {
-            ensure!(
-                Instant::now() < deadline,
-                "the server did not end:\n{}",
-                last_lines(&self.log, LOG_LINES)
-            );
+            ensure!(Instant::now() < deadline, "the server did not end:\n{}", self.log());
             thread::sleep(Duration::from_millis(10));
         }
         Ok(())

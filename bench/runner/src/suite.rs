@@ -1,37 +1,48 @@
 //! A run: its pairs, its tools, and what it has measured so far.
 
 use super::results::{Measurement, Results};
-use super::server::Side;
+use super::server::{Duo, Side};
 use super::tools::Tools;
 use super::{Options, Workload};
 use anyhow::{Context, Result};
 use serde_json::Value;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 /// Named numbers of one measurement.
 pub type Figures = Vec<(&'static str, f64)>;
 
 /// A run of some workloads.
 pub struct Suite {
+    /// Servers that were warmed up. They end before `tools` removes their folder.
+    pub warm: Option<Rc<Duo>>,
     pub tools: Tools,
     pub is_smoke: bool,
     pairs: usize,
+    /// Text in the names of the cases that are measured.
+    wanted: String,
     root: PathBuf,
     workload: Workload,
     results: Results,
 }
 
 impl Suite {
-    pub fn prepare(root: &Path, options: &Options) -> Result<Suite> {
-        let tools = Tools::prepare(root, options.binary.as_deref(), options.smoke)?;
+    pub fn prepare(root: &Path, options: &Options, workloads: &[Workload]) -> Result<Suite> {
+        let needs_load = workloads.iter().any(|workload| workload.needs_load());
+        let tools = Tools::prepare(root, options.binary.as_deref(), options.smoke, needs_load)?;
         let results = Results::new(root)?;
         let (is_smoke, root) = (options.smoke, root.to_owned());
         let pairs = if is_smoke { 1 } else { options.pairs };
-        Ok(Suite { tools, is_smoke, pairs, root, workload: Workload::S1, results })
+        let wanted = options.case.clone().unwrap_or_default();
+        let workload = Workload::S1;
+        Ok(Suite { warm: None, tools, is_smoke, pairs, wanted, root, workload, results })
     }
 
     pub fn begin(&mut self, workload: Workload) {
+        if !(self.workload.shares_servers() && workload.shares_servers()) {
+            self.warm = None;
+        }
         self.workload = workload;
     }
 
@@ -61,6 +72,9 @@ impl Suite {
         sides: [S; 2],
         mut measure: impl FnMut(&Suite, S) -> Result<Figures>,
     ) -> Result<()> {
+        if !case.contains(&self.wanted) {
+            return Ok(());
+        }
         for pair in 0..self.pairs {
             let mut order = sides;
             if pair % 2 == 1 {

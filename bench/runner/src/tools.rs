@@ -8,6 +8,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use tooling::{Clients, cache_folder, target_folder};
 
+const LOAD: &str = "ottla-load";
+/// Our side of L1.
+const CLIENT_LOAD: &str = "ottla-client-load";
+
 /// Options of the virtual machine, as `kafka-server-start.sh` and `kafka-run-class.sh` have them.
 const SERVER_OPTIONS: [&str; 8] = [
     "-Xmx1G",
@@ -26,9 +30,6 @@ pub struct Tools {
     pub folder: PathBuf,
     /// A copy of the build: another one meanwhile does not change what is measured.
     pub binary: PathBuf,
-    load: PathBuf,
-    /// Our side of L1.
-    client: PathBuf,
     jars: String,
     root: PathBuf,
     /// True for a smoke run, which takes the development build.
@@ -37,10 +38,14 @@ pub struct Tools {
 
 impl Tools {
     /// Builds and copies what is ours, fetches what is Kafka's.
-    pub fn prepare(root: &Path, binary: Option<&Path>, is_smoke: bool) -> Result<Tools> {
-        let client = "ottla-client-load";
-        let mut wanted =
-            vec![("ottla-load", "--bin", "ottla-load"), ("ottla-load", "--bin", client)];
+    pub fn prepare(
+        root: &Path,
+        binary: Option<&Path>,
+        is_smoke: bool,
+        needs_load: bool,
+    ) -> Result<Tools> {
+        let loads: &[&str] = if needs_load { &[LOAD, CLIENT_LOAD] } else { &[] };
+        let mut wanted: Vec<_> = loads.iter().map(|name| ("ottla-load", "--bin", *name)).collect();
         if binary.is_none() {
             wanted.push(("ottla-cli", "--bin", "ottla"));
         }
@@ -52,12 +57,13 @@ impl Tools {
             fs::copy(from, &copy).with_context(|| from.display().to_string())?;
             Ok(copy)
         };
-        let load = copied(&built.join("ottla-load"), "ottla-load")?;
-        let client = copied(&built.join(client), client)?;
+        for name in loads {
+            copied(&built.join(name), name)?;
+        }
         let binary = copied(binary.unwrap_or(&built.join("ottla")), "ottla")?;
         let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
         let jars = clients.jars()?;
-        Ok(Tools { folder, binary, load, client, jars, root: root.to_owned(), is_smoke })
+        Ok(Tools { folder, binary, jars, root: root.to_owned(), is_smoke })
     }
 
     /// The virtual machine as Kafka's scripts start it for a server.
@@ -78,12 +84,17 @@ impl Tools {
         Ok(command)
     }
 
+    /// A `plugin.path` with Debezium's connector for MariaDB.
+    pub fn debezium(&self) -> Result<PathBuf> {
+        Clients { root: self.root.clone(), cache: cache_folder()? }.debezium()
+    }
+
     /// The program of L1 on one of the client libraries.
     pub fn client(&self, library: Library) -> Result<Command> {
         let sources = self.root.join("bench/clients");
         let clients = Clients { root: self.root.clone(), cache: cache_folder()? };
         match library {
-            Library::Ottla => Ok(Command::new(&self.client)),
+            Library::Ottla => Ok(Command::new(self.folder.join(CLIENT_LOAD))),
             Library::Librdkafka => {
                 let program = self.folder.join("librdkafka-client");
                 if !program.exists() {
@@ -108,7 +119,7 @@ impl Tools {
 
     /// Starts our own load.
     pub fn spawn_load(&self, arguments: &[&str]) -> Result<Running> {
-        let mut command = Command::new(&self.load);
+        let mut command = Command::new(self.folder.join(LOAD));
         command.args(arguments);
         Running::spawn(command)
     }
@@ -162,7 +173,7 @@ fn build(root: &Path, is_smoke: bool, wanted: &[(&str, &str, &str)]) -> Result<P
         }
         cargo.args([kind, name]);
     }
-    ensure!(cargo.status()?.success(), "the build failed");
+    ensure!(wanted.is_empty() || cargo.status()?.success(), "the build failed");
     Ok(target_folder(root).join(if is_smoke { "debug" } else { "release" }))
 }
 

@@ -1,32 +1,47 @@
 //! M4: more partitions than one request may create, of one replica each. First on three nodes with their disks, then in the
 //! metadata of one node alone, whose other brokers have none.
+//!
+//! Each is measured beside Ottla with a fifth of the partitions, to show what grows faster than they do.
 
 use super::{Trio, settings};
 use crate::server::{Home, Ports, Process, Side};
 use crate::suite::{Figures, Suite, number};
 use anyhow::Result;
+use std::fmt;
 use std::time::Instant;
 use tooling::{CLUSTER_ID, free_port};
 
 const TOPICS: u64 = 5;
 
-/// M4.
-pub fn partitions(suite: &mut Suite) -> Result<()> {
-    let partitions = suite.scaled(9_000);
-    suite.pairs(&format!("{} partitions on three nodes", partitions * TOPICS), |suite, side| {
-        on_disks(suite, side, partitions)
-    })?;
-    for partitions in [200_000, 1_000_000].map(|large| suite.scaled(large)) {
-        suite.pairs(&format!("{partitions} partitions without disks"), |suite, side| {
-            in_metadata(suite, side, partitions)
-        })?;
-    }
-    Ok(())
+/// Share of the partitions that a side has.
+#[derive(Clone, Copy)]
+enum Size {
+    Whole = 1,
+    Fifth = 5,
 }
 
-fn on_disks(suite: &Suite, side: Side, partitions: u64) -> Result<Figures> {
+impl fmt::Display for Size {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Size::Whole => Side::Ottla.fmt(formatter),
+            Size::Fifth => formatter.write_str("a fifth"),
+        }
+    }
+}
+
+/// M4.
+pub fn partitions(suite: &mut Suite) -> Result<()> {
+    let sizes = [Size::Whole, Size::Fifth];
+    let (of_topic, in_all) = (suite.scaled(9_000), suite.scaled(1_000_000));
+    let case = format!("{} partitions on three nodes, beside a fifth", of_topic * TOPICS);
+    suite.compare(&case, sizes, |suite, size| on_disks(suite, of_topic / size as u64))?;
+    let case = format!("{in_all} partitions without disks, beside a fifth");
+    suite.compare(&case, sizes, |suite, size| in_metadata(suite, in_all / size as u64))
+}
+
+fn on_disks(suite: &Suite, partitions: u64) -> Result<Figures> {
     let tools = &suite.tools;
-    let mut trio = Trio::start(tools, side)?;
+    let mut trio = Trio::start(tools, Side::Ottla)?;
     trio.create(tools, "first", 1)?;
     let resident = |trio: &Trio| -> Result<f64> {
         trio.processes.iter().flatten().map(Process::resident_mb).sum()
@@ -69,12 +84,13 @@ fn on_disks(suite: &Suite, side: Side, partitions: u64) -> Result<Figures> {
     ])
 }
 
-fn in_metadata(suite: &Suite, side: Side, partitions: u64) -> Result<Figures> {
+fn in_metadata(suite: &Suite, partitions: u64) -> Result<Figures> {
     let tools = &suite.tools;
     let ports = Ports { clients: free_port()?, controller: free_port()? };
     let controller = format!("127.0.0.1:{}", ports.controller);
     let voter = format!("1@{controller}");
-    let mut home = Home::formatted(tools, side, ports, |data| settings(1, ports, data, &voter))?;
+    let mut home =
+        Home::formatted(tools, Side::Ottla, ports, |data| settings(1, ports, data, &voter))?;
     let address = home.bootstrap().to_owned();
     let process = home.start()?;
     let first = ["first-ack", "--bootstrap", &address, "--topic", "first"];

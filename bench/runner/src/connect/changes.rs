@@ -1,0 +1,163 @@
+//! K2: a table of MariaDB and its changes, by Ottla's worker beside Debezium in Apache's, before the same node.
+
+use std::fs;
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::json;
+
+use super::mariadb::MariaDb;
+use super::{PATIENCE, worker};
+use crate::server::{Home, Process, Side, now_ns};
+use crate::streams::output;
+use crate::suite::{Figures, Suite};
+use crate::tools::Tools;
+
+const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// Rows that a transaction changes: it updates six, deletes two, and inserts these again.
+const CHANGED: u64 = 10;
+/// Records of a transaction: a tombstone follows each deletion.
+const RECORDS: u64 = 12;
+
+const TABLE: &str = "CREATE DATABASE shop CHARACTER SET utf8mb4;
+    CREATE USER debezium IDENTIFIED BY 'dbz';
+    GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO debezium;
+    CREATE TABLE shop.orders (id BIGINT PRIMARY KEY, customer INT NOT NULL, email VARCHAR(80) NOT NULL,
+        state VARCHAR(16) NOT NULL, quantity INT NOT NULL, price DECIMAL(10, 2) NOT NULL, placed DATETIME NOT NULL,
+        note VARCHAR(200))";
+
+/// K2.
+pub fn table(suite: &mut Suite) -> Result<()> {
+    let (rows, changes) = (suite.scaled(1_000_000), suite.scaled(100_000));
+    let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
+    let stage = Stage { node: home.start()?, database: MariaDb::start(&suite.tools)? };
+    let all = row("seq");
+    stage.database.run(&format!(
+        "SET sql_log_bin = 0; {TABLE}; INSERT INTO shop.orders SELECT {all} FROM shop.seq_1_to_{rows}"
+    ))?;
+    let case = format!("{rows} rows, {changes} changes");
+    suite.pairs(&case, |suite, side| stage.measure(&suite.tools, side, rows, changes))?;
+    stage.node.stop()
+}
+
+/// Values of the row with this key, in SQL.
+fn row(id: &str) -> String {
+    format!(
+        "{id}, ({id}) % 50000, CONCAT('customer', ({id}) % 50000, '@example.com'), 'placed', 1 + ({id}) % 9, \
+         ({id}) % 100000 / 100, '2026-01-01' + INTERVAL ({id}) SECOND, \
+         IF(({id}) % 2, 'Leave it with the neighbours if nobody is at home.', NULL)"
+    )
+}
+
+/// Statement that changes so many rows, and leaves the table with the keys that it had.
+fn transactions(changes: u64) -> String {
+    let (last, first, second) = (changes / CHANGED - 1, row("n * 10 + 7"), row("n * 10 + 8"));
+    format!(
+        "USE shop $$ FOR n IN 0..{last} DO
+            START TRANSACTION;
+            UPDATE orders SET quantity = quantity + 1 WHERE id BETWEEN n * 10 + 1 AND n * 10 + 6;
+            DELETE FROM orders WHERE id BETWEEN n * 10 + 7 AND n * 10 + 8;
+            INSERT INTO orders VALUES ({first}), ({second});
+            COMMIT;
+        END FOR"
+    )
+}
+
+/// The servers that both workers use.
+struct Stage {
+    node: Process,
+    database: MariaDb,
+}
+
+impl Stage {
+    /// Has a new worker copy the table, and then follow changes while they are made. Its start does not count.
+    fn measure(&self, tools: &Tools, side: Side, rows: u64, changes: u64) -> Result<Figures> {
+        let name = format!("orders{}", now_ns());
+        let topic = format!("{name}.shop.orders");
+        self.tool(tools, &["topics", "--create", "--topic", &topic, "--partitions", "1"])?;
+        let worker = self.worker(tools, side, &name)?;
+        let (begun, idle_cpu) = (Instant::now(), worker.cpu_seconds()?);
+        worker::request(&worker, &format!("PUT /connectors/{name}/config"), &self.config(&name))?;
+        self.await_records(tools, &topic, rows, &worker)?;
+        let (seconds, copied_cpu) = (begun.elapsed().as_secs_f64(), worker.cpu_seconds()?);
+        self.database.run(&transactions(changes))?;
+        let all = rows + changes / CHANGED * RECORDS;
+        self.await_records(tools, &topic, all, &worker)?;
+        let figures = vec![
+            ("rows_per_s", rows as f64 / seconds),
+            ("rows_per_cpu_s", rows as f64 / (copied_cpu - idle_cpu)),
+            ("changes_per_cpu_s", changes as f64 / (worker.cpu_seconds()? - copied_cpu)),
+            ("peak_mb", worker.peak_mb()?),
+        ];
+        worker.stop()?;
+        let written = self.records(tools, &topic)?;
+        ensure!(written == all, "{written} records came in place of {all}");
+        self.tool(tools, &["topics", "--delete", "--topic", &topic])?;
+        Ok(figures)
+    }
+
+    fn worker(&self, tools: &Tools, side: Side, name: &str) -> Result<Process> {
+        let folder = tools.folder.join(name);
+        fs::create_dir_all(&folder)?;
+        let mut settings = format!("bootstrap.servers={}\n", self.node.bootstrap());
+        for part in ["key", "value"] {
+            settings += &format!(
+                "{part}.converter=org.apache.kafka.connect.json.JsonConverter\n{part}.converter.schemas.enable=false\n"
+            );
+        }
+        if side == Side::Kafka {
+            let plugins = tools.debezium()?;
+            settings += &format!("plugin.path={}\n", plugins.display());
+            settings += "plugin.discovery=service_load\n";
+        }
+        worker::start(tools, side, &folder, &settings, &[])
+    }
+
+    fn config(&self, name: &str) -> String {
+        let config = json!({
+            "connector.class": "io.debezium.connector.mariadb.MariaDbConnector",
+            "database.hostname": "127.0.0.1",
+            "database.port": self.database.port.to_string(),
+            "database.user": "debezium",
+            "database.password": "dbz",
+            "database.server.id": "184054",
+            "topic.prefix": name,
+            "database.include.list": "shop",
+            "schema.history.internal.kafka.bootstrap.servers": self.node.bootstrap(),
+            "schema.history.internal.kafka.topic": format!("{name}-history"),
+        });
+        config.to_string()
+    }
+
+    fn await_records(
+        &self,
+        tools: &Tools,
+        topic: &str,
+        wanted: u64,
+        worker: &Process,
+    ) -> Result<()> {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let written = self.records(tools, topic)?;
+            if written >= wanted {
+                return Ok(());
+            }
+            worker.resident_mb()?;
+            ensure!(Instant::now() < deadline, "{written} of {wanted} came:\n{}", worker.log());
+            thread::sleep(LOOK_AGAIN);
+        }
+    }
+
+    fn records(&self, tools: &Tools, topic: &str) -> Result<u64> {
+        let line = self.tool(tools, &["get-offsets", "--topic", topic])?;
+        let end = line.trim().rsplit(':').next().and_then(|end| end.parse().ok());
+        end.with_context(|| format!("not an offset: {line}"))
+    }
+
+    fn tool(&self, tools: &Tools, arguments: &[&str]) -> Result<String> {
+        let mut command = Command::new(&tools.binary);
+        output(command.args(arguments).args(["--bootstrap-server", self.node.bootstrap()]))
+    }
+}

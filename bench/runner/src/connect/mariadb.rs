@@ -1,0 +1,66 @@
+//! The machine's MariaDB, as a server of this run with a binary log of rows.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use tooling::free_port;
+
+use super::PATIENCE;
+use crate::server::Process;
+use crate::streams::output;
+use crate::tools::Tools;
+
+/// Options of a server that has its table in memory, and does not wait for the disk.
+const OPTIONS: &str = "--no-defaults --user=root --skip-name-resolve --innodb-buffer-pool-size=1G \
+    --innodb-log-file-size=256M --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=0 --innodb-use-native-aio=0";
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
+
+/// A server that ends with this value.
+pub struct MariaDb {
+    pub port: u16,
+    socket: PathBuf,
+    process: Process,
+}
+
+impl MariaDb {
+    /// Starts an empty server, and waits until it answers.
+    pub fn start(tools: &Tools) -> Result<MariaDb> {
+        let (folder, port) = (tools.folder.join("mariadb"), free_port()?);
+        fs::create_dir_all(&folder)?;
+        let socket = folder.join("socket");
+        let program = |name: &str| {
+            let mut command = Command::new(name);
+            // Debian has the server where only root looks.
+            command.env("PATH", std::env::var("PATH").unwrap_or_default() + ":/usr/sbin");
+            command.args(OPTIONS.split(' ')).arg(format!("--datadir={}/data", folder.display()));
+            command
+        };
+        output(program("mariadb-install-db").arg("--auth-root-authentication-method=normal"))
+            .context("K2 needs MariaDB (mariadb-server)")?;
+        let mut server = program("mariadbd");
+        server.args(["--server-id=1", "--log-bin=log", "--binlog-format=ROW"]);
+        server.args(["--bind-address=127.0.0.1", &format!("--port={port}")]);
+        server.arg("--socket").arg(&socket);
+        let process = Process::spawn(&mut server, &folder, &format!("127.0.0.1:{port}"))?;
+        let database = MariaDb { port, socket, process };
+        let deadline = Instant::now() + PATIENCE;
+        while database.run("DO 0").is_err() {
+            database.process.resident_mb()?;
+            ensure!(Instant::now() < deadline, "MariaDB never answered");
+            thread::sleep(LOOK_AGAIN);
+        }
+        Ok(database)
+    }
+
+    /// Runs statements as root.
+    pub fn run(&self, statements: &str) -> Result<()> {
+        let mut client = Command::new("mariadb");
+        // The server gets all of it at once, so a loop may have several statements.
+        client.args(["--no-defaults", "--user=root", "--delimiter=$$", "--execute", statements]);
+        output(client.arg("--socket").arg(&self.socket)).map(drop)
+    }
+}

@@ -1,0 +1,75 @@
+//! A standalone worker of either side.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use tooling::free_port;
+
+use super::{LOOK_AGAIN, PATIENCE};
+use crate::server::{Process, Side};
+use crate::tools::Tools;
+
+/// Longest wait for the answer to a request.
+const ANSWER_PATIENCE: Duration = Duration::from_secs(90);
+
+/// Starts a worker that keeps its files in `folder`, and waits until it is healthy.
+pub fn start(
+    tools: &Tools,
+    side: Side,
+    folder: &Path,
+    settings: &str,
+    connectors: &[PathBuf],
+) -> Result<Process> {
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let (file, offsets) = (folder.join("worker.properties"), folder.join("offsets"));
+    let own =
+        format!("listeners=http://{address}\noffset.storage.file.filename={}\n", offsets.display());
+    fs::write(&file, own + settings)?;
+    let mut command = match side {
+        Side::Ottla => {
+            let mut command = Command::new(&tools.binary);
+            command.arg("connect-standalone");
+            command
+        }
+        Side::Kafka => {
+            let mut command = tools.worker_java()?;
+            command.arg("org.apache.kafka.connect.cli.ConnectStandalone");
+            command
+        }
+    };
+    let worker = Process::spawn(command.arg(file).args(connectors), folder, &address)?;
+    let deadline = Instant::now() + PATIENCE;
+    while request(&worker, "GET /health", "").is_err() {
+        worker.resident_mb()?;
+        ensure!(Instant::now() < deadline, "the worker never became healthy");
+        thread::sleep(LOOK_AGAIN);
+    }
+    Ok(worker)
+}
+
+/// Sends a request such as `GET /health`, which has to succeed.
+pub fn request(worker: &Process, request: &str, json: &str) -> Result<()> {
+    let address = worker.bootstrap();
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(ANSWER_PATIENCE))?;
+    let whole = format!(
+        "{request} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\
+         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{json}",
+        json.len()
+    );
+    stream.write_all(whole.as_bytes())?;
+    let (mut reader, mut answer) = (BufReader::new(stream), String::new());
+    reader.read_line(&mut answer)?;
+    let is_success = answer.starts_with("HTTP/1.1 2");
+    if !is_success {
+        reader.read_to_string(&mut answer)?;
+    }
+    ensure!(is_success, "{request}: {answer}");
+    Ok(())
+}
