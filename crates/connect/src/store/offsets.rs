@@ -17,7 +17,8 @@ pub type OffsetPair = (Json, Json);
 
 /// Keeps offsets over a restart.
 pub trait OffsetLog: Send + Sync {
-    /// Writes keys with their values, and waits until they are safe.
+    /// Writes keys with their values, and waits until they are safe. They are not known before: an offset that was shown
+    /// outlasts a crash.
     fn write(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<(), ConnectError>>;
 
     /// Waits until all that others have written is known.
@@ -60,8 +61,6 @@ impl KnownOffsets {
 pub struct Offsets {
     known: KnownOffsets,
     log: Box<dyn OffsetLog>,
-    /// Offsets in a topic count when they are read back, so that all workers see the same.
-    is_in_topic: bool,
 }
 
 /// The same text for objects whose members differ in order alone.
@@ -127,13 +126,14 @@ impl Offsets {
             Err(error) => return Err(failed(error.to_string())),
         }
         let known = KnownOffsets(Arc::new(Mutex::new(known)));
-        let log = Box::new(OffsetFile { path, known: known.clone() });
-        Ok(Offsets { known, log, is_in_topic: false })
+        let (waiting, turn) = Default::default();
+        let file = OffsetFile { path, known: known.clone(), waiting, turn };
+        Ok(Offsets { known, log: Box::new(Arc::new(file)) })
     }
 
     /// Offsets in a topic, whose records `known` takes in.
     pub fn in_topic(known: KnownOffsets, log: Box<dyn OffsetLog>) -> Offsets {
-        Offsets { known, log, is_in_topic: true }
+        Offsets { known, log }
     }
 
     /// Waits until the offsets that other workers have committed are known.
@@ -157,7 +157,7 @@ impl Offsets {
     /// Sets offsets of a connector, and waits until they are safe.
     ///
     /// # Errors
-    /// They could not be written. They count until the worker ends all the same.
+    /// They could not be written. Those of a file count until the worker ends all the same.
     pub async fn commit(
         &self,
         connector: &str,
@@ -165,12 +165,6 @@ impl Offsets {
     ) -> Result<(), ConnectError> {
         let entries =
             pairs.iter().map(|(partition, offset)| entry(connector, partition, offset)).collect();
-        if !self.is_in_topic {
-            let mut known = self.known.0.lock();
-            for (partition, offset) in pairs {
-                apply(&mut known, connector, partition, offset);
-            }
-        }
         self.log.write(entries).await
     }
 }
@@ -179,40 +173,87 @@ impl Offsets {
 struct OffsetFile {
     path: PathBuf,
     known: KnownOffsets,
+    /// Entries for the next file, in the order of their commits. They are written even if no commit waits for them any more.
+    waiting: Mutex<Vec<Entry>>,
+    /// Held from reading the known offsets to changing them, so that no file replaces a newer one.
+    turn: Mutex<()>,
 }
 
-impl OffsetLog for OffsetFile {
-    fn write(&self, _entries: Vec<Entry>) -> BoxFuture<'_, Result<(), ConnectError>> {
-        let entries: Vec<Entry> = {
-            let known = self.known.0.lock();
-            let pairs =
-                known.iter().flat_map(|(name, pairs)| pairs.values().map(move |pair| (name, pair)));
-            pairs.map(|(name, (partition, offset))| entry(name, partition, offset)).collect()
-        };
-        let path = self.path.clone();
+impl OffsetFile {
+    fn write_waiting(&self) -> std::io::Result<()> {
+        let _turn = self.turn.lock();
+        let mut next = self.known.0.lock().clone();
+        let entries = std::mem::take(&mut *self.waiting.lock());
+        for (key, value) in entries {
+            apply_entry(&mut next, &key, value.as_deref());
+        }
+        let replaced = replace(&self.path, &java_map::write(&all_entries(&next)));
+        *self.known.0.lock() = next;
+        replaced
+    }
+}
+
+impl OffsetLog for Arc<OffsetFile> {
+    fn write(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<(), ConnectError>> {
+        self.waiting.lock().extend(entries);
+        let file = Arc::clone(self);
         Box::pin(async move {
-            let shown = path.display().to_string();
-            let replaced =
-                tokio::task::spawn_blocking(move || replace(&path, &java_map::write(&entries)))
-                    .await;
-            let failed =
-                |detail: String| ConnectError::connect(format!("cannot write {shown}: {detail}"));
-            match replaced {
-                Ok(replaced) => replaced.map_err(|error| failed(error.to_string())),
-                Err(error) => Err(failed(error.to_string())),
-            }
+            let written = tokio::task::spawn_blocking(move || file.write_waiting()).await;
+            written.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(|error| {
+                ConnectError::connect(format!("cannot write {}: {error}", self.path.display()))
+            })
         })
     }
 }
 
+fn all_entries(known: &Known) -> Vec<Entry> {
+    let pairs = known.iter().flat_map(|(name, pairs)| pairs.values().map(move |pair| (name, pair)));
+    pairs.map(|(name, (partition, offset))| entry(name, partition, offset)).collect()
+}
+
 fn replace(path: &std::path::Path, bytes: &[u8]) -> std::io::Result<()> {
     use std::io::Write as _;
-    static WRITING: std::sync::Mutex<()> = std::sync::Mutex::new(());
-    let _one_at_a_time = WRITING.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     let mut file = std::fs::File::create(&name)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     std::fs::rename(&name, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_file_has_every_offset_that_is_known() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("offsets");
+        let offsets = Arc::new(Offsets::in_file(path.clone()).expect("no file"));
+        let (names, last) = (["a", "b", "c"], 30);
+        let mut commits = tokio::task::JoinSet::new();
+        for name in names {
+            let offsets = Arc::clone(&offsets);
+            commits.spawn(async move {
+                for number in 1..=last {
+                    let pairs = vec![(Json::from("partition"), Json::from(number))];
+                    offsets.commit(name, pairs).await.expect("written");
+                }
+            });
+        }
+        let number =
+            |offsets: &Offsets, name| offsets.known().get(name, &"partition".into())?.as_i64();
+        loop {
+            let shown = names.map(|name| number(&offsets, name));
+            let restarted = Offsets::in_file(path.clone()).expect("a whole file");
+            for (name, shown) in names.into_iter().zip(shown) {
+                assert!(number(&restarted, name) >= shown, "{name} has lost {shown:?}");
+            }
+            if shown == [Some(last); 3] {
+                return;
+            }
+            commits.try_join_next().transpose().expect("no panic");
+            tokio::task::yield_now().await;
+        }
+    }
 }
