@@ -12,6 +12,9 @@ use tokio::time::timeout;
 
 /// Longest wait for the next piece of a body.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Bytes beyond its limit that are read of a body, and dropped. A client that is cut off while it sends sees a broken
+/// connection, and not the answer.
+const EXCESS_MAX: usize = 16 << 20;
 
 /// Reason for which a body was not read to its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,23 +44,28 @@ impl BodyError {
 /// # Errors
 /// It has more, or the client does not send it.
 pub async fn read_body(mut body: Body, bytes_max: usize) -> Result<Bytes, BodyError> {
+    let read_max = bytes_max.saturating_add(EXCESS_MAX);
     // A client that says so beforehand need not send it.
-    if body.size_hint().lower() > bytes_max as u64 {
+    if body.size_hint().lower() > read_max as u64 {
         return Err(BodyError::TooLarge);
     }
-    let mut bytes = BytesMut::new();
+    let (mut bytes, mut read) = (BytesMut::new(), 0);
     loop {
         let frame = match timeout(PAUSE_MAX, body.frame()).await {
             Ok(Some(frame)) => frame.map_err(|_| BodyError::Broken)?,
+            Ok(None) if read > bytes_max => return Err(BodyError::TooLarge),
             Ok(None) => return Ok(bytes.freeze()),
             Err(_) => return Err(BodyError::Stalled),
         };
         // Trailers say nothing here.
         let Ok(piece) = frame.into_data() else { continue };
-        if piece.len() > bytes_max - bytes.len() {
+        read += piece.len();
+        if read > read_max {
             return Err(BodyError::TooLarge);
         }
-        bytes.extend_from_slice(&piece);
+        if read <= bytes_max {
+            bytes.extend_from_slice(&piece);
+        }
     }
 }
 

@@ -110,7 +110,7 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::Address;
+    use crate::{Address, BodyError};
 
     const REQUEST: &str = "GET / HTTP/1.1\r\nHost: x\r\n\r\n";
 
@@ -138,6 +138,17 @@ mod tests {
             assert_eq!(answer.ends_with("done"), text == REQUEST, "{answer}");
             assert!(begun.elapsed() >= Duration::from_secs(30), "{text}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_client_that_sends_too_much_before_it_reads_gets_the_answer() {
+        let limited = |body| async { crate::read_body(body, 10).await.map_err(BodyError::status) };
+        let server = start(Router::new().route("/", get(limited))).await;
+        let body = " ".repeat(12 << 20);
+        let head = format!("Host: x\r\nConnection: close\r\nContent-Length: {}", body.len());
+        let answer =
+            exchange(server.address, &format!("GET / HTTP/1.1\r\n{head}\r\n\r\n{body}")).await;
+        assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
     }
 
     #[tokio::test]
