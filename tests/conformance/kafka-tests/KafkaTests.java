@@ -77,48 +77,63 @@ public final class KafkaTests {
     private static final Set<String> ON_CLUSTERS = Set.of("ShareConsumerTest");
 
     /** Why a node of Ottla need not pass some tests, and which. */
-    private static final Map<String, List<String>> LEFT_OUT = Map.of(
-        "expects things in the order of a hash table of Java",
-        List.of(
-            "ConsumerGroupDescribeRequestTest.testConsumerGroupDescribeWithNewGroupCoordinator",
-            "ListGroupsRequestTest.testListGroupsWithNewConsumerGroupProtocol"),
-        "looks at objects inside the broker",
-        List.of(
-            "ConsumerIntegrationTest.testSingleCoordinatorOwnershipAfterPartitionReassignment",
-            "PlaintextConsumerTest.testAsyncConsumerQuotaMetricsNotCreatedIfNoQuotasConfigured",
-            "PlaintextConsumerTest.testClassicConsumerQuotaMetricsNotCreatedIfNoQuotasConfigured",
-            "ProducerIdExpirationTest.testDynamicProducerIdExpirationMs",
-            "ShareConsumerTest.testRenewAcknowledgementInvalidStateRecord",
-            "ShareConsumerTest.testRenewAcknowledgementNoResultInPoll",
-            "ShareConsumerTest.testRenewAcknowledgementOnCommitSync",
-            "ShareConsumerTest.testRenewAcknowledgementOnPoll"),
-        "waits until the client has acknowledged the marker of a transaction, which the broker passes over itself",
-        List.of(
-            "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithRejectAck",
-            "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithReleaseAck"),
-        "expects that a standby task is closed before it becomes active, which Kafka 4.4 no longer has it do",
-        List.of("RestoreIntegrationTest.shouldRecycleStateFromStandbyTaskPromotedToActiveTaskAndNotRestore"),
-        "ends with a look at the client's log through log4j, which is not its logger here",
-        List.of(
-            "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownMultipleThreadApplication",
-            "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownSingleThreadApplication"),
-        "has half a minute for 2,000 replicated writes in a row, too little for the tests' build on a busy machine",
-        List.of("ShareConsumerTest.testComplexShareConsumer"),
-        "has the broker load a class of Java",
-        List.of("ConsumerIntegrationTest.testRackAwareAssignment"),
-        "expects the default of a setting that this node is given",
-        List.of("DynamicGroupConfigIntegrationTest.testDescribeGroupConfigSynonymsWithBrokerSynonym"),
-        "expects that a topic it has asked for is not there yet",
-        List.of("ProducerFailureHandlingTest.testCannotSendToInternalTopic"),
-        "needs a second broker",
-        List.of(
-            "ConsumerIntegrationTest.testLeaderEpoch",
-            "DescribeConsumerGroupTest.testDescribeConsumerGroupWithoutLeaders",
-            "PlaintextConsumerTest.testAsyncConsumeCoordinatorFailover",
-            "PlaintextConsumerTest.testClassicConsumerCoordinatorFailover",
-            "ProducerFailureHandlingTest.testNotEnoughReplicasAfterBrokerShutdown",
-            "ResetConsumerGroupOffsetTest.testResetOffsetsWithOfflinePartitionNotInResetTarget",
-            "ResetConsumerGroupOffsetTest.testResetOffsetsWithPartitionNoneLeader"));
+    private static final Map<String, List<String>> LEFT_OUT = Map.ofEntries(
+        Map.entry(
+            "expects things in the order of a hash table of Java",
+            List.of(
+                "ConsumerGroupDescribeRequestTest.testConsumerGroupDescribeWithNewGroupCoordinator",
+                "ListGroupsRequestTest.testListGroupsWithNewConsumerGroupProtocol")),
+        Map.entry(
+            "looks at objects inside the broker",
+            List.of(
+                "ConsumerIntegrationTest.testSingleCoordinatorOwnershipAfterPartitionReassignment",
+                "PlaintextConsumerTest.testAsyncConsumerQuotaMetricsNotCreatedIfNoQuotasConfigured",
+                "PlaintextConsumerTest.testClassicConsumerQuotaMetricsNotCreatedIfNoQuotasConfigured",
+                "ProducerIdExpirationTest.testDynamicProducerIdExpirationMs",
+                "ShareConsumerTest.testRenewAcknowledgementInvalidStateRecord",
+                "ShareConsumerTest.testRenewAcknowledgementNoResultInPoll",
+                "ShareConsumerTest.testRenewAcknowledgementOnCommitSync",
+                "ShareConsumerTest.testRenewAcknowledgementOnPoll")),
+        Map.entry(
+            "waits until the client has acknowledged the marker of a transaction, which the broker passes over itself",
+            List.of(
+                "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithRejectAck",
+                "ShareConsumerTest.testAlterReadCommittedToReadUncommittedIsolationLevelWithReleaseAck")),
+        Map.entry(
+            "expects that a standby task is closed before it becomes active, which Kafka 4.4 no longer has it do",
+            List.of("RestoreIntegrationTest.shouldRecycleStateFromStandbyTaskPromotedToActiveTaskAndNotRestore")),
+        Map.entry(
+            "ends with a look at the client's log through log4j, which is not its logger here",
+            List.of(
+                "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownMultipleThreadApplication",
+                "StreamsUncaughtExceptionHandlerIntegrationTest.shouldShutdownSingleThreadApplication")),
+        Map.entry(
+            "has half a minute for 2,000 replicated writes in a row, too little for the tests' build on a busy machine",
+            List.of("ShareConsumerTest.testComplexShareConsumer")),
+        Map.entry(
+            "needs a fetch to be under way when the consumer closes, a race in the client that it loses against Apache Kafka too",
+            List.of(
+                "PlaintextConsumerCloseTest.testAsyncConsumerCloseWithDefaultTakesAtLeastFetchMaxWaitMs",
+                "PlaintextConsumerCloseTest.testClassicConsumerCloseWithDefaultTakesAtLeastFetchMaxWaitMs")),
+        Map.entry(
+            "has the broker load a class of Java",
+            List.of("ConsumerIntegrationTest.testRackAwareAssignment")),
+        Map.entry(
+            "expects the default of a setting that this node is given",
+            List.of("DynamicGroupConfigIntegrationTest.testDescribeGroupConfigSynonymsWithBrokerSynonym")),
+        Map.entry(
+            "expects that a topic it has asked for is not there yet",
+            List.of("ProducerFailureHandlingTest.testCannotSendToInternalTopic")),
+        Map.entry(
+            "needs a second broker",
+            List.of(
+                "ConsumerIntegrationTest.testLeaderEpoch",
+                "DescribeConsumerGroupTest.testDescribeConsumerGroupWithoutLeaders",
+                "PlaintextConsumerTest.testAsyncConsumeCoordinatorFailover",
+                "PlaintextConsumerTest.testClassicConsumerCoordinatorFailover",
+                "ProducerFailureHandlingTest.testNotEnoughReplicasAfterBrokerShutdown",
+                "ResetConsumerGroupOffsetTest.testResetOffsetsWithOfflinePartitionNotInResetTarget",
+                "ResetConsumerGroupOffsetTest.testResetOffsetsWithPartitionNoneLeader")));
 
     public static void main(String[] arguments) {
         new Runner(ON_CLUSTERS, LEFT_OUT, arguments).runAndExit(CLASSES);
