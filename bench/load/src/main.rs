@@ -15,6 +15,7 @@
 //! - `topics`: creating topics, and waiting until every partition acknowledges
 //! - `leaders`, `silence`: a cluster whose nodes go away
 //! - `diskless`: brokers whose partitions only the metadata has
+//! - `put`: writes to an object store, without a node
 //! - `membership`: coordinators are found, groups joined
 //! - `heartbeat`, `gather`, `offsets`: what coordinators do, remember and load
 
@@ -29,6 +30,7 @@ mod offsets;
 mod pace;
 mod peer;
 mod produce;
+mod put;
 mod share_consume;
 mod share_join;
 mod silence;
@@ -67,6 +69,8 @@ enum Verb {
     Silence(silence::Options),
     /// Produce
     Produce(produce::Options),
+    /// Write objects to a store, one after the other
+    Put(put::Options),
     /// Fetch behind a producer
     Consume(consume::Options),
     /// Join a share group with several members, until they have all partitions
@@ -109,6 +113,7 @@ fn run(verb: Verb) -> Result<serde_json::Value> {
         Verb::Diskless(options) => diskless::run(&options),
         Verb::Silence(options) => silence::run(&options),
         Verb::Produce(options) => produce::run(&options),
+        Verb::Put(options) => put::run(&options),
         Verb::Consume(options) => consume::run(&options),
         Verb::ShareJoin(options) => share_join::run(&options),
         Verb::ShareConsume(options) => share_consume::run(&options),

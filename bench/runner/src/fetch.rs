@@ -30,7 +30,17 @@ pub fn cached(suite: &mut Suite) -> Result<()> {
 
 /// A topic with this many bytes.
 pub fn filled(suite: &Suite, process: &Process, bytes: u64) -> Result<String> {
-    let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
+    filled_with(suite, process, bytes, &[])
+}
+
+/// The same with settings of the topic.
+pub fn filled_with(
+    suite: &Suite,
+    process: &Process,
+    bytes: u64,
+    configs: &[&str],
+) -> Result<String> {
+    let topic = fresh_topic(suite, process, PARTITIONS, configs)?;
     let own = Own {
         partitions: PARTITIONS,
         batch_records: 16,
@@ -48,7 +58,7 @@ pub fn filled(suite: &Suite, process: &Process, bytes: u64) -> Result<String> {
 }
 
 /// Kafka's own consumer tool over a topic from its start.
-fn read_all(suite: &Suite, process: &Process, topic: &str, bytes: u64) -> Result<Figures> {
+pub fn read_all(suite: &Suite, process: &Process, topic: &str, bytes: u64) -> Result<Figures> {
     read_all_through(suite, process, topic, bytes, process.bootstrap(), &[])
 }
 

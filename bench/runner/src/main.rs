@@ -20,6 +20,7 @@ mod secure;
 mod server;
 mod sql;
 mod start;
+mod store;
 mod streams;
 mod suite;
 mod tools;
@@ -130,6 +131,10 @@ enum Workload {
     R1,
     /// The client library beside librdkafka and Kafka's Java client
     L1,
+    /// Old records from an object store beside local disk; needs minio
+    O1,
+    /// Producing to a diskless topic beside the store's own writes; needs minio
+    O2,
 }
 
 impl Workload {
@@ -202,6 +207,8 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::X2 => sql::queries(&mut suite)?,
             Workload::R1 => registry::ten_thousand(&mut suite)?,
             Workload::L1 => clients::libraries(&mut suite)?,
+            Workload::O1 => store::old_records(&mut suite)?,
+            Workload::O2 => store::diskless(&mut suite)?,
         }
         suite.keep()?;
     }

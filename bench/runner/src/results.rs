@@ -18,8 +18,9 @@ const PAGE: &str = "docs/benchmarks.md";
 const TABLE_BEGINS: &str = "<!-- headlines: written by `cargo xtask bench` -->\n";
 const TABLE_ENDS: &str = "<!-- end of headlines -->\n";
 /// Sides that Ottla is compared with: the server, for X2 a topology without SQL, for L1 other client libraries, for M4
-/// itself with fewer partitions.
-const COMPARED_WITH: [&str; 5] = ["kafka", "by hand", "librdkafka", "java", "a fifth"];
+/// itself with fewer partitions, for O1 and O2 itself without a store and the store without it.
+const COMPARED_WITH: [&str; 7] =
+    ["kafka", "by hand", "librdkafka", "java", "a fifth", "disk", "the store alone"];
 const KAFKA_VERSION: &str = "4.4.0";
 
 /// Rows of the page for users: workload, case, figure, and the words for it.
@@ -157,7 +158,7 @@ fn whole_table(rows: &[Row], last: Option<&Line>) -> String {
     let mut table = String::from(
         "# Results\n\nWritten by `cargo xtask bench`; [docs/benchmarks.md](../../docs/benchmarks.md) has the workloads and the method.\n\
          For X2 the second column is the same topology written by hand, for L1 the client that the case names,\n\
-         for M4 Ottla with a fifth of the partitions, for K2 Debezium.\n\n\
+         for M4 Ottla with a fifth of the partitions, for K2 Debezium, for O1 Ottla's own disk, for O2 the store alone.\n\n\
          | workload | case | figure | Ottla | Kafka | ratio, median (min..max) | pairs |\n\
          |---|---|---|--:|--:|--:|--:|\n",
     );

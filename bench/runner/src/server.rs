@@ -123,6 +123,11 @@ impl Home {
         &self.bootstrap
     }
 
+    /// Adds variables to the server's environment.
+    pub fn set_variables(&mut self, variables: &[(&str, String)]) {
+        self.command.envs(variables.iter().cloned());
+    }
+
     /// Starts the server and does not wait for it.
     pub fn spawn(&mut self) -> Result<Process> {
         Process::spawn(&mut self.command, &self.folder, &self.bootstrap)
@@ -200,20 +205,33 @@ impl Process {
 
     /// Has a topic's segments leave the page cache for the disk.
     pub fn evict(&self, topic: &str) -> Result<()> {
-        let data = self.log.with_file_name("data");
-        let prefix = format!("{topic}-");
-        for folder in fs::read_dir(data)? {
-            let folder = folder?;
-            if !folder.file_name().to_string_lossy().starts_with(&prefix) {
-                continue;
-            }
-            for file in fs::read_dir(folder.path())? {
-                let file = File::open(file?.path())?;
-                file.sync_all()?;
-                fadvise(&file, 0, None, Advice::DontNeed)?;
-            }
+        for path in self.files(topic)? {
+            let file = File::open(path)?;
+            file.sync_all()?;
+            fadvise(&file, 0, None, Advice::DontNeed)?;
         }
         Ok(())
+    }
+
+    /// Size of a topic's segments.
+    pub fn bytes_on_disk(&self, topic: &str) -> Result<u64> {
+        let mut files = self.files(topic)?;
+        files.retain(|path| path.extension().is_some_and(|ending| ending == "log"));
+        // Retention may have deleted one since.
+        Ok(files.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum())
+    }
+
+    fn files(&self, topic: &str) -> Result<Vec<PathBuf>> {
+        let (prefix, mut files) = (format!("{topic}-"), Vec::new());
+        for folder in fs::read_dir(self.log.with_file_name("data"))? {
+            let folder = folder?;
+            if folder.file_name().to_string_lossy().starts_with(&prefix) {
+                for file in fs::read_dir(folder.path())? {
+                    files.push(file?.path());
+                }
+            }
+        }
+        Ok(files)
     }
 
     /// A figure, or the end of the log of a server that has ended.

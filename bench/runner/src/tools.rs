@@ -129,6 +129,13 @@ impl Tools {
         self.spawn_load(arguments)?.report()
     }
 
+    /// The same with variables in its environment.
+    pub fn load_with(&self, arguments: &[&str], variables: &[(&str, String)]) -> Result<Value> {
+        let mut command = Command::new(self.folder.join(LOAD));
+        command.args(arguments).envs(variables.iter().cloned());
+        Running::spawn(command)?.report()
+    }
+
     /// Starts the members of a group, with Kafka's own consumers.
     pub fn spawn_members(&self, arguments: &[&str]) -> Result<Running> {
         let clients = Clients { root: self.root.clone(), cache: cache_folder()? };

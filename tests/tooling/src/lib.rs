@@ -4,10 +4,12 @@
 //! - `cargo`: the work tree, and how it is built
 //! - `clients`: Apache Kafka and the clients of others, set up in a cache
 //! - `servers`: ports, settings and logs of servers that a run starts
+//! - `minio`: a server for S3
 //! - `report`: counts and minutes of everything that a command ran
 
 mod cargo;
 mod clients;
+pub mod minio;
 mod report;
 mod servers;
 

@@ -4,12 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ottla_object_store::{Credentials, Environment, ObjectStore, Secret, StoreSettings};
+use tooling::minio;
+pub use tooling::minio::{BUCKET as NAME, KEY_ID, SECRET};
 
 use crate::server::{Server, program};
-
-pub const NAME: &str = "bucket";
-pub const KEY_ID: &str = "test";
-pub const SECRET: &str = "test-secret";
 
 /// MinIO as a process. Its objects outlast [`Server::kill`].
 pub struct Bucket {
@@ -21,15 +19,7 @@ impl Bucket {
     pub fn start() -> Option<Bucket> {
         let minio = program("minio", "minio-server of conda-forge")?;
         let mut server = Server::prepare();
-        // A directory that is there before the first start becomes a bucket.
-        std::fs::create_dir_all(server.folder().join("data").join(NAME)).expect("a directory");
-        let command = format!(
-            "MINIO_ROOT_USER={KEY_ID} MINIO_ROOT_PASSWORD={SECRET} MINIO_UPDATE=off MINIO_BROWSER=off \
-             MINIO_CI_CD=on HOME=. {} server data --quiet --address 127.0.0.1:{}",
-            minio.display(),
-            server.port
-        );
-        let words: Vec<String> = command.split(' ').map(str::to_owned).collect();
+        let words = minio::prepare(&minio, server.folder(), server.port).expect("a directory");
         server.start(Path::new("env"), &words);
         Some(Bucket { server })
     }

@@ -1,0 +1,42 @@
+//! Writes objects to a store one after the other, as the journal of diskless topics does.
+
+use crate::pace::{Seen, histogram};
+use crate::template::now_ns;
+use anyhow::Result;
+use bytes::Bytes;
+use ottla_object_store::{Environment, StoreSettings};
+use serde_json::Value;
+use std::time::Instant;
+
+/// Options of `put`. Endpoint and credentials are those of the environment.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// s3://BUCKET/PREFIX
+    #[arg(long)]
+    url: String,
+    /// Size of an object
+    #[arg(long)]
+    bytes: usize,
+    #[arg(long)]
+    objects: u64,
+}
+
+/// Writes and reports.
+pub fn run(options: &Options) -> Result<Value> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let settings = StoreSettings::new(&options.url, Environment::new(std::env::vars_os()));
+        let store = settings.open().map_err(anyhow::Error::msg)?;
+        let (object, run) = (Bytes::from(vec![b'x'; options.bytes]), now_ns());
+        // The first request connects.
+        store.put(&format!("{run}/first"), object.clone()).await?;
+        let (mut latencies, begun) = (histogram()?, Instant::now());
+        for number in 0..options.objects {
+            let sent = Instant::now();
+            store.put_if_absent(&format!("{run}/{number:020}"), object.clone()).await?;
+            latencies.saturating_record(u64::try_from(sent.elapsed().as_nanos())?);
+        }
+        let seconds = begun.elapsed().as_secs_f64();
+        Ok(Seen { requests: options.objects, latencies, seconds }.report())
+    })
+}

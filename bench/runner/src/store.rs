@@ -1,0 +1,125 @@
+//! O1: old records from an object store beside local disk. O2: a diskless topic beside the store's own writes.
+
+use super::fetch::{filled_with, read_all};
+use super::produce::{Own, delete_topic, keep, own_load};
+use super::server::{Home, Process, Side};
+use super::suite::{Suite, number};
+use anyhow::{Context, Result, ensure};
+use std::fs;
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+use tooling::{free_port, minio};
+
+const PATIENCE: Duration = Duration::from_secs(600);
+const PAUSE: Duration = Duration::from_millis(200);
+
+const SEGMENTS: &str = "segment.bytes=67108864";
+/// A topic whose records all leave the disk.
+const TIERED: [&str; 3] = [SEGMENTS, "remote.storage.enable=true", "local.retention.ms=1000"];
+/// Default of `ottla.diskless.upload.interval.ms`, as uploads a second.
+const UPLOADS_PER_S: u64 = 100;
+
+/// A node, and MinIO as its store.
+struct Stage {
+    node: Process,
+    store: Process,
+    /// Variables with which a program finds the store.
+    variables: [(&'static str, String); 3],
+    _home: Home,
+}
+
+impl Stage {
+    fn start(suite: &Suite) -> Result<Stage> {
+        let port = free_port()?;
+        let folder = suite.tools.folder.join(format!("minio-{port}"));
+        fs::create_dir_all(&folder)?;
+        let mut command = Command::new("env");
+        command.args(minio::prepare("minio".as_ref(), &folder, port)?).current_dir(&folder);
+        let store = Process::spawn(&mut command, &folder, &format!("127.0.0.1:{port}"))?;
+        let variables = [
+            ("AWS_ENDPOINT_URL_S3", format!("http://{}", store.bootstrap())),
+            ("AWS_ACCESS_KEY_ID", minio::KEY_ID.to_owned()),
+            ("AWS_SECRET_ACCESS_KEY", minio::SECRET.to_owned()),
+        ];
+        let mut home = Home::prepare_with(&suite.tools, Side::Ottla, |_| {
+            format!(
+                "remote.log.storage.system.enable=true\nottla.remote.storage.url=s3://{}/node\n\
+                 remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
+                 log.initial.task.delay.ms=0\n",
+                minio::BUCKET
+            )
+        })?;
+        home.set_variables(&variables);
+        let stage = Stage { node: home.start()?, store, variables, _home: home };
+        until("the store takes an object", || {
+            stage.store.cpu_seconds().context("hint: put minio on the PATH")?;
+            Ok(stage.put(suite, 1, 1).is_ok())
+        })?;
+        Ok(stage)
+    }
+
+    /// Writes objects without the node.
+    fn put(&self, suite: &Suite, bytes: u64, objects: u64) -> Result<serde_json::Value> {
+        let url = format!("s3://{}/alone", minio::BUCKET);
+        let (bytes, objects) = (bytes.to_string(), objects.to_string());
+        let arguments = ["put", "--url", &url, "--bytes", &bytes, "--objects", &objects];
+        suite.tools.load_with(&arguments, &self.variables)
+    }
+}
+
+fn until(what: &str, is_so: impl Fn() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + PATIENCE;
+    while !is_so()? {
+        ensure!(Instant::now() < deadline, "waited in vain until {what}");
+        thread::sleep(PAUSE);
+    }
+    Ok(())
+}
+
+/// O1.
+pub fn old_records(suite: &mut Suite) -> Result<()> {
+    let stage = Stage::start(suite)?;
+    let (node, bytes) = (&stage.node, suite.scaled(2_000_000_000));
+    let remote = filled_with(suite, node, bytes, &TIERED)?;
+    until("all records have left the disk", || Ok(node.bytes_on_disk(&remote)? == 0))?;
+    let local = filled_with(suite, node, bytes, &[SEGMENTS])?;
+    for (case, is_cold) in [("beside the page cache", false), ("beside the disk", true)] {
+        suite.compare(case, ["store", "disk"], |suite, side| {
+            if is_cold && side == "disk" {
+                node.evict(&local)?;
+            }
+            read_all(suite, node, if side == "store" { &remote } else { &local }, bytes)
+        })?;
+    }
+    delete_topic(suite, node, &local)
+}
+
+/// O2.
+pub fn diskless(suite: &mut Suite) -> Result<()> {
+    let stage = Stage::start(suite)?;
+    for (case, rate, batch_records, connections) in [
+        ("20 requests of 1 KB a second", 20, 1, 1),
+        ("2,000 requests of 1 KB a second", 2000, 1, 16),
+        ("1,000 requests of 16 KB a second", 1000, 16, 16),
+    ] {
+        let own = Own {
+            rate,
+            batch_records,
+            connections,
+            partitions: 16,
+            seconds: suite.seconds(10),
+            configs: &["ottla.diskless.enable=true"],
+            ..Own::default()
+        };
+        suite.compare(case, ["diskless", "the store alone"], |suite, side| {
+            if side == "diskless" {
+                return Ok(keep(own_load(suite, &stage.node, &own)?, &["p50_us", "p99_us"]));
+            }
+            let bytes = own.record_bytes * batch_records * rate.div_ceil(UPLOADS_PER_S);
+            let report = stage.put(suite, bytes, suite.scaled(500))?;
+            Ok(vec![("p50_us", number(&report, "p50_us")?), ("p99_us", number(&report, "p99_us")?)])
+        })?;
+    }
+    Ok(())
+}
