@@ -159,7 +159,7 @@ impl Drop for Worker {
 }
 
 /// Waits until there is something.
-pub fn wait<T>(condition: impl Fn() -> Option<T>) -> T {
+pub fn wait<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
         if let Some(found) = condition() {

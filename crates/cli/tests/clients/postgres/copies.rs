@@ -355,3 +355,49 @@ fn a_first_copy_ends_no_transaction_that_changes_tables() {
     });
     worker.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_key_has_its_large_values_though_queries_see_the_commit_late() {
+    let Some(database) = Database::start() else { return };
+    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let sql = |statements: &str| database.query("postgres", statements);
+    sql(
+        "CREATE TABLE t (id int PRIMARY KEY, note text); ALTER TABLE t ALTER note SET STORAGE EXTERNAL; \
+         INSERT INTO t VALUES (1, repeat('x', 5000))",
+    );
+    let worker = Worker::start(&node, folder.path(), &[], &[&database.source("postgres", "")]);
+    let (mut consumer, mut records) = (events(&node), Vec::new());
+    read(&mut consumer, &mut records, 1).await;
+    sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'");
+    sql("SELECT pg_reload_conf()");
+    let sessions = |condition: &str| format!("FROM pg_stat_activity WHERE {condition}");
+    let (waiting, asking) =
+        (sessions("wait_event = 'SyncRep'"), sessions("query = 'SELECT txid_current_snapshot()'"));
+    let is_there = |sessions: &str| sql(&format!("SELECT count(*) {sessions}")) != "0";
+    let commit = |statement: &str| {
+        let mut psql = database.psql("postgres");
+        psql.args(["-c", statement]).stderr(Stdio::null()).spawn().expect("psql runs")
+    };
+    let release = |mut psql: std::process::Child| {
+        sql(&format!("SELECT pg_cancel_backend(pid) {waiting}"));
+        psql.wait().expect("it ends");
+    };
+    // Commits wait for the standby some time after the server has read its settings.
+    wait(|| {
+        let mut psql = commit("CREATE TABLE probe (id int); DROP TABLE probe");
+        let waits = wait(|| match psql.try_wait().expect("a process") {
+            Some(_) => Some(false),
+            None => is_there(&waiting).then_some(true),
+        });
+        release(psql);
+        waits.then_some(())
+    });
+    let update = commit("UPDATE t SET id = 2");
+    wait(|| (is_there(&waiting) && is_there(&asking)).then_some(()));
+    release(update);
+    // A deletion, its tombstone, and the new row.
+    read(&mut consumer, &mut records, 4).await;
+    let created = records[3].value_str().expect("an event");
+    assert!(created.contains(&"x".repeat(5000)), "{created}");
+    worker.stop();
+}

@@ -8,6 +8,7 @@ use ottla_connect_api::ConnectError;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::catalog::{self, identifier, literal};
+use super::commits::Commits;
 use super::definition;
 use super::events::{Source, Table};
 use super::pgoutput::{self, Cell, Lsn, Message, Piece, Relation, Tuple};
@@ -261,7 +262,7 @@ impl Reader {
             Message::Begin { commit, commit_us, transaction } => {
                 let copied = self.position.as_ref().and_then(|position| position.copied);
                 let is_copied = copied.is_some_and(|place| commit < place);
-                self.chunks.streamed(transaction);
+                self.chunks.commits.streamed(transaction);
                 let id = i64::from(transaction);
                 stream.transaction = Some(Transaction { id, commit_us, is_copied });
                 return Ok(());
@@ -309,7 +310,7 @@ impl Reader {
             Message::Update { relation, old, mut new } => {
                 if let Some(old) = &old {
                     let table = stream.tables.get(&relation);
-                    complete(queries, table, old, &mut new).await?;
+                    complete(queries, &mut self.chunks.commits, table, old, &mut new).await?;
                 }
                 let (operation, new) = (Operation::Update, Some(new));
                 Change { operation, relation, old, new, is_copied }
@@ -498,6 +499,7 @@ async fn is_gone(
 /// this key. They may be those of a later change, whose event follows.
 async fn complete(
     queries: &mut Connection,
+    commits: &mut Commits,
     table: Option<&Streamed>,
     old: &[Cell],
     new: &mut [Cell],
@@ -518,6 +520,8 @@ async fn complete(
     else {
         return Ok(());
     };
+    let unread = || failed("cannot read the unchanged values of a row");
+    commits.until_visible(queries).await.map_err(unread())?;
     // Columns may be gone by now, and others not: one query for each.
     for place in missing {
         let sql = format!(
@@ -535,9 +539,7 @@ async fn complete(
                 }
             }
             Err(PgError::Server { .. }) => {}
-            Err(error) => {
-                return Err(failed("cannot read the unchanged values of a row")(error));
-            }
+            Err(error) => return Err(unread()(error)),
         }
     }
     Ok(())

@@ -2,12 +2,12 @@
 //! a chunk, and its events.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ottla_connect_api::{BoxFuture, ConnectError};
 
 use super::catalog::{self, identifier, literal};
+use super::commits::Commits;
 use super::config::{PublicationMode, SourceConfig};
 use super::events::{Source, Table, TableDefinition};
 use super::pgoutput::{Cell, Lsn};
@@ -21,9 +21,6 @@ use crate::cdc::incremental::{self, Column, Key, Layout, Order, Row};
 use crate::cdc::signals::{self, Database, Failure, Texts};
 use crate::postgres::connection::Connection;
 use crate::postgres::error::{PgError, failed};
-
-/// Transactions of the stream that a chunk makes sure to see: the last ones.
-const TRANSACTIONS_MAX: usize = 1024;
 
 pub type Signals = signals::Signals<Cell, Arc<Table>>;
 
@@ -43,30 +40,9 @@ impl incremental::Cell for Cell {
 /// State between two chunks.
 #[derive(Default)]
 pub struct Chunks {
-    /// A commit is in the log, and so in the stream, a moment before queries see it.
-    transactions: VecDeque<u32>,
+    pub commits: Commits,
     /// Table of the last chunk.
     table: Option<(TableDefinition, Arc<Table>)>,
-}
-
-impl Chunks {
-    /// Takes note of a transaction in the stream.
-    pub fn streamed(&mut self, transaction: u32) {
-        if self.transactions.len() == TRANSACTIONS_MAX {
-            self.transactions.pop_front();
-        }
-        self.transactions.push_back(transaction);
-    }
-
-    /// True if a snapshot, written as `XMIN:XMAX:RUNNING,RUNNING`, sees all of those transactions.
-    fn are_visible(&self, snapshot: &str) -> bool {
-        // The stream has the lower halves of their numbers, which wrap around.
-        let numbers = snapshot.split([':', ',']).filter_map(|number| number.parse::<u64>().ok());
-        let numbers: Vec<u32> = numbers.map(|number| number as u32).collect();
-        let [_, next, running @ ..] = numbers.as_slice() else { return true };
-        let is_visible = |id: &u32| (id.wrapping_sub(*next) as i32) < 0 && !running.contains(id);
-        self.transactions.iter().all(is_visible)
-    }
 }
 
 /// The connection for queries, with the parts of a reader that a chunk needs.
@@ -169,7 +145,7 @@ impl Queries<'_> {
         let definition = catalog::table(self.connection, schema, name).await.map_err(failure)?;
         let events = self.events(&definition).await?;
         let fact = |place: usize| facts.first().and_then(|row| row.get(place)?.as_deref());
-        if !self.chunks.are_visible(fact(0).unwrap_or_default()) {
+        if !self.chunks.commits.are_visible(fact(0).unwrap_or_default()) {
             return Err(Failure::Later("queries do not see the last commit yet".to_owned()));
         }
         let names: Vec<String> = definition.columns.iter().map(|one| one.name.clone()).collect();
@@ -272,21 +248,5 @@ fn failure(error: PgError) -> Failure {
         "42P01" | "42703" => Failure::Refused(error.to_string()),
         _ if error.is_transient() => Failure::Later(error.to_string()),
         _ => Failure::Refused(error.to_string()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn chunks_wait_for_commits_that_only_the_stream_has_seen() {
-        let mut chunks = Chunks::default();
-        chunks.streamed(u32::MAX);
-        chunks.streamed(5);
-        let later = |number: u64| number + (1 << 32);
-        assert!(chunks.are_visible(&format!("{0}:{1}:{0}", later(4), later(6))));
-        assert!(!chunks.are_visible(&format!("{0}:{1}:{0},{2}", later(4), later(7), later(5))));
-        assert!(!chunks.are_visible(&format!("{0}:{0}:", later(5))));
     }
 }

@@ -5,6 +5,7 @@
 //! - `reader`: connections, batches, what is done when the database is away
 //! - `preparation`: publication and slot; `changes`: the stream of changes
 //! - `snapshot`: first copy of all tables; `chunks`: signals, and tables that they have read again
+//! - `commits`: transactions of the stream that queries have to see
 //! - `catalog`: types, tables and slots of the database
 //! - `publication`: pure: tables that are read, and under which names their changes come
 //! - `definition`: pure: tables as they were when their changes were written
@@ -15,6 +16,7 @@ mod arrays;
 pub(super) mod catalog;
 mod changes;
 mod chunks;
+mod commits;
 mod config;
 mod definition;
 mod events;
