@@ -33,6 +33,7 @@ pub use security::{AclChanges, QuotaEntity, Security};
 pub(crate) use topic::diff_key;
 pub use topic::{TopicImage, Topics};
 
+use crate::config::tiering;
 use crate::version::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 
 /// The last record that an image holds.
@@ -117,6 +118,14 @@ impl MetadataImage {
     #[must_use]
     pub fn partition(&self, topic: Uuid, partition: i32) -> Option<&PartitionImage> {
         self.topics.by_id(topic)?.partition(partition)
+    }
+
+    /// The topics whose records are acknowledged by the object store, by name.
+    pub fn diskless_topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
+        let diskless = self.configs.iter().filter(|(resource, own)| {
+            resource.kind == ResourceType::Topic && tiering::is_diskless(own)
+        });
+        diskless.filter_map(|(resource, _)| self.topics.by_name(&resource.name))
     }
 }
 

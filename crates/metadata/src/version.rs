@@ -46,6 +46,9 @@ pub const OWN_GROUP_KEYS_MARK: (&str, VersionRange) =
 /// The mark by which a broker of Ottla says that it has tiered storage switched on; as [`OWN_GROUP_KEYS_MARK`].
 pub const TIERING_MARK: (&str, VersionRange) = ("ottla.tiering", VersionRange { min: 0, max: 1 });
 
+/// The mark by which a broker says that it has a store for snapshots and diskless topics; as [`OWN_GROUP_KEYS_MARK`].
+pub const DISKLESS_MARK: (&str, VersionRange) = ("ottla.diskless", VersionRange { min: 0, max: 1 });
+
 /// The levels that a new cluster begins with, in the order in which Kafka writes them.
 pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [
     (METADATA_VERSION, MetadataVersion::LATEST.0),

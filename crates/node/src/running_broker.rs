@@ -13,7 +13,7 @@ use ottla_coordinator_runtime::{
 use ottla_metadata::config::broker::authorizer::AUTHORIZER;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
 use ottla_metadata::version::{
-    OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TIERING_MARK, TRANSACTION_VERSION,
+    DISKLESS_MARK, OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TIERING_MARK, TRANSACTION_VERSION,
 };
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::{
@@ -128,8 +128,8 @@ impl RunningBroker {
         if tiering.is_none() {
             refuse_tiered_topics(&image)?;
         }
-        let marks =
-            [&OWN_GROUP_KEYS_MARK].into_iter().chain(tiering.is_some().then_some(&TIERING_MARK));
+        let of_store = tiering.is_some().then_some([&TIERING_MARK, &DISKLESS_MARK]);
+        let marks = [&OWN_GROUP_KEYS_MARK].into_iter().chain(of_store.into_iter().flatten());
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id,
             cluster_id: storage.cluster_id.clone(),

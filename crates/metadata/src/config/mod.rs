@@ -8,7 +8,7 @@
 //! - [`group`]: the keys of groups and of subscriptions to client metrics
 //! - [`idle_values`]: values that are set without effect
 //! - [`listener`]: keys of one listener
-//! - [`tiering`]: keys of plug-ins for tiered storage, and rules between limits of retention
+//! - [`tiering`]: topics that use the object store, keys of Kafka's plug-ins, and rules between limits of retention
 //! - [`topic`]: the keys of a topic
 //! - [`requirements`]: rules between the keys of a broker
 //! - [`resolve`]: the value in force of a key, and its source

@@ -1,9 +1,10 @@
-//! Tiered storage in the configuration: the keys of Kafka's plug-ins, and the rules between limits of retention.
+//! Object storage in the configuration: the topics that use it, the keys of Kafka's plug-ins, and the rules between
+//! limits of retention.
 
-use ottla_settings::Invalid;
+use ottla_settings::{Invalid, list_items};
 
-use super::broker;
-use super::resolve::Values;
+use super::resolve::{self, Layers, Values};
+use super::{broker, topic};
 
 /// The key that lets topics be tiered.
 pub const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
@@ -17,13 +18,68 @@ pub const STORAGE_PREFIX: &str = "remote.log.storage.manager.impl.prefix";
 /// The key whose value begins the keys of the metadata plug-in.
 pub const METADATA_PREFIX: &str = "remote.log.metadata.manager.impl.prefix";
 
+/// The key of a topic that has its records acknowledged by the store.
+pub const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
+
+/// The key of a broker for the least time from the beginning of one upload of its journal to that of the next.
+pub const UPLOAD_INTERVAL: &str = "ottla.diskless.upload.interval.ms";
+
+/// The key of a topic that decides on its snapshots, where [`gets_snapshots`] is not to go by its kind.
+pub const SNAPSHOT_ENABLE: &str = "ottla.remote.snapshot.enable";
+
+/// The key of a broker for the greatest age of anything that the snapshots lack; -1 for no snapshots for a restore.
+pub const SNAPSHOT_INTERVAL: &str = "ottla.remote.snapshot.interval.ms";
+
+/// The topic that lists remote segments. Snapshots list them too.
+pub const SEGMENTS_TOPIC: &str = "__remote_log_metadata";
+
 /// A local retention that is the total one.
 const AS_TOTAL: i64 = -2;
 
 /// True for a topic with these values of its own that asks for tiering.
 #[must_use]
 pub fn is_enabled(own: &Values) -> bool {
-    own.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    flag(own, "remote.storage.enable") == Some(true)
+}
+
+/// True for a topic with these values of its own that is diskless.
+#[must_use]
+pub fn is_diskless(own: &Values) -> bool {
+    flag(own, DISKLESS_ENABLE) == Some(true)
+}
+
+/// The value of [`SNAPSHOT_ENABLE`] among a topic's own; `None` if it is not set.
+#[must_use]
+pub fn asks_for_snapshots(own: &Values) -> Option<bool> {
+    flag(own, SNAPSHOT_ENABLE)
+}
+
+/// True if a broker with a store and these `layers` writes snapshots of the topic `name`, whose own values are `own`.
+///
+/// A diskless topic always gets them, and no other does while [`SNAPSHOT_INTERVAL`] is -1. Otherwise
+/// [`SNAPSHOT_ENABLE`] decides. Without it, tiered topics get them, and those that hold state: compacted ones, and
+/// those that are named like the topics of servers and of Kafka Streams.
+#[must_use]
+pub fn gets_snapshots(name: &str, own: Option<&Values>, layers: Layers<'_>) -> bool {
+    if own.is_some_and(is_diskless) {
+        return true;
+    }
+    let interval = layers.nearest(SNAPSHOT_INTERVAL);
+    if interval.is_some_and(|value| value.trim().parse() == Ok(-1)) {
+        return false;
+    }
+    own.and_then(asks_for_snapshots).unwrap_or_else(|| {
+        let is_compacted = topic::find("cleanup.policy").is_some_and(|entry| {
+            list_items(&resolve::topic_value(entry, own, layers)).any(|policy| policy == "compact")
+        });
+        let is_named_as_state = name.starts_with('_')
+            || ["-changelog", "-repartition"].iter().any(|end| name.ends_with(end));
+        name != SEGMENTS_TOPIC && (own.is_some_and(is_enabled) || is_compacted || is_named_as_state)
+    })
+}
+
+fn flag(own: &Values, name: &str) -> Option<bool> {
+    own.get(name).map(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 /// True for a key of Kafka's plug-ins for tiered storage. No table has those; the node reads them when it starts.
@@ -105,5 +161,40 @@ impl Retention {
     #[must_use]
     pub fn is_all_local(&self) -> bool {
         [AS_TOTAL, self.total.value].contains(&self.local.value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn values(pairs: &str) -> Values {
+        let pairs = pairs.split_whitespace().filter_map(|pair| pair.split_once('='));
+        pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    }
+
+    #[test]
+    fn snapshots_go_by_the_kind_of_a_topic_unless_a_key_decides() {
+        let never = "ottla.remote.snapshot.interval.ms=-1";
+        let cases = [
+            ("orders", "", "", false),
+            ("orders", "remote.storage.enable=true", "", true),
+            ("orders", "cleanup.policy=delete,compact", "", true),
+            ("orders", "", "log.cleanup.policy=compact", true),
+            ("orders", "ottla.remote.snapshot.enable=TRUE", "", true),
+            ("orders", "ottla.remote.snapshot.enable=true", never, false),
+            ("orders", "ottla.diskless.enable=true", never, true),
+            ("_schemas", "", "", true),
+            ("_schemas", "ottla.remote.snapshot.enable=false", "", false),
+            ("__consumer_offsets", "", never, false),
+            ("__remote_log_metadata", "", "", false),
+            ("shop-counts-changelog", "", "", true),
+            ("shop-counts-repartition", "", "", true),
+        ];
+        for (name, own, file, expected) in cases {
+            let layers = Layers { broker: None, cluster: None, file: &values(file) };
+            let found = gets_snapshots(name, Some(&values(own)), layers);
+            assert_eq!(found, expected, "{name} with {own} on {file}");
+        }
     }
 }

@@ -25,11 +25,12 @@ pub fn kafka_names() -> impl Iterator<Item = &'static str> {
 }
 
 /// The keys that a topic with these values of its own is described with. A key without a default appears once
-/// it is set, and so does one of tables.
+/// it is set, and so does one of tables or of diskless topics.
 pub fn told_of(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
     TOPIC_KEYS.iter().filter(move |entry| {
+        let is_of = |feature| entry.key.name.starts_with(feature);
         let is_always =
-            entry.key.default.is_some() && !entry.key.name.starts_with("ottla.iceberg.");
+            entry.key.default.is_some() && !is_of("ottla.iceberg.") && !is_of("ottla.diskless.");
         is_always || own.is_some_and(|own| own.contains_key(entry.key.name))
     })
 }
@@ -286,6 +287,14 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "How many in-sync replicas an acks=all write needs.",
     ),
     topic(
+        "ottla.diskless.enable",
+        Kind::Boolean,
+        "false",
+        Rule::Any,
+        &[],
+        "Whether records are acknowledged only once the object store has them, so that any broker can take a partition over.",
+    ),
+    topic(
         "ottla.durability",
         Kind::String,
         "os",
@@ -317,6 +326,14 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         &[],
         "The rows of the topic's table: append, one for each record; upsert, the newest of each key; debezium, those of the table whose changes the records are.",
     ),
+    TopicKey {
+        key: Key::new(
+            "ottla.remote.snapshot.enable",
+            Kind::Boolean,
+            "Whether the object store gets snapshots of the topic, for a restore; when not set, it does of tiered, compacted and diskless topics, and of names that begin with _ or end in -changelog or -repartition.",
+        ),
+        synonyms: &[],
+    },
     topic(
         "preallocate",
         Kind::Boolean,

@@ -65,6 +65,12 @@ impl BrokerImage {
         self.serves_own_group_keys() && !self.features.contains_key(crate::version::TIERING_MARK.0)
     }
 
+    /// True for a broker that writes snapshots and serves diskless topics.
+    #[must_use]
+    pub fn serves_diskless(&self) -> bool {
+        self.features.contains_key(crate::version::DISKLESS_MARK.0)
+    }
+
     /// The broker that a record registers.
     #[must_use]
     pub fn from_record(record: &RegisterBrokerRecord) -> Self {

@@ -1,4 +1,4 @@
-//! Keys of object storage: tiered topics, and their tables.
+//! Keys of object storage: tiered and diskless topics, snapshots, and tables.
 
 use ottla_settings::{Effect, Kind, Rule};
 
@@ -19,6 +19,14 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "Whether an empty follower of a tiered partition copies only what is not remote yet, instead of all that the leader has on disk.",
     ),
     key(
+        "ottla.diskless.upload.interval.ms",
+        Kind::Int,
+        Some("10"),
+        (Rule::Between(0, 10_000), Update::ClusterWide),
+        Effect::Full,
+        "The least time between the beginnings of two uploads of a broker's diskless records; a longer one costs fewer requests, and acknowledgements wait longer.",
+    ),
+    key(
         "ottla.iceberg.config",
         Kind::String,
         None,
@@ -33,6 +41,14 @@ pub(super) static KEYS: &[BrokerKey] = &[
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
         "Where the Iceberg REST catalog of the topics' tables is served, as host:port or https://host:port; not served when not set.",
+    ),
+    key(
+        "ottla.remote.snapshot.interval.ms",
+        Kind::Int,
+        Some("60000"),
+        (Rule::BetweenOr(1, 2_147_483_647, -1), Update::ClusterWide),
+        Effect::Full,
+        "The greatest age of anything that the object store lacks of the metadata and of the topics that get snapshots; with -1 only diskless topics get any.",
     ),
     key(
         "ottla.remote.storage.endpoint",
@@ -56,7 +72,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where tiered segments and tables go, as s3://bucket/prefix or file:///folder; the same on every node of a cluster.",
+        "Where tiered segments, diskless records, snapshots and tables go, as s3://bucket/prefix or file:///folder; the same on every node of a cluster.",
     ),
     key(
         "remote.fetch.max.wait.ms",
