@@ -13,6 +13,7 @@ use crate::draw::Draw;
 use crate::index::Index;
 use crate::mutation_quota::{MutationQuota, Mutations};
 use crate::partitions::leaders::LookDue;
+use crate::partitions::take_over::TAKE_OVER_VERSION;
 use crate::request::{Request, RequestBody, Response, Settings};
 
 /// The most records of one request.
@@ -161,6 +162,7 @@ impl Controller {
             R::IncrementalAlterConfigs(request) => self.incremental_alter_configs(*request),
             R::AlterConfigs(request) => self.alter_configs(*request),
             R::ElectLeaders(request) => self.elect_leaders(*request),
+            R::AlterPartition(request) if version == TAKE_OVER_VERSION => self.take_over(*request),
             R::AlterPartition(request) => self.alter_partition(*request, version),
             R::AlterPartitionReassignments(request) => self.alter_reassignments(*request),
             R::ListPartitionReassignments(request) => self.list_reassignments(*request),

@@ -3,7 +3,10 @@
 use ottla_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_metadata::PartitionImage;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::version::{ELR_VERSION, SUPPORTED_FEATURES};
+use ottla_metadata::config::properties::parse;
+use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
+use ottla_metadata::image::VersionRange;
+use ottla_metadata::version::{DISKLESS_MARK, ELR_VERSION, SUPPORTED_FEATURES};
 use ottla_wire::Uuid;
 use ottla_wire::messages::broker_registration_request::Feature;
 use ottla_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -53,6 +56,8 @@ pub(crate) struct Lab {
     pub controller: Controller,
     pub now: Millis,
     pub offset: Offset,
+    /// Features of registering brokers beside Kafka's.
+    pub marks: Vec<(&'static str, VersionRange)>,
     seed: u64,
 }
 
@@ -63,8 +68,8 @@ impl Lab {
     }
 
     pub fn begun_with(settings: Settings) -> Self {
-        let mut lab =
-            Self { controller: Controller::new(settings), now: 1_000, offset: 0, seed: 0 };
+        let controller = Controller::new(settings);
+        let mut lab = Self { controller, now: 1_000, offset: 0, marks: Vec::new(), seed: 0 };
         lab.run(Request::activate([0, 0]));
         lab
     }
@@ -81,6 +86,19 @@ impl Lab {
         let mut settings = Settings::new("cluster", 1, ServerConfig::default());
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
         let mut lab = Self::begun_with(settings);
+        lab.add_brokers(brokers);
+        lab
+    }
+
+    /// A controller with unfenced brokers, all of which have an object store.
+    pub fn with_store(brokers: &[i32], has_elr: bool) -> Self {
+        let file =
+            format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///a\ndefault.replication.factor=2");
+        let (server, _) = ServerConfig::new(parse(&file)).expect("valid");
+        let mut settings = Settings::new("cluster", 1, server);
+        settings.bootstrap_features.retain(|(name, _)| has_elr || name != ELR_VERSION);
+        let mut lab = Self::begun_with(settings);
+        lab.marks.push(DISKLESS_MARK);
         lab.add_brokers(brokers);
         lab
     }
@@ -132,7 +150,7 @@ impl Lab {
     }
 
     pub fn register(&mut self, broker: i32, incarnation: u64, previous_epoch: i64) -> i16 {
-        let features = SUPPORTED_FEATURES.iter().map(|(name, range)| Feature {
+        let features = SUPPORTED_FEATURES.iter().chain(&self.marks).map(|(name, range)| Feature {
             name: (*name).to_owned(),
             min_supported_version: range.min,
             max_supported_version: range.max,

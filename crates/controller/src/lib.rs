@@ -7,7 +7,7 @@
 //! - [`controller`]: the machine: routes requests, applies records
 //! - [`request`]: requests, responses and settings
 //! - `topics`: create, delete, add partitions, name rules, placement
-//! - `partitions`: leaders and in-sync replicas, elections, reassignments, directories
+//! - `partitions`: leaders and in-sync replicas, elections, reassignments, directories, take-over of diskless ones
 //! - `brokers`: registration, heartbeats, fencing
 //! - `configs`: setting values, and their validation
 //! - `access`: permissions, SCRAM credentials, client quotas, delegation tokens
@@ -36,4 +36,5 @@ mod model;
 
 pub use controller::{Controller, Touch};
 pub use mutation_quota::MutationQuota;
+pub use partitions::take_over::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
 pub use request::{Request, RequestBody, Response, Settings};

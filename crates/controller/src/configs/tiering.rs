@@ -53,14 +53,17 @@ impl Controller {
     fn check_table(&self, before: &Values, after: &Values) -> Result<(), String> {
         let mode = |own| in_force(Some(own), self.layers())(TABLE_MODE);
         let wanted = mode(after);
-        let has_store = self.settings.server.text(STORE_URL).is_some_and(|url| !url.is_empty());
-        if wanted == "off" || has_store || wanted == mode(before) {
+        if wanted == "off" || self.has_store_url() || wanted == mode(before) {
             return Ok(());
         }
         Err(format!(
             "{TABLE_MODE}={wanted} needs a store for the table's files. Set {STORE_URL} on every node, controllers \
              included, as s3://BUCKET/PREFIX or file:///FOLDER."
         ))
+    }
+
+    pub(super) fn has_store_url(&self) -> bool {
+        self.settings.server.text(STORE_URL).is_some_and(|url| !url.is_empty())
     }
 }
 

@@ -48,8 +48,12 @@ impl Controller {
             };
         }
         rules::validate(&self.settings.server, self.layers(), resource, &values)?;
+        let mut new_epochs = Vec::new();
         if resource.kind == ResourceType::Topic {
-            self.check_object_storage(&self.current(resource), &values)?;
+            let before = self.current(resource);
+            self.check_object_storage(&before, &values)?;
+            self.check_diskless(&resource.name, &before, &values)?;
+            new_epochs = self.end_claims(&resource.name, &before, &values);
         }
         // Other brokers have judged theirs: this node does not know their directories.
         let is_elsewhere =
@@ -67,7 +71,7 @@ impl Controller {
                 ..Default::default()
             })
         });
-        Ok(records.collect())
+        Ok(records.chain(new_epochs).collect())
     }
 
     fn check_change(

@@ -26,6 +26,8 @@ pub(crate) enum Election {
     Online,
     /// Like `Online`, and in the last resort a replica that lacks records.
     Unclean,
+    /// This broker, which gets the records from the object store.
+    TakeOver(i32),
 }
 
 /// A change of a partition, before its record is built.
@@ -205,6 +207,7 @@ impl PartitionChange<'_> {
                 self.replicas.get(1..).unwrap_or_default()
             }
             Election::Online | Election::Unclean => &self.replicas,
+            Election::TakeOver(taker) => return (taker, true),
         };
         if self.is_valid_leader(self.partition.leader) {
             return (self.partition.leader, false);

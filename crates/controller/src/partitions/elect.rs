@@ -62,7 +62,7 @@ impl Controller {
                 partition.leader == partition.preferred_leader(),
                 ErrorCode::PreferredLeaderNotAvailable,
             ),
-            Election::Online | Election::Unclean => {
+            Election::Online | Election::Unclean | Election::TakeOver(_) => {
                 (partition.has_leader(), ErrorCode::EligibleLeadersNotAvailable)
             }
         };

@@ -46,14 +46,7 @@ impl Controller {
                 None => Err(ErrorCode::UnknownTopicId),
                 Some(topic) => self.alter_isr(broker, topic, &wanted, records),
             };
-            match outcome {
-                Ok(partition) => accepted(index, &partition),
-                Err(code) => PartitionData {
-                    partition_index: index,
-                    error_code: code.code(),
-                    ..Default::default()
-                },
-            }
+            answer(index, outcome)
         });
         let partitions = partitions.collect();
         TopicData { topic_id: wanted.topic_id, partitions, ..Default::default() }
@@ -149,6 +142,16 @@ fn without_epochs(isr: &[i32]) -> Vec<BrokerState> {
         ..Default::default()
     });
     states.collect()
+}
+
+/// The answer for a partition: its new state, or a refusal.
+pub(super) fn answer(index: i32, outcome: Result<PartitionImage, ErrorCode>) -> PartitionData {
+    match outcome {
+        Ok(partition) => accepted(index, &partition),
+        Err(code) => {
+            PartitionData { partition_index: index, error_code: code.code(), ..Default::default() }
+        }
+    }
 }
 
 fn accepted(index: i32, partition: &PartitionImage) -> PartitionData {

@@ -5,6 +5,7 @@ mod elect;
 mod isr;
 pub(crate) mod leaders;
 mod reassign;
+pub(crate) mod take_over;
 
 #[cfg(test)]
 mod tests;

@@ -18,7 +18,7 @@ fn state(lab: &Lab, broker_id: i32) -> BrokerState {
 }
 
 /// The leader of `t-0` asks for an in-sync set.
-fn wanted(lab: &Lab, isr: &[i32]) -> PartitionData {
+pub(super) fn wanted(lab: &Lab, isr: &[i32]) -> PartitionData {
     let partition = lab.partition("t", 0);
     PartitionData {
         partition_index: 0,
@@ -30,7 +30,7 @@ fn wanted(lab: &Lab, isr: &[i32]) -> PartitionData {
     }
 }
 
-fn alter(lab: &mut Lab, broker_id: i32, partition: PartitionData) -> (i16, Vec<i32>) {
+pub(super) fn alter(lab: &mut Lab, broker_id: i32, partition: PartitionData) -> (i16, Vec<i32>) {
     let topic_id = lab.controller.image().topics.id_of("t").expect("the topic exists");
     let topic = TopicData { topic_id, partitions: vec![partition], ..Default::default() };
     let request = AlterPartitionRequest {
@@ -44,7 +44,7 @@ fn alter(lab: &mut Lab, broker_id: i32, partition: PartitionData) -> (i16, Vec<i
     (partition.error_code, partition.isr.clone())
 }
 
-fn reassign(lab: &mut Lab, replicas: Option<&[i32]>) -> (i16, Option<String>) {
+pub(super) fn reassign(lab: &mut Lab, replicas: Option<&[i32]>) -> (i16, Option<String>) {
     let partition = ReassignablePartition {
         partition_index: 0,
         replicas: replicas.map(<[i32]>::to_vec),
@@ -77,7 +77,7 @@ fn elect(lab: &mut Lab, election_type: i8, topic: &str) -> (i16, Option<String>)
 }
 
 /// Lets a broker fall silent while the others live.
-fn silence(lab: &mut Lab, broker: i32, others: &[i32]) {
+pub(super) fn silence(lab: &mut Lab, broker: i32, others: &[i32]) {
     lab.now += 9_000;
     for other in others {
         lab.heartbeat(*other, false);

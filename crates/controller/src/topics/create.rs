@@ -5,7 +5,7 @@
 //! v5: the topic's configuration in the response. v7: its id.
 
 use ottla_metadata::config::topic;
-use ottla_metadata::config::{Values, resolve};
+use ottla_metadata::config::{Values, resolve, tiering};
 use ottla_metadata::{ConfigResource, LeaderRecovery, PartitionImage};
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
@@ -97,8 +97,9 @@ impl Controller {
         let resource = ConfigResource::topic(&topic.name);
         rules::validate(&self.settings.server, self.layers(), &resource, &configs)?;
         self.check_object_storage(&Values::new(), &configs)?;
+        self.check_diskless(&topic.name, &Values::new(), &configs)?;
         let partitions = if topic.assignments.is_empty() {
-            self.placed_partitions(topic, draw)?
+            self.placed_partitions(topic, &configs, draw)?
         } else {
             self.assigned_partitions(topic)?
         };
@@ -191,6 +192,7 @@ impl Controller {
     fn placed_partitions(
         &self,
         topic: &CreatableTopic,
+        configs: &Values,
         draw: &mut Draw,
     ) -> Result<Vec<PartitionImage>, Refusal> {
         if topic.replication_factor < -1 || topic.replication_factor == 0 {
@@ -211,6 +213,8 @@ impl Controller {
             given => i64::from(given),
         };
         let factor = match topic.replication_factor {
+            // The store has the copies.
+            -1 if tiering::is_diskless(configs) => 1,
             -1 => i16::try_from(server.whole("default.replication.factor")).unwrap_or(i16::MAX),
             given => given,
         };

@@ -1,0 +1,122 @@
+//! Refusals about diskless topics and snapshots, and the new leader epochs with which a topic stops being diskless.
+
+use ottla_metadata::config::Values;
+use ottla_metadata::config::tiering::{
+    DISKLESS_ENABLE, SEGMENTS_TOPIC, SNAPSHOT_ENABLE, STORE_URL, SYSTEM_ENABLE, asks_for_snapshots,
+    is_diskless,
+};
+use ottla_metadata::{LeaderRecovery, PartitionImage};
+use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
+
+use super::rules::invalid_config;
+use crate::controller::Controller;
+use crate::refusal::Refusal;
+
+/// The topics that brokers write themselves.
+const INTERNAL_TOPICS: [&str; 4] =
+    ["__consumer_offsets", "__share_group_state", "__transaction_state", SEGMENTS_TOPIC];
+
+impl Controller {
+    /// Checks the own values that a topic would have, each valid by itself, against those that it has.
+    pub(crate) fn check_diskless(
+        &self,
+        topic: &str,
+        before: &Values,
+        after: &Values,
+    ) -> Result<(), Refusal> {
+        let checked = match (is_diskless(before), is_diskless(after)) {
+            (false, true) => self.check_switch_on(topic),
+            (true, false) => self.check_switch_off(topic),
+            _ => Ok(()),
+        };
+        checked.and_then(|()| self.check_snapshots(topic, before, after)).map_err(invalid_config)
+    }
+
+    fn check_switch_on(&self, topic: &str) -> Result<(), String> {
+        if INTERNAL_TOPICS.contains(&topic) {
+            return Err(format!(
+                "{DISKLESS_ENABLE} cannot be set on {topic}: the brokers' own topics are acknowledged by their \
+                 replicas. Give the topic more replicas instead."
+            ));
+        }
+        self.check_store(DISKLESS_ENABLE)
+    }
+
+    /// From the switch on a leader's disk counts, so each must have all that the store has.
+    fn check_switch_off(&self, topic: &str) -> Result<(), String> {
+        let Some(known) = self.image.topics.by_name(topic) else { return Ok(()) };
+        let mut partitions = known.partitions.iter();
+        match partitions.find_map(|(index, partition)| Some((index, unsettled(partition)?))) {
+            None => Ok(()),
+            Some((index, state)) => Err(format!(
+                "{DISKLESS_ENABLE} cannot be switched off: partition {topic}-{index} {state}, so some of its records \
+                 may be in the store alone. Try again when all partitions are served."
+            )),
+        }
+    }
+
+    fn check_snapshots(&self, topic: &str, before: &Values, after: &Values) -> Result<(), String> {
+        match asks_for_snapshots(after) {
+            Some(false) if is_diskless(after) => Err(format!(
+                "{SNAPSHOT_ENABLE}=false cannot be combined with {DISKLESS_ENABLE}=true: a diskless topic keeps its \
+                 records in snapshots. Delete one of the two keys."
+            )),
+            Some(true) if asks_for_snapshots(before) == Some(true) => Ok(()),
+            Some(true) if topic == SEGMENTS_TOPIC => Err(format!(
+                "{SNAPSHOT_ENABLE} cannot be set on {topic}: the snapshots of tiered topics list their remote \
+                 segments. Leave the key unset."
+            )),
+            Some(true) => self.check_store(SNAPSHOT_ENABLE),
+            Some(false) | None => Ok(()),
+        }
+    }
+
+    fn check_store(&self, key: &str) -> Result<(), String> {
+        if !self.settings.server.flag(SYSTEM_ENABLE) || !self.has_store_url() {
+            return Err(format!(
+                "{key}=true needs an object store. Set {SYSTEM_ENABLE}=true and {STORE_URL} on every node, \
+                 controllers included, as s3://BUCKET/PREFIX or file:///FOLDER."
+            ));
+        }
+        match self.image.brokers.values().find(|broker| !broker.serves_diskless()) {
+            None => Ok(()),
+            Some(broker) => Err(format!(
+                "{key} cannot be set: broker {} would ignore it. Every registered broker must run a release of \
+                 Ottla that has this key, with {SYSTEM_ENABLE}=true.",
+                broker.id
+            )),
+        }
+    }
+
+    /// A new leader epoch for each partition, if the topic stops being diskless. The claims in the store are stale by that,
+    /// and no partition is given away for them.
+    pub(super) fn end_claims(
+        &self,
+        topic: &str,
+        before: &Values,
+        after: &Values,
+    ) -> Vec<MetadataRecord> {
+        let is_switched_off = is_diskless(before) && !is_diskless(after);
+        let Some(topic) = self.image.topics.by_name(topic).filter(|_| is_switched_off) else {
+            return Vec::new();
+        };
+        let changes = topic.partitions.iter().map(|(index, partition)| PartitionChangeRecord {
+            topic_id: topic.id,
+            partition_id: *index,
+            leader: partition.leader,
+            ..Default::default()
+        });
+        changes.map(MetadataRecord::PartitionChange).collect()
+    }
+}
+
+/// The state of a partition that is not served, in words.
+fn unsettled(partition: &PartitionImage) -> Option<&'static str> {
+    if !partition.has_leader() {
+        return Some("has no leader");
+    }
+    (partition.leader_recovery == LeaderRecovery::Recovering).then_some("is being recovered")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+use ottla_wire::ErrorCode;
+use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use ottla_wire::messages::{
+    AlterConfigsRequest, CreateTopicsRequest, ResponseBody, alter_configs_request,
+};
+
+use super::*;
+use crate::fixture::Lab;
+
+const ON: (&str, &str) = (DISKLESS_ENABLE, "true");
+const OFF: (&str, &str) = (DISKLESS_ENABLE, "false");
+const SNAPSHOTS: (&str, &str) = (SNAPSHOT_ENABLE, "true");
+
+fn refusal(code: i16, message: Option<&String>) -> String {
+    assert_eq!(code, message.map_or(ErrorCode::None, |_| ErrorCode::InvalidConfig).code());
+    message.cloned().unwrap_or_default()
+}
+
+/// Creates a topic, and returns the refusal.
+fn create(lab: &mut Lab, name: &str, factor: i16, values: &[(&str, &str)]) -> String {
+    let configs = values.iter().map(|(name, value)| CreatableTopicConfig {
+        name: (*name).to_owned(),
+        value: Some((*value).to_owned()),
+        ..Default::default()
+    });
+    let topic = CreatableTopic {
+        name: name.to_owned(),
+        num_partitions: 2,
+        replication_factor: factor,
+        configs: configs.collect(),
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
+    let ResponseBody::CreateTopics(answer) = lab.call(request, 7).1 else { panic!() };
+    refusal(answer.topics[0].error_code, answer.topics[0].error_message.as_ref())
+}
+
+/// Replaces the values of the topic `t`, and returns the refusal.
+fn replace(lab: &mut Lab, values: &[(&str, &str)]) -> String {
+    let configs = values.iter().map(|(name, value)| alter_configs_request::AlterableConfig {
+        name: (*name).to_owned(),
+        value: Some((*value).to_owned()),
+        ..Default::default()
+    });
+    let resource = alter_configs_request::AlterConfigsResource {
+        resource_type: 2,
+        resource_name: "t".to_owned(),
+        configs: configs.collect(),
+        ..Default::default()
+    };
+    let request = AlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let ResponseBody::AlterConfigs(answer) = lab.call(request, 2).1 else { panic!() };
+    refusal(answer.responses[0].error_code, answer.responses[0].error_message.as_ref())
+}
+
+#[test]
+fn keys_need_a_store_on_every_node() {
+    let (mut without, mut mixed) = (Lab::with_brokers(&[1]), Lab::with_store(&[1], true));
+    assert_eq!(create(&mut mixed, "t", 1, &[ON, SNAPSHOTS]), "");
+    mixed.marks.clear();
+    mixed.add_brokers(&[2]);
+    for key in [ON, SNAPSHOTS] {
+        assert!(create(&mut without, "a", 1, &[key]).contains("needs an object store. Set"));
+        assert!(create(&mut mixed, "a", 1, &[key]).contains("broker 2 would ignore it"));
+    }
+    assert_eq!(create(&mut without, "a", 1, &[OFF, (SNAPSHOT_ENABLE, "false")]), "");
+    assert_eq!(replace(&mut mixed, &[ON, SNAPSHOTS, ("retention.ms", "5")]), "");
+}
+
+#[test]
+fn keys_are_refused_where_they_would_not_work() {
+    let mut lab = Lab::with_store(&[1], true);
+    for name in INTERNAL_TOPICS {
+        assert!(create(&mut lab, name, 1, &[ON]).contains("the brokers' own topics"));
+    }
+    assert!(create(&mut lab, SEGMENTS_TOPIC, 1, &[SNAPSHOTS]).contains("Leave the key unset"));
+    assert_eq!(create(&mut lab, "__consumer_offsets", 1, &[SNAPSHOTS]), "");
+    assert_eq!(create(&mut lab, "t", 1, &[ON, ("cleanup.policy", "compact")]), "");
+    assert!(replace(&mut lab, &[ON, (SNAPSHOT_ENABLE, "false")]).contains("cannot be combined"));
+}
+
+#[test]
+fn diskless_topics_have_one_replica_unless_they_name_more() {
+    let mut lab = Lab::with_store(&[1, 2, 3], true);
+    for (name, factor, key, expected) in [("a", -1, ON, 1), ("b", 3, ON, 3), ("t", -1, OFF, 2)] {
+        assert_eq!(create(&mut lab, name, factor, &[key]), "");
+        assert_eq!(lab.partition(name, 1).replicas.len(), expected, "{name}");
+    }
+    let before = lab.partition("t", 1);
+    assert_eq!(replace(&mut lab, &[ON]), "");
+    assert_eq!(lab.partition("t", 1), before);
+}
+
+#[test]
+fn switching_off_begins_leader_epochs() {
+    let mut lab = Lab::with_store(&[1, 2], true);
+    lab.topic("t", &[&[1, 2], &[2, 1]]);
+    for (epoch, values) in [(1, &[OFF][..]), (2, &[])] {
+        assert_eq!(replace(&mut lab, &[ON]), "");
+        assert_eq!(replace(&mut lab, values), "");
+        assert_eq!(replace(&mut lab, &[]), "");
+        let found = [0, 1].map(|index| lab.partition("t", index));
+        assert_eq!(found.map(|each| (each.leader, each.leader_epoch)), [(1, epoch), (2, epoch)]);
+    }
+}
+
+#[test]
+fn switching_off_waits_until_all_partitions_are_served() {
+    let mut lab = Lab::with_store(&[1, 2], true);
+    lab.topic("t", &[&[1], &[2]]);
+    assert_eq!(replace(&mut lab, &[ON]), "");
+    lab.now += 9_000;
+    lab.register(2, 2, -1);
+    for state in ["t-1 has no leader", "t-1 is being recovered"] {
+        assert!(replace(&mut lab, &[OFF]).contains(state));
+        assert!(replace(&mut lab, &[]).contains(state));
+        lab.heartbeat(2, false);
+    }
+}
