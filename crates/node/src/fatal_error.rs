@@ -22,6 +22,9 @@ pub enum FatalError {
     /// The node would let clients read and write what the others protect.
     #[error("the cluster has ACLs now, and this node has no authorizer")]
     AclsWithoutAuthorizer,
+    /// The store has answered only after the start, and is another cluster's.
+    #[error("{detail}")]
+    ForeignStore { detail: String, hint: String },
 }
 
 impl FatalError {
@@ -29,6 +32,7 @@ impl FatalError {
     #[must_use]
     pub fn hint(&self) -> String {
         match self {
+            Self::ForeignStore { hint, .. } => hint.clone(),
             Self::AclsWithoutAuthorizer => format!(
                 "add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes, and start again"
             ),

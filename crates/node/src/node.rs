@@ -26,7 +26,7 @@ use crate::known_topics::KnownTopics;
 use crate::membership::{Membership, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{Bound, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions};
-use crate::remote_storage::Tiering;
+use crate::remote_storage::{Images, Tiering};
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
 use crate::starting_logs::UntouchedStorage;
@@ -75,6 +75,7 @@ pub struct Node {
     broker: Option<RunningBroker>,
     controller: Option<RunningController>,
     metadata: MetadataSource,
+    images: Option<Images>,
     http_server: Option<MetricsServer>,
     ready: Arc<AtomicBool>,
     fatal: mpsc::Receiver<FatalError>,
@@ -119,7 +120,7 @@ impl Node {
         require_controllers(&config)?;
         let endpoints = Endpoints::from_config(&config)?;
         let membership = Membership::of(&config, node_id, &endpoints)?;
-        let tiering = if membership.is_broker { Tiering::of(&config)? } else { None };
+        let mut tiering = if membership.is_broker { Tiering::of(&config)? } else { None };
         // A port that is in use is an error before anything is written.
         let (controller_bound, broker_bound): (Vec<_>, Vec<_>) =
             bind(&config, &endpoints)?.into_iter().partition(|bound| bound.is_controller);
@@ -144,6 +145,7 @@ impl Node {
             controller_security: &peers.controllers,
         };
         let metadata = MetadataSource::open(&source, stopper.clone())?;
+        let images = Images::start(node, &storage.cluster_id, &metadata, &stopper)?;
         let quorum = Arc::clone(&metadata.quorum);
         authentication.follow(Arc::new(move || quorum.image()), peers.stores);
         let limits = NodeLimits::new(&config, node_id, &endpoints);
@@ -163,6 +165,9 @@ impl Node {
         let cluster_id = storage.cluster_id.clone();
         let starting = async {
             if membership.is_broker {
+                if let (Some(images), Some(tiering)) = (&images, &mut tiering) {
+                    images.guard(tiering, node, &metadata).await?;
+                }
                 let parts = BrokerStart {
                     node,
                     metadata: &metadata,
@@ -220,6 +225,7 @@ impl Node {
             broker,
             controller,
             metadata,
+            images,
             http_server,
             ready,
             fatal,
@@ -254,6 +260,9 @@ impl Node {
         };
         if let Some(controller) = &self.controller {
             controller.stop_registering();
+        }
+        if let Some(images) = self.images {
+            images.stop().await;
         }
         let metadata = self.metadata;
         let closing = tokio::task::spawn_blocking(move || {

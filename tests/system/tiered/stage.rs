@@ -107,13 +107,15 @@ pub fn offloaded(client: &mut Client, end: i64) {
     });
 }
 
-/// The files below a folder, by their paths from there. Hidden ones are left out.
+/// The files below a folder, by their paths from there. Hidden ones are left out, and the folders that are
+/// there for a restore.
 pub fn files(folder: &Path) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         match entry.file_type() {
             _ if name.starts_with('.') => {}
+            _ if name.ends_with("metadata") || name.ends_with("snapshots") => {}
             Ok(kind) if kind.is_dir() => {
                 found.extend(
                     files(&entry.path()).into_iter().map(|inner| format!("{name}/{inner}")),

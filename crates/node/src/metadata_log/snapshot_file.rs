@@ -67,7 +67,8 @@ impl SnapshotId {
         Self { offset: provenance.offset + 1, epoch: provenance.epoch.max(0) }
     }
 
-    fn parse(name: &str) -> Option<Self> {
+    /// Reads the name of a snapshot's file.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         let (offset, epoch) = name.strip_suffix(SUFFIX)?.split_once('-')?;
         if offset.len() != 20 || epoch.len() != 10 {
             return None;
@@ -144,7 +145,7 @@ pub(super) fn list(disk: &dyn Disk, directory: &Path) -> io::Result<Vec<Snapshot
 }
 
 /// Writes an image as a snapshot, and returns its size.
-pub(super) fn write(
+pub(crate) fn write(
     disk: &dyn Disk,
     directory: &Path,
     image: &MetadataImage,
@@ -168,6 +169,16 @@ pub(super) fn write(
     };
     finish().map_err(|error| failed(&error))?;
     Ok(bytes)
+}
+
+/// An image as the content of a snapshot that names no voters.
+pub(crate) fn to_bytes(image: &MetadataImage) -> Result<Bytes, LogError> {
+    let mut bytes = Vec::new();
+    for_each_batch(image, &QuorumRecords::default(), |batch| {
+        bytes.extend_from_slice(&batch);
+        Ok(())
+    })?;
+    Ok(bytes.into())
 }
 
 /// The batches of a snapshot, in order.
@@ -311,15 +322,21 @@ pub(super) fn read_copied(
 }
 
 fn read_whole(disk: &dyn Disk, path: &Path, id: SnapshotId) -> Result<Snapshot, LogError> {
-    let failed = |detail: String| LogError::Read {
-        offset: id.offset,
-        detail: format!("snapshot {id}: {detail}"),
-    };
-    let file = read_file(disk, path, FILE_BYTES_MAX).map_err(|error| failed(error.to_string()))?;
+    let file = read_file(disk, path, FILE_BYTES_MAX).map_err(|error| unreadable(id, error))?;
+    parse(file.into(), id)
+}
+
+fn unreadable(id: SnapshotId, detail: impl std::fmt::Display) -> LogError {
+    LogError::Read { offset: id.offset, detail: format!("snapshot {id}: {detail}") }
+}
+
+/// Reads the content of a snapshot, and checks that it is whole.
+pub(crate) fn parse(file: Bytes, id: SnapshotId) -> Result<Snapshot, LogError> {
+    let failed = |detail: String| unreadable(id, detail);
     let mut snapshot =
         Snapshot { records: Vec::new(), quorum: QuorumRecords::default(), timestamp_ms: -1 };
     let (mut has_header, mut has_footer) = (false, false);
-    for batch in Batches::new(file.into()) {
+    for batch in Batches::new(file) {
         let batch = batch.map_err(|error| failed(error.to_string()))?;
         batch.check_crc().map_err(|error| failed(error.to_string()))?;
         if !batch.view().header().attributes.is_control() {

@@ -2,8 +2,10 @@
 //!
 //! # Layout
 //! - `store`: the place of the store, by Ottla's keys or those of Aiven's plug-in; `plug_in`: the keys of Kafka's plug-ins
+//! - `images`: the cluster's metadata in the store; `restore`: a node's directories from the store
 //! - `prefixed`: a store whose keys begin with a text
 //! - `tiering`: tiered storage of a broker: the checks before its start, its start and its stop
+mod images;
 mod plug_in;
 mod prefixed;
 mod store;
@@ -11,5 +13,6 @@ mod tiering;
 
 pub use store::store_settings;
 
+pub(crate) use images::Images;
 pub(crate) use store::store_url;
 pub(crate) use tiering::{RunningTiering, Tiering, refuse_tiered_topics};

@@ -32,7 +32,7 @@ const SNAPSHOT_FILE: &str = "ottla-remote-log-metadata";
 
 /// Tiered storage as a broker's configuration asks for it.
 pub(crate) struct Tiering {
-    store: Arc<dyn ObjectStore>,
+    pub(super) store: Arc<dyn ObjectStore>,
     shape: MetadataTopicShape,
 }
 

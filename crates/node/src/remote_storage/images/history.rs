@@ -1,0 +1,87 @@
+//! Pure. The relation of a stored image to the metadata of a node with the same cluster id.
+//!
+//! Operators choose cluster ids, and give one again. Ids of topics and of processes are random, so two images that share
+//! one are of the same history.
+
+use ottla_metadata::MetadataImage;
+
+/// Least distance between the offsets of an image and of the cluster that is restored from it. A cluster takes years for so
+/// many records.
+pub(crate) const RESTORE_GAP: i64 = 1_000_000_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Relation {
+    /// The image is of this node's cluster.
+    Own,
+    /// It is of a cluster that was formatted apart from this one.
+    Foreign,
+    /// It is of a cluster that was restored in this one's place.
+    Successor,
+}
+
+/// Compares `stored` with the metadata that a node had at its start, and has now.
+pub(super) fn relation(
+    stored: &MetadataImage,
+    first: &MetadataImage,
+    now: &MetadataImage,
+) -> Relation {
+    let lead = stored.provenance.offset - now.provenance.offset;
+    match shares_ids(stored, first) || shares_ids(stored, now) {
+        true if lead >= RESTORE_GAP / 2 => Relation::Successor,
+        true => Relation::Own,
+        // Nothing outlasts the restarts of a cluster without topics.
+        false if stored.topics.is_empty() && lead <= 0 => Relation::Own,
+        false => Relation::Foreign,
+    }
+}
+
+fn shares_ids(stored: &MetadataImage, own: &MetadataImage) -> bool {
+    let has_topic = stored.topics.iter().any(|topic| own.topics.by_id(topic.id).is_some());
+    let has_broker = stored.brokers.values().any(|broker| {
+        own.broker(broker.id).is_some_and(|own| own.incarnation_id == broker.incarnation_id)
+    });
+    has_topic || has_broker
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_metadata::{Provenance, Replayer};
+    use ottla_wire::Uuid;
+    use ottla_wire::messages::{MetadataRecord, RegisterBrokerRecord, TopicRecord};
+
+    use super::*;
+
+    fn image(offset: i64, incarnation: u8, topic: Option<u8>) -> MetadataImage {
+        let incarnation_id = Uuid::from_bytes([incarnation; 16]);
+        let broker = RegisterBrokerRecord { incarnation_id, ..Default::default() };
+        let topic = topic.map(|id| TopicRecord {
+            name: "orders".to_owned(),
+            topic_id: Uuid::from_bytes([id; 16]),
+            ..Default::default()
+        });
+        let mut records = vec![MetadataRecord::RegisterBroker(broker)];
+        records.extend(topic.map(MetadataRecord::Topic));
+        let mut replayer = Replayer::default();
+        replayer.snapshot(&records, Provenance { offset, ..Provenance::EMPTY }).expect("valid");
+        replayer.image().clone()
+    }
+
+    #[test]
+    fn images_are_own_by_shared_ids_and_not_by_offsets() {
+        let (stored, empty) = (image(50, 1, Some(1)), image(50, 1, None));
+        let restored = image(50 + RESTORE_GAP, 2, Some(1));
+        for (what, stored, own, expected) in [
+            ("restarted", &stored, image(90, 2, Some(1)), Relation::Own),
+            ("topics deleted", &stored, image(90, 1, None), Relation::Own),
+            ("a follower that lags", &stored, image(40, 1, None), Relation::Own),
+            ("formatted anew", &stored, image(5, 2, None), Relation::Foreign),
+            ("formatted anew, and ahead", &stored, image(90, 2, Some(2)), Relation::Foreign),
+            ("never had topics", &empty, image(90, 2, None), Relation::Own),
+            ("users alone are kept, too", &empty, image(5, 2, None), Relation::Foreign),
+            ("the lost cluster returns", &restored, image(90, 1, Some(1)), Relation::Successor),
+            ("the restored one starts", &stored, restored.clone(), Relation::Own),
+        ] {
+            assert_eq!(relation(stored, &own, &own), expected, "{what}");
+        }
+    }
+}

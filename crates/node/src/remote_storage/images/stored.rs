@@ -1,0 +1,72 @@
+//! Images as objects: `metadata/CLUSTERID/OFFSET-EPOCH.checkpoint`, each a snapshot in KRaft's format.
+//!
+//! The newest image is that of the highest offset, whenever it was written: a deposed controller cannot hide it.
+
+use std::time::Duration;
+
+use ottla_metadata::{MetadataImage, Provenance, Replayer};
+use ottla_object_store::{ObjectStore, StoreError, list_all};
+
+use crate::metadata_log::snapshot_file::{self, SnapshotId};
+
+pub(super) const FOLDER: &str = "metadata/";
+
+/// Longest wait for one request or listing.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
+
+/// The name of an image.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StoredImage {
+    pub id: SnapshotId,
+    pub cluster_id: String,
+}
+
+impl StoredImage {
+    /// The images of all clusters in a store, oldest first.
+    pub(crate) async fn list(store: &dyn ObjectStore) -> Result<Vec<Self>, StoreError> {
+        let objects = in_time(store, FOLDER, list_all(store, FOLDER)).await?;
+        let mut images: Vec<Self> =
+            objects.iter().filter_map(|object| Self::parse(&object.key)).collect();
+        images.sort();
+        Ok(images)
+    }
+
+    fn parse(key: &str) -> Option<Self> {
+        let (cluster_id, name) = key.strip_prefix(FOLDER)?.rsplit_once('/')?;
+        Some(Self { id: SnapshotId::parse(name)?, cluster_id: cluster_id.to_owned() })
+    }
+
+    pub(crate) fn key(&self) -> String {
+        format!("{FOLDER}{}/{}.checkpoint", self.cluster_id, self.id)
+    }
+
+    /// Downloads the image. The inner error says why its content is unusable.
+    pub(crate) async fn read(
+        &self,
+        store: &dyn ObjectStore,
+    ) -> Result<Result<MetadataImage, String>, StoreError> {
+        let (key, id) = (self.key(), self.id);
+        let bytes = in_time(store, &key, store.get(&key)).await?;
+        let decode = move || {
+            let snapshot = snapshot_file::parse(bytes, id).map_err(|error| error.to_string())?;
+            let timestamp_ms = snapshot.timestamp_ms;
+            let provenance = Provenance { offset: id.offset - 1, epoch: id.epoch, timestamp_ms };
+            let mut replayer = Replayer::default();
+            replayer.snapshot(&snapshot.records, provenance).map_err(|error| error.to_string())?;
+            Ok(replayer.image().clone())
+        };
+        Ok(tokio::task::spawn_blocking(decode).await.unwrap_or_else(|error| Err(error.to_string())))
+    }
+}
+
+/// Waits for a request about `key`, within the deadline.
+pub(crate) async fn in_time<T>(
+    store: &dyn ObjectStore,
+    key: &str,
+    request: impl Future<Output = Result<T, StoreError>>,
+) -> Result<T, StoreError> {
+    tokio::time::timeout(REQUEST_TIME_MAX, request).await.unwrap_or_else(|_| {
+        let detail = format!("no answer within {} s", REQUEST_TIME_MAX.as_secs());
+        Err(StoreError::Failed { url: store.url(key), detail })
+    })
+}
