@@ -125,16 +125,24 @@ impl RemoteStorage {
         log_start: i64,
     ) -> Result<RemotePart> {
         let keys = Keys::of(partition, segment);
-        let SegmentIndexes { leader_epochs, producer_snapshot, .. } =
-            self.download(&keys).await?.indexes;
-        let leader_epochs = EpochStart::parse_checkpoint(&leader_epochs)
-            .ok_or_else(|| self.unreadable(&keys.indexes, "its leader epochs are damaged"))?;
-        let log_start = log_start.max(leader_epochs.first().map_or(0, |first| first.start_offset));
-        Ok(RemotePart {
-            log_start,
-            local_start: segment.next_offset(),
-            leader_epochs,
-            producer_snapshot,
-        })
+        part_of(self.download(&keys).await?.indexes, segment, log_start)
+            .ok_or_else(|| self.unreadable(&keys.indexes, "its leader epochs are damaged"))
     }
+}
+
+/// That beginning, from the segment's indexes; `None` if their leader epochs are damaged.
+pub(crate) fn part_of(
+    indexes: SegmentIndexes,
+    segment: &RemoteSegment,
+    log_start: i64,
+) -> Option<RemotePart> {
+    let SegmentIndexes { leader_epochs, producer_snapshot, .. } = indexes;
+    let leader_epochs = EpochStart::parse_checkpoint(&leader_epochs)?;
+    let log_start = log_start.max(leader_epochs.first().map_or(0, |first| first.start_offset));
+    Some(RemotePart {
+        log_start,
+        local_start: segment.next_offset(),
+        leader_epochs,
+        producer_snapshot,
+    })
 }

@@ -11,9 +11,11 @@
 //! - `storage`: the parts that all rounds share, and their deadlines; `seams`: traits that the node implements
 //! - `leader`: copying and expiry; `follower`: the highest remote offset, and a start from the store
 //! - `deletion`: removal of segments; `reader`: fetches and lookups by time
+//! - `found`: segments by a listing of the store, for a restore
 mod deletion;
 mod error;
 mod follower;
+mod found;
 mod leader;
 mod lineage;
 mod metadata;
@@ -25,6 +27,7 @@ mod storage;
 pub use deletion::Deleter;
 pub use error::{Error, MetadataError, Result};
 pub use follower::LeaderStart;
+pub use found::{FoundSegment, FoundSegments};
 pub use leader::{Copied, Leader, Status};
 pub use metadata::{
     Catalogue, Change, Event, METADATA_TOPIC, PartitionId, RemoteSegment, SegmentState, Writer,

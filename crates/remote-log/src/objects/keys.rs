@@ -1,4 +1,6 @@
 //! Keys of a segment's objects.
+use ottla_wire::Uuid;
+
 use crate::metadata::{PartitionId, RemoteSegment};
 
 /// `TOPIC-TOPICID/PARTITION/OFFSET-SEGMENTID` with each of the three suffixes.
@@ -9,15 +11,29 @@ pub(crate) struct Keys {
     pub(crate) manifest: String,
 }
 
+impl PartitionId {
+    /// The beginning of the keys of all its segments.
+    #[must_use]
+    pub fn folder(&self) -> String {
+        let Self { topic_id, partition, topic } = self;
+        format!("{topic}-{topic_id}/{partition}/")
+    }
+}
+
 impl Keys {
     pub(crate) fn of(partition: &PartitionId, segment: &RemoteSegment) -> Self {
-        let PartitionId { topic_id, partition, topic } = partition;
         let stem =
-            format!("{topic}-{topic_id}/{partition}/{:020}-{}", segment.start_offset, segment.id);
+            format!("{}{:020}-{}", partition.folder(), segment.start_offset, segment.id);
         Self {
             records: format!("{stem}.log"),
             indexes: format!("{stem}.indexes"),
             manifest: format!("{stem}.rsm-manifest"),
         }
+    }
+
+    /// Start offset and id in the name of an object.
+    pub(crate) fn segment_of(name: &str) -> Option<(i64, Uuid)> {
+        let (start_offset, id) = name.split_once('.')?.0.split_once('-')?;
+        Some((start_offset.parse().ok()?, id.parse().ok()?))
     }
 }

@@ -1,7 +1,8 @@
 //! `.rsm-manifest`: JSON that says how the records are cut into chunks, and where `.indexes` has each index.
 use bytes::Bytes;
 use ottla_java::json::Json;
-use ottla_log::SegmentIndexes;
+use ottla_log::{EpochStart, SegmentIndexes};
+use ottla_wire::Uuid;
 
 use super::Chunks;
 use crate::metadata::{PartitionId, RemoteSegment};
@@ -98,6 +99,33 @@ pub(crate) fn pack(
         ("remoteLogSegmentMetadata", describe(partition, segment, broker_id, now_ms)),
     ]);
     (joined.into(), manifest.to_string().into())
+}
+
+/// Reads what a manifest says of its segment, whose id is in its key.
+pub(crate) fn described(manifest: &[u8], id: Uuid) -> Result<RemoteSegment, String> {
+    let manifest = Json::parse(manifest)?;
+    let segment = member(&manifest, "remoteLogSegmentMetadata")?;
+    let long = |name| member(segment, name)?.as_i64().ok_or(format!("its {name} is no number"));
+    let epochs = member(segment, "segmentLeaderEpochs")?.members().iter().map(|(epoch, start)| {
+        Some(EpochStart { leader_epoch: epoch.parse().ok()?, start_offset: start.as_i64()? })
+    });
+    let mut leader_epochs: Vec<EpochStart> =
+        epochs.collect::<Option<_>>().ok_or("its leader epochs are no numbers")?;
+    leader_epochs.sort_by_key(|epoch| epoch.leader_epoch);
+    let (start_offset, end_offset) = (long("startOffset")?, long("endOffset")?);
+    if start_offset < 0 || end_offset < start_offset {
+        return Err(format!("it has the offsets {start_offset} to {end_offset}"));
+    }
+    let transactions = member(&manifest, "segmentIndexes")?.get("transaction");
+    Ok(RemoteSegment {
+        id,
+        start_offset,
+        end_offset,
+        max_timestamp_ms: long("maxTimestampMs")?,
+        leader_epochs,
+        bytes: number(member(&manifest, "chunkIndex")?, "originalFileSize")?,
+        is_transaction_index_empty: transactions.is_none_or(Json::is_null),
+    })
 }
 
 /// The segment's metadata, which the plugin writes and does not read.

@@ -10,4 +10,4 @@ mod manifest;
 
 pub(crate) use chunks::Chunks;
 pub(crate) use keys::Keys;
-pub(crate) use manifest::{Manifest, pack};
+pub(crate) use manifest::{Manifest, described, pack};
