@@ -90,8 +90,17 @@ impl Partition {
         let bytes = fetched.records.len();
         let (advanced, flush_is_due, has_room) = self.following(leader_epoch, |state| {
             let log = Self::follower_log(state, leader_epoch).ok_or(FollowFailure::Over)?;
-            if !fetched.records.is_empty() && fetched.fetch_offset == log.log_end_offset() {
-                log.append_as_follower(fetched.records, leader_epoch, now_ms)?;
+            let log_end = log.log_end_offset();
+            if !fetched.records.is_empty() && fetched.fetch_offset == log_end {
+                // After an unclean election the leader's log may start here, within a batch. Only an empty log takes that.
+                let first = (fetched.log_start_offset == log_end).then(|| fetched.records.clone());
+                match (log.append_as_follower(fetched.records, leader_epoch, now_ms), first) {
+                    (Err(AppendError::Refused(_)), Some(first)) if log.size() > 0 => {
+                        log.truncate_fully_and_start_at(log_end, now_ms)?;
+                        log.append_as_follower(first, leader_epoch, now_ms)?
+                    }
+                    (outcome, _) => outcome?,
+                };
             }
             let lag = fetched.high_watermark.saturating_sub(log.log_end_offset()).max(0);
             let before = log.high_watermark();
@@ -243,7 +252,7 @@ mod tests {
     use ottla_wire::records::{BatchBuilder, BatchOptions};
 
     use super::*;
-    use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
+    use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
 
     /// A batch of one record, as a leader of `epoch` sends it.
     fn replicated(epoch: i32, offset: i64) -> Bytes {
@@ -363,6 +372,19 @@ mod tests {
         assert_eq!(end(), 3, "the leader has more of the epoch");
         partition.truncate_to_leader(1, diverging(0, 1), START_MS).expect("follows");
         assert_eq!(end(), 1, "the leader has less of the epoch");
+    }
+
+    #[tokio::test]
+    async fn log_that_ends_at_the_leaders_start_takes_the_batch_around_it() {
+        let mut fixture = Fixture::new();
+        let partition = follower(&mut fixture);
+        let options =
+            BatchOptions { base_offset: 2, partition_leader_epoch: 1, ..BatchOptions::default() };
+        let around = fetched(3, batch_with(options, &["2", "3", "4"]), 5);
+        let around = FetchedRecords { log_start_offset: 3, ..around };
+        partition.append_fetched(1, around, START_MS).expect("follows");
+        let offsets = partition.log_offsets().expect("open");
+        assert_eq!((offsets.log_start, offsets.log_end), (3, 5));
     }
 
     #[tokio::test]
