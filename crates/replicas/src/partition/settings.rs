@@ -295,7 +295,7 @@ mod tests {
 
     /// Levels that need a codec (see above), and keys of the controller, of several nodes, of share groups, of tiering
     /// and of tables.
-    const ELSEWHERE: [&str; 17] = [
+    const ELSEWHERE: [&str; 19] = [
         "compression.gzip.level",
         "compression.lz4.level",
         "compression.zstd.level",
@@ -304,9 +304,11 @@ mod tests {
         "leader.replication.throttled.replicas",
         "local.retention.bytes",
         "local.retention.ms",
+        "ottla.diskless.enable",
         "ottla.iceberg.commit.interval.ms",
         "ottla.iceberg.mode",
         "ottla.iceberg.write.mode",
+        "ottla.remote.snapshot.enable",
         "remote.copy.lag.bytes",
         "remote.copy.lag.ms",
         "remote.log.copy.disable",
