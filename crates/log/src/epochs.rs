@@ -250,6 +250,12 @@ impl LeaderEpochs {
         }
     }
 
+    /// Takes the epochs of another log with the same records.
+    pub(crate) fn replace(&mut self, entries: Vec<EpochStart>) -> Result<()> {
+        self.entries = entries;
+        self.write_unless_full()
+    }
+
     pub(crate) fn clear(&mut self) -> Result<()> {
         self.entries.clear();
         self.write()

@@ -145,6 +145,7 @@ impl Log {
                 }
                 return Ok(false);
             }
+            log.compactions += 1;
             for group in &cleaned.groups {
                 log.replace(group, now_ms)?;
             }

@@ -10,12 +10,14 @@
 //! - `compact`: selection for the cleaner; `identity`: `partition.metadata`
 //! - `condition`: online, out of room or offline; `full_disk`: recovery from a full disk
 //! - `durability`: flushes, the journal, and records that a failed sync may have lost
+//! - `history`: producers and epochs for a log that is built from another's batches
 //! - `tiering`: records that are in remote storage; `memory_slice`: those that were read from there
 mod append;
 mod compact;
 mod condition;
 mod durability;
 mod full_disk;
+mod history;
 mod identity;
 mod memory_slice;
 mod offsets;
@@ -34,6 +36,7 @@ mod truncate;
 
 pub use append::{Appended, LeaderAppend};
 pub use durability::{DOUBT_FILE, FlushedTo, PendingFlush};
+pub use history::ProducersAt;
 pub use offsets::{Offsets, TimestampOffset};
 pub use open::{OpenLog, RecoveryWatch, UnopenedLog};
 pub use read::{AbortedTransaction, FileSlice, Isolation, LogRead, ReadOptions};

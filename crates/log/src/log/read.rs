@@ -166,6 +166,27 @@ impl Log {
         Ok(LogRead { slice, offsets, aborted_transactions })
     }
 
+    /// The local batches from the one that holds the first of these offsets, up to the one that holds their end and
+    /// without it: a slice for each segment. Neither retention nor the cleaner changes what the slices read.
+    pub fn slices(&self, offsets: std::ops::Range<i64>) -> Result<Vec<FileSlice>> {
+        let mut slices = Vec::new();
+        if offsets.is_empty() {
+            return Ok(slices);
+        }
+        let segments = self.segments.range(self.floor_base(offsets.start)..);
+        for (_, segment) in segments.take_while(|(base_offset, _)| **base_offset < offsets.end) {
+            let Some(LogPosition { position, .. }) = self.find_in(segment, offsets.start)? else {
+                continue;
+            };
+            let len = self.position_of(segment, offsets.end)?.saturating_sub(position) as usize;
+            if len > 0 {
+                let (file, name) = (segment.records().handle()?, segment.records().name().clone());
+                slices.push(FileSlice(Some(Range { file, name, position, len })));
+            }
+        }
+        Ok(slices)
+    }
+
     /// The records from the start offset to `bound`, and the base offset of the segment they are in.
     fn find_slice(&self, options: &ReadOptions, bound: i64) -> Result<(FileSlice, i64)> {
         let start = options.start_offset;

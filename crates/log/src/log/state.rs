@@ -47,6 +47,7 @@ pub struct Log {
     pub(super) unsynced: Unsynced,
     /// Number of truncations, so that the result of an older flush is not applied.
     pub(super) truncations: u64,
+    pub(super) compactions: u64,
     pub(super) recent: RecentBatches,
     pub(super) retired: Vec<Retired>,
     /// True when the names of the log's files and directory are on disk.

@@ -68,6 +68,33 @@ impl Producers {
         Ok(true)
     }
 
+    /// The state in the newest whole snapshot up to `offset`; without one, the empty state at 0.
+    pub(crate) fn newest_snapshot_up_to(&self, offset: i64) -> Result<Producers> {
+        let mut producers = self.beginning_at(0);
+        for at in self.snapshots.range(..=offset).rev() {
+            if producers.read_snapshot_at(*at)? {
+                break;
+            }
+        }
+        Ok(producers)
+    }
+
+    /// The state in the bytes of a snapshot at `offset`.
+    pub(crate) fn decoded(&self, offset: i64, bytes: &Bytes) -> Result<Producers> {
+        let mut producers = self.beginning_at(offset);
+        producers.load(offset, snapshot::decode(&self.snapshot_path(offset), bytes)?);
+        Ok(producers)
+    }
+
+    /// Takes the snapshot of another replica in place of this state. Returns its path, to be synced.
+    pub(crate) fn replace(&mut self, offset: i64, bytes: &Bytes) -> Result<PathBuf> {
+        let producers = snapshot::decode(&self.snapshot_path(offset), bytes)?;
+        let path = self.add_snapshot(offset, bytes)?;
+        self.forget();
+        self.load(offset, producers);
+        Ok(path)
+    }
+
     /// This state as the bytes of a snapshot.
     pub(crate) fn snapshot_bytes(&self) -> Result<Bytes> {
         snapshot::encode(&self.snapshot_path(self.end_offset), self.producers.values())

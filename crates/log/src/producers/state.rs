@@ -93,6 +93,18 @@ impl Producers {
         self.expiration_ms = expiration_ms;
     }
 
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// True when this state has the producers of `other` as they are there, and no other open transaction.
+    pub(crate) fn agrees_with(&self, other: &Producers) -> bool {
+        let facts = |of: &Producer| (of.epoch, of.last_sequence(), of.coordinator_epoch);
+        self.ongoing == other.ongoing
+            && (other.producers.iter())
+                .all(|(id, theirs)| self.producers.get(id).map(facts) == Some(facts(theirs)))
+    }
+
     /// End of the batches in this state.
     pub(crate) fn end_offset(&self) -> i64 {
         self.end_offset

@@ -67,6 +67,7 @@ impl UnopenedLog {
                 ..Unsynced::default()
             },
             truncations: 0,
+            compactions: 0,
             recent: RecentBatches::default(),
             retired: Vec::new(),
             is_settled: options.clean,

@@ -1,0 +1,97 @@
+//! Whole batches from slices of a log, read without its lock.
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use bytes::Bytes;
+use ottla_log::{FileSlice, Log};
+use ottla_wire::records::{BatchHeader, BatchViews, HEADER_BYTES};
+
+use crate::error::{Error, Result};
+
+/// The batches of a range of offsets that are still to be read.
+#[derive(Clone, Debug)]
+pub(crate) struct Batches {
+    offsets: Range<i64>,
+    slices: VecDeque<FileSlice>,
+}
+
+/// Batches in memory, with checked CRCs.
+#[derive(Debug)]
+pub(crate) struct Chunk {
+    pub(crate) offsets: Range<i64>,
+    /// End of the last offset that has no record; the start if all have one.
+    pub(crate) thinned_to: i64,
+    pub(crate) bytes: Bytes,
+}
+
+impl Batches {
+    pub(crate) fn of(log: &Log, offsets: Range<i64>) -> Result<Self> {
+        Ok(Self { slices: log.slices(offsets.clone())?.into(), offsets })
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.offsets.is_empty()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.slices.iter().map(FileSlice::len).sum()
+    }
+
+    /// Adds the batches that follow these.
+    pub(crate) fn extend(&mut self, next: Batches) {
+        self.offsets.end = next.offsets.end;
+        self.slices.extend(next.slices);
+    }
+
+    /// Reads as many batches as fit into `bytes_max`, and at least one if there is one. Blocks.
+    pub(crate) fn read(&mut self, bytes_max: usize) -> Result<Chunk> {
+        let start = self.offsets.start;
+        let (mut next, mut thinned_to, mut parts, mut taken) = (start, start, Vec::new(), 0);
+        while let Some(slice) = self.slices.pop_front() {
+            let room = bytes_max.saturating_sub(taken);
+            let mut bytes = slice.clone().truncated(room.max(HEADER_BYTES)).read()?;
+            let first_bytes =
+                BatchHeader::read(&bytes).map_err(|error| damaged(next, error))?.size();
+            if taken == 0 && first_bytes > bytes.len() {
+                bytes = slice.clone().truncated(first_bytes).read()?;
+            }
+            let mut whole = 0;
+            for batch in BatchViews::new(&bytes) {
+                let batch = batch.map_err(|error| damaged(next, error))?;
+                batch.check_crc().map_err(|error| damaged(next, error))?;
+                if i64::from(batch.count) < batch.next_offset() - batch.base_offset {
+                    thinned_to = batch.next_offset();
+                } else if batch.base_offset > next {
+                    thinned_to = batch.base_offset;
+                }
+                (next, whole) = (batch.next_offset(), whole + batch.size());
+            }
+            if taken + whole == 0 {
+                return Err(damaged(next, "the batch is cut off"));
+            }
+            taken += whole;
+            parts.push(bytes.slice(..whole));
+            if whole < slice.len() {
+                self.slices.push_front(slice.after(whole));
+                break;
+            }
+        }
+        if self.slices.is_empty() && next < self.offsets.end {
+            (next, thinned_to) = (self.offsets.end, self.offsets.end);
+        }
+        self.offsets.start = next;
+        let bytes = if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() };
+        Ok(Chunk { offsets: start..next, thinned_to, bytes })
+    }
+}
+
+/// The batches from the one that holds `offset` on.
+pub(crate) fn from_offset(batches: &Bytes, offset: i64) -> Bytes {
+    let before = BatchViews::new(batches).map_while(std::result::Result::ok);
+    let before = before.take_while(|batch| batch.next_offset() <= offset);
+    batches.slice(before.map(|batch| batch.size()).sum::<usize>()..)
+}
+
+fn damaged(offset: i64, error: impl std::fmt::Display) -> Error {
+    Error::Batch { detail: format!("the local log is damaged at offset {offset}: {error}") }
+}

@@ -1,0 +1,71 @@
+//! Pure. The frame around a manifest, a list of segments or an index: four letters, version (16 bits), length of the
+//! body (32), the body, CRC32C of all that. Numbers are big-endian; lists and bytes follow their count (32).
+use bytes::{BufMut, Bytes};
+use ottla_wire::codec::{DecodeError, Reader};
+use ottla_wire::records::crc32c;
+
+const VERSION: i16 = 1;
+const HEAD_BYTES: usize = 10;
+const CRC_BYTES: usize = 4;
+
+/// Reason why an object cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Flaw {
+    Damaged(String),
+    Version(i16),
+}
+
+impl From<DecodeError> for Flaw {
+    fn from(error: DecodeError) -> Self {
+        Self::Damaged(error.to_string())
+    }
+}
+
+pub(crate) fn frame(magic: &[u8; 4], body: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(HEAD_BYTES + body.len() + CRC_BYTES);
+    bytes.put_slice(magic);
+    bytes.put_i16(VERSION);
+    put_bytes(&mut bytes, body);
+    bytes.put_u32(crc32c(&bytes));
+    bytes
+}
+
+/// Length of the frame that begins with these bytes.
+pub(crate) fn frame_bytes(bytes: &[u8]) -> Option<usize> {
+    let length = bytes.get(HEAD_BYTES - 4..)?.first_chunk()?;
+    Some(HEAD_BYTES + u32::from_be_bytes(*length) as usize + CRC_BYTES)
+}
+
+/// The body of the frame at the front of `bytes`.
+pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<Bytes, Flaw> {
+    let whole = frame_bytes(bytes).and_then(|length| bytes.get(..length));
+    let (checked, crc) = (whole.filter(|whole| whole.starts_with(magic)))
+        .and_then(<[u8]>::split_last_chunk::<CRC_BYTES>)
+        .ok_or_else(|| Flaw::Damaged("it is cut off, or of another kind".to_owned()))?;
+    if crc32c(checked) != u32::from_be_bytes(*crc) {
+        return Err(Flaw::Damaged("its checksum does not match".to_owned()));
+    }
+    match i16::from_be_bytes([checked[4], checked[5]]) {
+        VERSION => Ok(bytes.slice(HEAD_BYTES..checked.len())),
+        version => Err(Flaw::Version(version)),
+    }
+}
+
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    out.put_u32(bytes.len() as u32);
+    out.put_slice(bytes);
+}
+
+pub(crate) fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&T, &mut Vec<u8>)) {
+    out.put_u32(items.len() as u32);
+    for item in items {
+        put(item, out);
+    }
+}
+
+pub(crate) fn list<T>(
+    reader: &mut Reader<'_>,
+    read: impl Fn(&mut Reader<'_>) -> Result<T, Flaw>,
+) -> Result<Vec<T>, Flaw> {
+    (0..reader.i32()?).map(|_| read(reader)).collect()
+}

@@ -1,0 +1,115 @@
+//! Fencing the journal of a former leader.
+//!
+//! A fence counts when every number before it is taken, and the journal's start has not passed it after it was
+//! written. The former leader then reads it before it acknowledges anything more.
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::object::Index;
+use super::reading::Fronts;
+use crate::error::{Error, Result};
+use crate::keys::{JournalId, PartitionKey};
+use crate::rebuild::Tail;
+use crate::snapshot::{Manifest, Rank};
+use crate::storage::LogStore;
+
+/// Farthest that a fence is placed ahead of a busy writer.
+const AHEAD_MAX: u64 = 1 << 12;
+
+/// The take-overs of a node. They share fences and indexes, until the last one has ended.
+#[derive(Debug, Default)]
+pub(crate) struct Takers {
+    /// Ticket and rank of each new leader.
+    waiting: BTreeMap<PartitionKey, (u64, Rank)>,
+    journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Fenced>>>,
+}
+
+/// A journal that is being taken from.
+#[derive(Debug, Default)]
+struct Fenced {
+    /// Number of the last fence, and the tickets of the leaders that it names.
+    fence: Option<(u64, Vec<u64>)>,
+    start: u64,
+    fronts: Fronts,
+}
+
+impl Takers {
+    pub(crate) fn expect(&mut self, key: PartitionKey, ticket: u64, rank: Rank) {
+        let known = self.waiting.entry(key).or_insert((ticket, rank));
+        *known = (ticket, rank).max(*known);
+    }
+
+    pub(crate) fn forget(&mut self, key: PartitionKey, ticket: u64) {
+        if self.waiting.get(&key).is_some_and(|(known, _)| *known == ticket) {
+            self.waiting.remove(&key);
+        }
+        if self.waiting.is_empty() {
+            self.journals.clear();
+        }
+    }
+}
+
+impl LogStore {
+    /// Ends the claim of a manifest, and returns its tail. That has every acknowledged record unless the manifest has
+    /// been replaced.
+    pub(crate) async fn fenced_tail(
+        &self,
+        key: PartitionKey,
+        ticket: u64,
+        manifest: &Manifest,
+    ) -> Result<Tail> {
+        let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
+        let shared = Arc::clone(self.takers.lock().journals.entry(claim.journal).or_default());
+        let mut fenced = shared.lock().await;
+        let number = match &fenced.fence {
+            Some((number, named)) if *number >= claim.first && named.contains(&ticket) => *number,
+            _ => {
+                let waiting = self.takers.lock().waiting.clone();
+                let named: Vec<u64> = waiting.values().map(|(ticket, _)| *ticket).collect();
+                if !named.contains(&ticket) {
+                    return Err(Error::Over);
+                }
+                let ranks = waiting.into_iter().map(|(key, (_, rank))| (key, rank)).collect();
+                let index = Index { time_ms: self.now_ms(), entries: Vec::new(), fenced: ranks };
+                let number = self.place(claim.journal, claim.first, index.encode().into()).await?;
+                fenced.start = self.list_journal(&claim.journal.starts()).await?.start();
+                if fenced.start > number {
+                    return Err(Error::Contended);
+                }
+                fenced.fence = Some((number, named));
+                number
+            }
+        };
+        self.tail(key, manifest, claim, fenced.start..number, &mut fenced.fronts).await
+    }
+
+    /// Writes a fence at the first free number from `first` on, and returns that.
+    async fn place(&self, id: JournalId, first: u64, fence: Bytes) -> Result<u64> {
+        let listing = self.list_journal(&id.folder()).await?;
+        let mut free = self.written_end(id, &listing).await?.max(first);
+        while listing.objects.contains(&free) {
+            free += 1;
+        }
+        let mut ahead = 0;
+        while !self.put_if_absent(&id.object(free + ahead), fence.clone()).await? {
+            ahead = (2 * ahead).max(1);
+            if ahead > AHEAD_MAX {
+                return Err(Error::Contended);
+            }
+        }
+        if ahead > 1 {
+            // The writer cannot get past the fence ahead, so this race ends.
+            let listing = self.list_journal(&id.folder()).await?;
+            for gap in (free + 1).max(listing.start())..free + ahead {
+                if !listing.objects.contains(&gap)
+                    && self.put_if_absent(&id.object(gap), fence.clone()).await?
+                {
+                    return Ok(gap);
+                }
+            }
+        }
+        Ok(free + ahead)
+    }
+}

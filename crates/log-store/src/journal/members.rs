@@ -1,0 +1,248 @@
+//! Pure. The partitions that claim a journal, and the objects that they pin.
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use crate::error::{Error, Result};
+use crate::keys::PartitionKey;
+use crate::seams::Journaled;
+use crate::snapshot::Rank;
+
+/// The state of a journal's writer.
+#[derive(Debug)]
+pub(super) struct Members<L> {
+    pub(super) by_key: BTreeMap<PartitionKey, Member<L>>,
+    /// Members that may have something to upload, those first that have waited longest.
+    queue: VecDeque<PartitionKey>,
+    /// The first number whose content is unknown.
+    pub(super) next: u64,
+    /// True from the making of an object until its number is passed.
+    pub(super) is_in_flight: bool,
+    /// Bytes of all objects so far.
+    pub(super) written_bytes: u64,
+}
+
+/// A partition that claims the journal, or has left entries in it.
+#[derive(Debug)]
+pub(super) struct Member<L> {
+    pub(super) ticket: u64,
+    pub(super) rank: Rank,
+    /// `None` once its leader is dropped.
+    pub(super) log: Option<Arc<L>>,
+    pub(super) phase: Phase,
+    /// In the store for certain.
+    pub(super) stored: Journaled,
+    /// In the store, or in flight.
+    sent: Journaled,
+    pub(super) pin: Option<Pin>,
+    /// Calls of `wake` so far, while it is in the queue.
+    wakes: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// Needs a manifest that claims the journal from this number or a later one.
+    Waiting {
+        since: u64,
+    },
+    Active,
+    Fenced {
+        leader_epoch: i32,
+    },
+}
+
+/// The objects whose entries no snapshot is known to cover.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pin {
+    pub(super) first: u64,
+    pub(super) last: u64,
+    /// Bytes of the objects before the first.
+    pub(super) bytes_before: u64,
+    /// Trims that found the claim in the store after its leader had left.
+    pub(super) trims: u32,
+}
+
+/// The place of a partition in the journal when a snapshot begins.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Seat {
+    /// The number to claim.
+    pub(crate) first: u64,
+    /// Nothing is journaled until the snapshot is written.
+    pub(crate) is_waiting: bool,
+    pub(crate) pins_objects: bool,
+}
+
+/// A member as an upload found it in the queue.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Turn {
+    pub(super) key: PartitionKey,
+    pub(super) ticket: u64,
+    pub(super) leader_epoch: i32,
+    pub(super) stored: Journaled,
+    pub(super) is_waiting: bool,
+    wakes: u64,
+}
+
+impl<L> Member<L> {
+    /// The log, while its leader may still write to the journal.
+    pub(super) fn live_log(&self) -> Option<&Arc<L>> {
+        self.log.as_ref().filter(|_| !matches!(self.phase, Phase::Fenced { .. }))
+    }
+}
+
+impl<L> Members<L> {
+    pub(super) fn new() -> Self {
+        let (by_key, queue) = (BTreeMap::new(), VecDeque::new());
+        Self { by_key, queue, next: 0, is_in_flight: false, written_bytes: 0 }
+    }
+
+    /// Adds a leader unless it is a member. The pin of the one before stays until a snapshot replaces its claim.
+    pub(super) fn seat(
+        &mut self,
+        key: PartitionKey,
+        ticket: u64,
+        rank: Rank,
+        log: &Arc<L>,
+    ) -> Result<Seat> {
+        let before = self.by_key.get(&key);
+        if before.is_none_or(|it| it.ticket < ticket || (it.ticket == ticket && it.log.is_none())) {
+            let member = Member {
+                ticket,
+                rank,
+                log: Some(Arc::clone(log)),
+                phase: Phase::Waiting { since: self.next },
+                stored: Journaled::NOTHING,
+                sent: Journaled::NOTHING,
+                pin: before.and_then(|before| before.pin).map(|pin| Pin { trims: 0, ..pin }),
+                wakes: before.and_then(|before| before.wakes),
+            };
+            self.by_key.insert(key, member);
+        }
+        let first = self.next;
+        let member = self.unfenced(key, ticket)?;
+        let is_waiting = member.phase != Phase::Active;
+        Ok(Seat { first, is_waiting, pins_objects: member.pin.is_some() })
+    }
+
+    /// Takes note of a committed manifest that claims the journal from `first` on.
+    pub(super) fn cover(
+        &mut self,
+        key: PartitionKey,
+        ticket: u64,
+        first: u64,
+        covered: Journaled,
+    ) -> Result<()> {
+        let bytes_before = self.written_bytes;
+        let member = self.unfenced(key, ticket)?;
+        member.stored = member.stored.with(covered);
+        member.pin = (member.pin.filter(|_| !covered.covers(member.sent))).map(|pin| Pin {
+            first: pin.first.max(first),
+            bytes_before,
+            ..pin
+        });
+        if matches!(member.phase, Phase::Waiting { since } if since <= first) {
+            member.phase = Phase::Active;
+        }
+        self.wake(key);
+        Ok(())
+    }
+
+    pub(super) fn leave(&mut self, key: PartitionKey, ticket: u64) -> Option<Arc<L>> {
+        self.by_key.get_mut(&key).filter(|member| member.ticket == ticket)?.log.take()
+    }
+
+    fn unfenced(&mut self, key: PartitionKey, ticket: u64) -> Result<&mut Member<L>> {
+        let member =
+            self.by_key.get_mut(&key).filter(|it| it.ticket == ticket).ok_or(Error::Over)?;
+        match member.phase {
+            Phase::Fenced { leader_epoch } => Err(Error::Superseded { leader_epoch }),
+            _ => Ok(member),
+        }
+    }
+
+    /// True when the partition was not in the queue.
+    pub(super) fn wake(&mut self, key: PartitionKey) -> bool {
+        let Some(member) = self.by_key.get_mut(&key) else { return false };
+        let is_new = member.wakes.replace(member.wakes.map_or(0, |wakes| wakes + 1)).is_none();
+        if is_new {
+            self.queue.push_back(key);
+        }
+        is_new
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        self.is_in_flight || !self.queue.is_empty()
+    }
+
+    /// The queue. Members stay in it until [`Members::served`], so a dropped upload forgets none.
+    pub(super) fn turns(&mut self) -> Vec<(Turn, Arc<L>)> {
+        let mut turns = Vec::new();
+        self.queue.retain(|key| {
+            let Some(member) = self.by_key.get_mut(key) else { return false };
+            let (Some(log), Some(wakes)) = (member.live_log(), member.wakes) else {
+                member.wakes = None;
+                return false;
+            };
+            let Member { ticket, stored, rank: Rank { leader_epoch, .. }, .. } = *member;
+            let is_waiting = member.phase != Phase::Active;
+            let turn = Turn { key: *key, ticket, leader_epoch, stored, is_waiting, wakes };
+            turns.push((turn, Arc::clone(log)));
+            true
+        });
+        turns
+    }
+
+    /// The member of a turn, if it still writes to the journal.
+    pub(super) fn active(&mut self, turn: &Turn) -> Option<&mut Member<L>> {
+        let member = self.unfenced(turn.key, turn.ticket).ok();
+        member.filter(|member| member.phase == Phase::Active && member.log.is_some())
+    }
+
+    /// Pins the next object for an entry. False when the entry must be left out.
+    pub(super) fn send(&mut self, turn: &Turn, sent: Journaled) -> bool {
+        let (last, bytes_before) = (self.next, self.written_bytes);
+        let Some(member) = self.active(turn) else { return false };
+        member.sent = member.sent.with(sent);
+        member.pin.get_or_insert(Pin { first: last, last, bytes_before, trims: 0 }).last = last;
+        true
+    }
+
+    /// Takes members out of the queue, and puts those at its end that are not done or were woken since.
+    pub(super) fn served(&mut self, turns: impl Iterator<Item = (Turn, bool)>) {
+        let mut again = Vec::new();
+        for (turn, is_done) in turns {
+            let Some(member) = self.by_key.get_mut(&turn.key) else { continue };
+            if member.wakes.take() != Some(turn.wakes) || !is_done {
+                again.push(turn.key);
+            }
+        }
+        self.queue.retain(|key| self.by_key.get(key).is_some_and(|it| it.wakes.is_some()));
+        for key in again {
+            self.wake(key);
+        }
+    }
+
+    /// Ends the claims that a fence outranks, and returns their logs.
+    pub(super) fn fence(&mut self, fenced: &[(PartitionKey, Rank)]) -> Vec<Arc<L>> {
+        let end_claim = |(key, rank): &(PartitionKey, Rank)| {
+            let member = self.by_key.get_mut(key).filter(|member| member.rank < *rank)?;
+            let log = member.live_log().cloned();
+            member.phase = Phase::Fenced { leader_epoch: rank.leader_epoch };
+            log
+        };
+        fenced.iter().filter_map(end_claim).collect()
+    }
+
+    /// Has all members prove by a manifest that they still lead: the writer may have missed a fence.
+    pub(super) fn doubt_all(&mut self) {
+        for member in self.by_key.values_mut().filter(|member| member.live_log().is_some()) {
+            member.phase = Phase::Waiting { since: self.next };
+        }
+    }
+
+    /// Forgets the members that have left nothing, and returns the first number that is still needed.
+    pub(super) fn first_needed(&mut self) -> u64 {
+        self.by_key.retain(|_, it| it.log.is_some() || it.pin.is_some() || it.wakes.is_some());
+        let pins = self.by_key.values().filter_map(|member| member.pin);
+        pins.fold(self.next, |first, pin| first.min(pin.first))
+    }
+}

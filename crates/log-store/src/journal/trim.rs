@@ -1,0 +1,123 @@
+//! Deleting the objects of this broker's journal that snapshots cover.
+use std::sync::Arc;
+
+use super::Journal;
+use super::members::Pin;
+use super::reading::Fronts;
+use crate::batches::{Chunk, from_offset};
+use crate::error::Result;
+use crate::keys::PartitionKey;
+use crate::rebuild::Tail;
+use crate::seams::LeaderLog;
+use crate::snapshot::{Claim, Manifest, PieceWriter};
+
+/// Bytes of the journal that a partition pins before it is asked for a snapshot.
+const PINNED_BYTES_MAX: u64 = 1 << 30;
+/// Trims that wait for the next leader of a partition before they move its records out of the journal.
+const PATIENT_TRIMS: u32 = 3;
+
+impl<L: LeaderLog> Journal<L> {
+    /// Deletes the objects that snapshots cover, and asks the partitions for one that pin too many. To be called every
+    /// few seconds; an idle journal asks the store nothing.
+    ///
+    /// # Errors
+    /// Failures of the store, and damaged objects.
+    pub async fn trim(&self) -> Result<()> {
+        let mut trimmed = self.trimmed.lock().await;
+        let (overdue, departed) = self.review();
+        overdue.iter().for_each(|log| log.wants_snapshot());
+        let (mut fronts, mut outcome) = (Fronts::default(), Ok(()));
+        for (key, ticket, pin) in departed {
+            outcome = outcome.and(self.release(key, ticket, pin, &mut fronts).await);
+        }
+        let start = self.members.lock().first_needed();
+        if start > *trimmed {
+            let listing = self.store.list_journal(&self.id.folder()).await?;
+            self.store.cut_journal(self.id, &listing, start).await?;
+            *trimmed = start;
+        }
+        outcome
+    }
+
+    /// The logs that pin too much, and the pins of the leaders that have left.
+    fn review(&self) -> (Vec<Arc<L>>, Vec<(PartitionKey, u64, Pin)>) {
+        let (members, mut overdue, mut departed) = (self.members.lock(), Vec::new(), Vec::new());
+        for (key, member) in &members.by_key {
+            let Some(pin) = member.pin else { continue };
+            let is_overdue = members.next - pin.first > self.store.pinned_objects_max
+                || members.written_bytes - pin.bytes_before > PINNED_BYTES_MAX;
+            match member.live_log() {
+                Some(log) => overdue.extend(is_overdue.then(|| Arc::clone(log))),
+                None => departed.push((*key, member.ticket, pin)),
+            }
+        }
+        (overdue, departed)
+    }
+
+    /// Drops the pin of a leader that has left once no manifest needs its entries. A partition that stays without a
+    /// leader must not keep the records of all others in the store.
+    async fn release(
+        &self,
+        key: PartitionKey,
+        ticket: u64,
+        pin: Pin,
+        fronts: &mut Fronts,
+    ) -> Result<()> {
+        let next = self.members.lock().next;
+        let manifest = self.store.newest_snapshot(key).await?;
+        let claimed = manifest.as_deref().and_then(|it| Some((it, it.claim.as_ref()?)));
+        let left = match claimed.filter(|(_, it)| it.journal == self.id && it.first <= pin.last) {
+            None => None,
+            Some(_) if pin.trims < PATIENT_TRIMS || pin.last >= next => {
+                Some(Pin { trims: pin.trims.saturating_add(1), ..pin })
+            }
+            Some((manifest, claim)) => {
+                let tail = self.store.tail(key, manifest, claim, pin.first..next, fronts).await?;
+                self.move_out(key, manifest, Claim { first: next, ..claim.clone() }, tail).await?;
+                None
+            }
+        };
+        let mut members = self.members.lock();
+        let member = members.by_key.get_mut(&key);
+        if let Some(member) = member.filter(|it| it.ticket == ticket && it.live_log().is_none()) {
+            member.pin = left;
+        }
+        Ok(())
+    }
+
+    /// Writes a manifest that has the records of `tail` in pieces.
+    async fn move_out(
+        &self,
+        key: PartitionKey,
+        manifest: &Manifest,
+        mut claim: Claim,
+        tail: Tail,
+    ) -> Result<()> {
+        let (store, number) = (self.store.as_ref(), manifest.number + 1);
+        let mut writer = PieceWriter::new(key, number);
+        let mut start = claim.moved.last().map_or(manifest.end, |last| last.offsets.end);
+        let (mut end, mut batches) = (start, Vec::new());
+        for (index, source) in tail.sources.iter().enumerate() {
+            if source.offsets.start > end {
+                return Err(store.gap_before(source, end));
+            }
+            if source.offsets.end > end {
+                batches.extend_from_slice(&from_offset(&store.download(source).await?, end));
+                end = source.offsets.end;
+            }
+            let is_last = index + 1 == tail.sources.len();
+            if batches.len() >= store.object_bytes || (is_last && start < end) {
+                let bytes = std::mem::take(&mut batches).into();
+                let chunk = Chunk { offsets: start..end, thinned_to: start, bytes };
+                claim.moved.push(writer.write(store, chunk).await?);
+                start = end;
+            }
+        }
+        claim.log_start = tail.log_start;
+        let time_ms = manifest.time_ms.max(tail.time_ms);
+        let moved = Manifest { number, time_ms, claim: Some(claim), ..manifest.clone() };
+        store.commit(key, &moved).await?;
+        store.delete_replaced(key, Some(manifest), &moved).await;
+        Ok(())
+    }
+}

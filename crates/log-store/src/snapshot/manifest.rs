@@ -1,0 +1,209 @@
+//! Pure. The manifest of a snapshot. Its fields are written in the order in which they stand here.
+use std::ops::Range;
+
+use bytes::{BufMut, Bytes};
+use ottla_log::EpochStart;
+use ottla_wire::codec::Reader;
+
+use crate::format::{Flaw, body, frame, list, put_bytes, put_list};
+use crate::keys::{JournalId, PieceId};
+use crate::lineage::Lineage;
+
+const MAGIC: &[u8; 4] = b"OTSM";
+
+/// The order of a partition's leaders. A broker that starts again may lead in the same leader epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    pub(crate) leader_epoch: i32,
+    pub(crate) broker_epoch: i64,
+}
+
+/// One snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Manifest {
+    /// Place in the chain, from 1.
+    pub(crate) number: u64,
+    pub(crate) cluster_id: String,
+    /// Offset of an image of the metadata in which the topic gets snapshots.
+    pub(crate) metadata_offset: i64,
+    pub(crate) time_ms: i64,
+    pub(crate) rank: Rank,
+    /// False for a manifest that only holds its place in the chain.
+    pub(crate) has_log: bool,
+    pub(crate) log_start: i64,
+    /// First offset that is taken from the pieces: the log start, or the end of the remote segments.
+    pub(crate) start: i64,
+    pub(crate) end: i64,
+    pub(crate) epochs: Vec<EpochStart>,
+    /// Producers at the end, as a `.snapshot` file has them.
+    pub(crate) producers: Bytes,
+    /// In order and without a gap. The first may begin before `start`.
+    pub(crate) pieces: Vec<Piece>,
+    pub(crate) remote: Option<Remote>,
+    pub(crate) claim: Option<Claim>,
+}
+
+/// An object with batches as a log has them. One without bytes is not written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Piece {
+    pub(crate) id: PieceId,
+    pub(crate) offsets: Range<i64>,
+    /// End of the last offset whose record the cleaner has taken; the start if there is none.
+    pub(crate) thinned_to: i64,
+    pub(crate) bytes: usize,
+    pub(crate) crc: u32,
+}
+
+/// The part of a tiered log before the pieces.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Remote {
+    /// Producers at the manifest's `start`.
+    pub(crate) producers: Bytes,
+    /// An object that lists the remote segments.
+    pub(crate) segments: Piece,
+}
+
+/// The journal that has the records after a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Claim {
+    pub(crate) journal: JournalId,
+    /// No object before this number adds to the manifest.
+    pub(crate) first: u64,
+    /// Records after the snapshot, moved out of the journal when the partition had no leader.
+    pub(crate) moved: Vec<Piece>,
+    /// The log start that came with them.
+    pub(crate) log_start: i64,
+}
+
+impl Manifest {
+    /// A manifest without a log, by the same leader.
+    pub(crate) fn blank(&self, number: u64) -> Self {
+        let Self { metadata_offset, time_ms, rank, .. } = *self;
+        let cluster_id = self.cluster_id.clone();
+        Self { number, cluster_id, metadata_offset, time_ms, rank, ..Self::default() }
+    }
+
+    pub(crate) fn lineage(&self) -> Lineage {
+        Lineage::up_to(&self.epochs, self.end)
+    }
+
+    /// End of the last offset whose record the cleaner has taken; -1 if there is none.
+    pub(crate) fn thinned_to(&self) -> i64 {
+        self.pieces.iter().rfind(|piece| piece.is_thinned()).map_or(-1, |piece| piece.thinned_to)
+    }
+
+    /// All objects that it needs.
+    pub(crate) fn objects(&self) -> impl Iterator<Item = PieceId> {
+        let segments = self.remote.iter().map(|remote| &remote.segments);
+        let moved = self.claim.iter().flat_map(|claim| &claim.moved);
+        let all = self.pieces.iter().chain(segments).chain(moved);
+        all.filter(|piece| piece.bytes > 0).map(|piece| piece.id)
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = Vec::new();
+        out.put_u64(self.number);
+        put_bytes(&mut out, self.cluster_id.as_bytes());
+        out.put_i64(self.metadata_offset);
+        out.put_i64(self.time_ms);
+        self.rank.put(&mut out);
+        out.put_u8(self.has_log.into());
+        for offset in [self.log_start, self.start, self.end] {
+            out.put_i64(offset);
+        }
+        put_list(&mut out, &self.epochs, |epoch, out| {
+            out.put_i32(epoch.leader_epoch);
+            out.put_i64(epoch.start_offset);
+        });
+        put_bytes(&mut out, &self.producers);
+        put_list(&mut out, &self.pieces, Piece::put);
+        put_list(&mut out, self.remote.as_slice(), |remote, out| {
+            put_bytes(out, &remote.producers);
+            remote.segments.put(out);
+        });
+        put_list(&mut out, self.claim.as_slice(), Claim::put);
+        frame(MAGIC, &out).into()
+    }
+
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Flaw> {
+        let body = body(MAGIC, bytes)?;
+        let reader = &mut Reader::new(&body);
+        Ok(Self {
+            number: reader.i64()? as u64,
+            cluster_id: String::from_utf8_lossy(&reader.bytes(false)?).into_owned(),
+            metadata_offset: reader.i64()?,
+            time_ms: reader.i64()?,
+            rank: Rank::read(reader)?,
+            has_log: reader.bool()?,
+            log_start: reader.i64()?,
+            start: reader.i64()?,
+            end: reader.i64()?,
+            epochs: list(reader, |reader| {
+                Ok(EpochStart { leader_epoch: reader.i32()?, start_offset: reader.i64()? })
+            })?,
+            producers: reader.bytes(false)?,
+            pieces: list(reader, Piece::read)?,
+            remote: list(reader, |reader| {
+                Ok(Remote { producers: reader.bytes(false)?, segments: Piece::read(reader)? })
+            })?
+            .pop(),
+            claim: list(reader, Claim::read)?.pop(),
+        })
+    }
+}
+
+impl Rank {
+    pub(crate) fn put(&self, out: &mut Vec<u8>) {
+        out.put_i32(self.leader_epoch);
+        out.put_i64(self.broker_epoch);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Flaw> {
+        Ok(Self { leader_epoch: reader.i32()?, broker_epoch: reader.i64()? })
+    }
+}
+
+impl Piece {
+    pub(crate) fn is_thinned(&self) -> bool {
+        self.thinned_to > self.offsets.start
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_u64(self.id.number);
+        out.put_u64(self.id.random);
+        for offset in [self.offsets.start, self.offsets.end, self.thinned_to] {
+            out.put_i64(offset);
+        }
+        out.put_u32(self.bytes as u32);
+        out.put_u32(self.crc);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, Flaw> {
+        Ok(Self {
+            id: PieceId { number: reader.i64()? as u64, random: reader.i64()? as u64 },
+            offsets: reader.i64()?..reader.i64()?,
+            thinned_to: reader.i64()?,
+            bytes: reader.i32()? as u32 as usize,
+            crc: reader.i32()? as u32,
+        })
+    }
+}
+
+impl Claim {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_i32(self.journal.node_id);
+        out.put_i64(self.journal.broker_epoch);
+        out.put_u64(self.first);
+        put_list(out, &self.moved, Piece::put);
+        out.put_i64(self.log_start);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, Flaw> {
+        Ok(Self {
+            journal: JournalId { node_id: reader.i32()?, broker_epoch: reader.i64()? },
+            first: reader.i64()? as u64,
+            moved: list(reader, Piece::read)?,
+            log_start: reader.i64()?,
+        })
+    }
+}

@@ -1,0 +1,16 @@
+//! Snapshots of a partition.
+//!
+//! # Layout
+//! - `manifest`: the format; `chain`: the newest manifest, and the next one
+//! - `plan`: the pieces that stay, decided under the log's lock; `pieces`: writing the others
+//! - `segments`: the remote segments that the snapshot of a tiered log lists
+mod chain;
+mod manifest;
+mod pieces;
+mod plan;
+mod segments;
+
+pub(crate) use chain::Newest;
+pub(crate) use manifest::{Claim, Manifest, Piece, Rank, Remote};
+pub(crate) use pieces::PieceWriter;
+pub(crate) use plan::{Compactions, Plan, Wish};

@@ -1,0 +1,117 @@
+//! Writing the pieces of one manifest.
+use ottla_wire::records::crc32c;
+
+use super::Piece;
+use crate::batches::{Batches, Chunk};
+use crate::error::Result;
+use crate::keys::{PartitionKey, PieceId};
+use crate::storage::LogStore;
+
+/// The pieces that were written for one number of the chain. A try after a failure does not write them again.
+#[derive(Debug)]
+pub(crate) struct PieceWriter {
+    partition: PartitionKey,
+    number: u64,
+    written: Vec<Piece>,
+    /// Bytes that were uploaded.
+    pub(crate) bytes: u64,
+}
+
+impl PieceWriter {
+    pub(crate) fn new(partition: PartitionKey, number: u64) -> Self {
+        Self { partition, number, written: Vec::new(), bytes: 0 }
+    }
+
+    /// Goes on for the manifest with this number. Once a number is taken, a sweep deletes its unlisted pieces.
+    pub(crate) fn aim_at(&mut self, number: u64) {
+        if number != self.number {
+            *self = Self::new(self.partition, number);
+        }
+    }
+
+    /// The pieces of a plan: the old ones that equal the log, and new ones in place of the others and for the rest.
+    pub(crate) async fn write_all(
+        &mut self,
+        store: &LogStore,
+        kept: Vec<(Piece, Option<Batches>)>,
+        rest: Batches,
+    ) -> Result<Vec<Piece>> {
+        let mut are_stale = Vec::with_capacity(kept.len());
+        for (piece, batches) in &kept {
+            are_stale.push(match batches {
+                Some(batches) => !is_equal(store, piece, batches.clone()).await?,
+                None => false,
+            });
+        }
+        // Compaction shrinks pieces, so the small neighbours of a stale one are merged with it.
+        let is_small = |index: usize| kept[index].0.bytes < store.object_bytes / 4;
+        for index in 1..kept.len() {
+            are_stale[index] |= are_stale[index - 1] && is_small(index);
+        }
+        for index in (1..kept.len()).rev() {
+            are_stale[index - 1] |= are_stale[index] && is_small(index - 1);
+        }
+        let (mut pieces, mut run) = (Vec::new(), None);
+        for ((piece, batches), is_stale) in kept.into_iter().zip(are_stale) {
+            match batches.filter(|_| is_stale) {
+                Some(batches) => run = Some(joined(run, batches)),
+                None => {
+                    if let Some(run) = run.take() {
+                        self.write_run(store, run, &mut pieces).await?;
+                    }
+                    pieces.push(piece);
+                }
+            }
+        }
+        self.write_run(store, joined(run, rest), &mut pieces).await?;
+        Ok(pieces)
+    }
+
+    async fn write_run(
+        &mut self,
+        store: &LogStore,
+        mut run: Batches,
+        pieces: &mut Vec<Piece>,
+    ) -> Result<()> {
+        let bytes_max = store.object_bytes;
+        while !run.is_done() {
+            let _memory = store.reserve(run.bytes().min(bytes_max)).await?;
+            let chunk;
+            (chunk, run) = store.blocking(move || Ok((run.read(bytes_max)?, run))).await?;
+            pieces.push(self.write(store, chunk).await?);
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn write(&mut self, store: &LogStore, chunk: Chunk) -> Result<Piece> {
+        let Chunk { offsets, thinned_to, bytes } = chunk;
+        let id = PieceId { number: self.number, random: store.parts.random.next_u64() };
+        let piece = Piece { id, offsets, thinned_to, bytes: bytes.len(), crc: crc32c(&bytes) };
+        let is_same = |other: &&Piece| **other == Piece { id: other.id, ..piece.clone() };
+        if let Some(written) = self.written.iter().find(is_same) {
+            return Ok(written.clone());
+        }
+        if !bytes.is_empty() {
+            store.put(&self.partition.piece(id), bytes).await?;
+            self.bytes += piece.bytes as u64;
+            self.written.push(piece.clone());
+        }
+        Ok(piece)
+    }
+}
+
+fn joined(before: Option<Batches>, batches: Batches) -> Batches {
+    let Some(mut all) = before else { return batches };
+    all.extend(batches);
+    all
+}
+
+/// Two replicas may have lost different records of the same size to their cleaners, so sizes prove nothing.
+async fn is_equal(store: &LogStore, piece: &Piece, mut batches: Batches) -> Result<bool> {
+    let Piece { bytes, crc, .. } = *piece;
+    if batches.bytes() != bytes {
+        return Ok(false);
+    }
+    let _memory = store.reserve(bytes).await?;
+    store.blocking(move || Ok(crc32c(&batches.read(bytes)?.bytes) == crc)).await
+}

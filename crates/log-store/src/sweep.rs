@@ -1,0 +1,193 @@
+//! Removal of the objects that no leader deletes: orphans of failed and late requests, snapshots that no topic wants,
+//! and journals of brokers that are gone.
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use tokio::sync::OnceCell;
+
+use crate::error::{Error, Result};
+use crate::journal::Listing;
+use crate::keys::{CLOCK, JOURNALS, JournalId, PartitionKey, SNAPSHOTS, SnapshotName};
+use crate::seams::ClusterView;
+use crate::snapshot::{Manifest, Newest};
+use crate::storage::{LogStore, REQUESTS_MAX};
+
+/// Time after its last write for which a snapshot stays that no topic wants.
+pub const SWEEP_GRACE: Duration = Duration::from_secs(3600);
+/// Time for which the fences of a broker that is gone stay: its process may only be paused.
+pub(crate) const FENCE_LIFE: Duration = Duration::from_secs(24 * 3600);
+
+/// Outcome of [`LogStore::sweep`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Swept {
+    /// Objects that were deleted.
+    pub objects: u64,
+}
+
+/// The objects of one partition.
+#[derive(Default)]
+struct Folder {
+    objects: Vec<(SnapshotName, String)>,
+    modified_ms: i64,
+}
+
+struct Sweep<'a, View> {
+    store: &'a LogStore,
+    cluster: &'a View,
+    grace: Duration,
+    /// The store's time, once it was needed.
+    now_ms: OnceCell<i64>,
+}
+
+/// The journal that a partition needs.
+enum Needs {
+    Journal(Option<JournalId>),
+    /// The manifest is another cluster's, whose brokers the image does not know.
+    AllJournals,
+}
+
+impl LogStore {
+    /// Deletes all that nothing needs. Any node may call it, also with an old image or beside another.
+    ///
+    /// # Errors
+    /// The first failure. The other partitions were swept; journals keep their records unless every manifest was read.
+    pub async fn sweep(&self, cluster: &impl ClusterView, grace: Duration) -> Result<Swept> {
+        let sweep = Sweep { store: self, cluster, grace, now_ms: OnceCell::new() };
+        // Entries are written after their claim, so the manifests that are read later have all claims on these.
+        let mut journals: BTreeMap<JournalId, Listing> = BTreeMap::new();
+        for object in self.list(JOURNALS).await? {
+            if let Some((id, name)) = JournalId::parse(&object.key) {
+                journals.entry(id).or_default().add(name, &object);
+            }
+        }
+        let mut folders: BTreeMap<PartitionKey, Folder> = BTreeMap::new();
+        for object in self.list(SNAPSHOTS).await? {
+            if let Some((key, name)) = PartitionKey::parse(&object.key) {
+                let folder = folders.entry(key).or_default();
+                folder.modified_ms = folder.modified_ms.max(object.modified_ms);
+                folder.objects.push((name, object.key));
+            } else if object.key == CLOCK {
+                self.delete(vec![object.key]).await?;
+            }
+        }
+        let partitions: Vec<_> =
+            folders.into_iter().map(|(key, it)| sweep.partition(key, it)).collect();
+        let outcomes: Vec<_> = stream::iter(partitions).buffered(REQUESTS_MAX).collect().await;
+        let (mut objects, mut claimed, mut knows_all, mut failure) =
+            (0, BTreeSet::new(), true, None);
+        for outcome in outcomes {
+            let (deleted, needs) = outcome.unwrap_or_else(|error| {
+                failure.get_or_insert(error);
+                (0, Needs::AllJournals)
+            });
+            objects += deleted;
+            match needs {
+                Needs::Journal(id) => claimed.extend(id),
+                Needs::AllJournals => knows_all = false,
+            }
+        }
+        for (id, listing) in journals {
+            objects += sweep.journal(id, &listing, knows_all && !claimed.contains(&id)).await?;
+        }
+        failure.map_or(Ok(Swept { objects }), Err)
+    }
+}
+
+impl<View: ClusterView> Sweep<'_, View> {
+    async fn partition(&self, key: PartitionKey, folder: Folder) -> Result<(u64, Needs)> {
+        let (store, is_wanted) = (self.store, self.cluster.wants_snapshots(key.topic_id));
+        let manifest = match self.newest(key, &folder).await? {
+            Newest::Whole(manifest) => manifest,
+            Newest::Flawed { number, flaw } => {
+                return Err(store.flawed(&key.manifest(number), flaw));
+            }
+            // A leader writes a manifest before its first piece, so these came late.
+            Newest::None => {
+                let is_due = self.has_passed(folder.modified_ms, self.grace).await?;
+                let keys = folder.keys(|_| is_due);
+                return Ok((store.delete(keys).await?, Needs::Journal(None)));
+            }
+        };
+        if manifest.cluster_id != store.parts.cluster_id {
+            return Ok((0, Needs::AllJournals));
+        }
+        let is_due = (is_wanted.is_none() || (is_wanted == Some(false) && manifest.has_log))
+            && manifest.metadata_offset <= self.cluster.metadata_offset()
+            && self.has_passed(folder.modified_ms, self.grace).await?;
+        if !is_due {
+            let needs = Needs::Journal(manifest.claim.as_ref().map(|claim| claim.journal));
+            return Ok((store.delete(folder.needless_after(&manifest)).await?, needs));
+        }
+        let blank = manifest.blank(manifest.number + 1);
+        let deleted = if is_wanted.is_some() {
+            // The topic may want snapshots again by now: its leader must not build on pieces that are being deleted.
+            store.commit(key, &blank).await?;
+            store.delete(folder.needless_after(&blank)).await?
+        } else {
+            let pieces = folder.keys(|name| matches!(name, SnapshotName::Piece(_)));
+            let manifests = folder.keys(|name| matches!(name, SnapshotName::Manifest(_)));
+            store.delete(pieces).await? + store.delete(manifests).await?
+        };
+        Ok((deleted, Needs::Journal(None)))
+    }
+
+    async fn newest(&self, key: PartitionKey, folder: &Folder) -> Result<Newest> {
+        let numbers = folder.objects.iter().filter_map(|(name, _)| match name {
+            SnapshotName::Manifest(number) => Some(*number),
+            SnapshotName::Piece(_) => None,
+        });
+        if let Some(number) = numbers.max()
+            && let Some(listed) = self.store.manifest(key, number).await?
+        {
+            return Ok(listed);
+        }
+        self.store.newest(key).await
+    }
+
+    async fn journal(&self, id: JournalId, listing: &Listing, is_unclaimed: bool) -> Result<u64> {
+        // A broker epoch is an offset of the metadata log.
+        let is_over = match self.cluster.broker_epoch(id.node_id) {
+            Some(epoch) => epoch > id.broker_epoch,
+            None => self.cluster.metadata_offset() > id.broker_epoch,
+        };
+        if !is_over || !is_unclaimed {
+            return self.store.cut_journal(id, listing, listing.start()).await;
+        }
+        if self.has_passed(listing.modified_ms, FENCE_LIFE).await? {
+            return self.store.delete(listing.keys_before(id, u64::MAX)).await;
+        }
+        self.store.cut_journal(id, listing, self.store.written_end(id, listing).await?).await
+    }
+
+    /// True when the store's clock has gone on by `time`.
+    async fn has_passed(&self, since_ms: i64, time: Duration) -> Result<bool> {
+        let now_ms = self.now_ms.get_or_try_init(|| self.read_clock()).await?;
+        Ok(u128::try_from(now_ms - since_ms).is_ok_and(|passed_ms| passed_ms >= time.as_millis()))
+    }
+
+    async fn read_clock(&self) -> Result<i64> {
+        self.store.put(CLOCK, Bytes::new()).await?;
+        let listed = self.store.list(CLOCK).await?;
+        self.store.delete(vec![CLOCK.to_owned()]).await?;
+        listed.first().map(|clock| clock.modified_ms).ok_or(Error::Contended)
+    }
+}
+
+impl Folder {
+    fn keys(&self, is_chosen: impl Fn(SnapshotName) -> bool) -> Vec<String> {
+        let chosen = self.objects.iter().filter(|(name, _)| is_chosen(*name));
+        chosen.map(|(_, key)| key.clone()).collect()
+    }
+
+    /// The objects that neither this manifest nor any later one needs.
+    fn needless_after(&self, manifest: &Manifest) -> Vec<String> {
+        let needed: BTreeSet<_> = manifest.objects().collect();
+        self.keys(|name| match name {
+            SnapshotName::Manifest(number) => number < manifest.number,
+            SnapshotName::Piece(id) => id.number <= manifest.number && !needed.contains(&id),
+        })
+    }
+}

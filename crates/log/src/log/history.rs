@@ -1,0 +1,107 @@
+//! Producers and leader epochs at an offset: taken from one log, and given to another that is built from its batches.
+use bytes::Bytes;
+use ottla_wire::records::BatchView;
+
+use super::condition::Needs;
+use super::{FileSlice, Log};
+use crate::append::transaction_marker;
+use crate::epochs::{EpochStart, epochs_within};
+use crate::error::{Error, Result};
+use crate::producers::Producers;
+
+/// The producers of a log at one offset, read without the log's lock.
+#[derive(Debug)]
+pub struct ProducersAt(Found);
+
+#[derive(Debug)]
+enum Found {
+    Snapshot(Bytes),
+    /// An earlier state, and the batches since.
+    Earlier(Box<Producers>, Vec<FileSlice>),
+}
+
+impl Log {
+    /// Number of compactions that were installed since the log was opened.
+    pub fn compactions(&self) -> u64 {
+        self.compactions
+    }
+
+    /// Finds the producers after the batches before `offset`. `known` is an earlier result with its offset: it spares
+    /// reading the batches before it.
+    pub fn producers_at(&self, offset: i64, known: Option<(i64, &Bytes)>) -> Result<ProducersAt> {
+        if offset >= self.log_end {
+            return Ok(ProducersAt(Found::Snapshot(self.producers.snapshot_bytes()?)));
+        }
+        let mut earlier = self.producers.newest_snapshot_up_to(offset)?;
+        let useful = earlier.end_offset().max(self.log_start)..=offset;
+        if let Some((at, bytes)) = known.filter(|(at, _)| useful.contains(at)) {
+            earlier = self.producers.decoded(at, bytes)?;
+        }
+        let slices = self.slices(earlier.end_offset()..offset)?;
+        Ok(ProducersAt(Found::Earlier(Box::new(earlier), slices)))
+    }
+
+    /// Completes a log that was given all batches of another up to `end`, and none after it. Batches do not tell of
+    /// the epochs and producers whose records retention or the cleaner has taken.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] for a damaged snapshot, which changes nothing; faults of the disk.
+    pub fn adopt_history(
+        &mut self,
+        end: i64,
+        epochs: &[EpochStart],
+        producer_snapshot: &Bytes,
+        now_ms: i64,
+    ) -> Result<()> {
+        assert!(self.log_end <= end, "the history reaches to the end of the log");
+        let mut producers = self.producers.decoded(end, producer_snapshot)?;
+        producers.expire(now_ms);
+        self.change(Needs::Records, |log| {
+            if !log.producers.agrees_with(&producers) {
+                // Only a snapshot at the base of a segment outlasts every start.
+                if log.active().bytes() > 0 {
+                    log.roll_at(log.next_base(), now_ms)?;
+                }
+                let base_offset = log.active().base_offset();
+                let path = log.producers.replace(base_offset, producer_snapshot)?;
+                log.unsynced.paths.push(path);
+                log.keep_cut()?;
+            }
+            log.log_end = end;
+            let start = log.kept_start();
+            let epochs = epochs_within(epochs, start..end);
+            if epochs != epochs_within(log.epochs.entries(), start..end) && !epochs.is_empty() {
+                log.epochs.replace(epochs)?;
+            }
+            Ok(())
+        })
+    }
+}
+
+impl ProducersAt {
+    /// The producers as a `.snapshot` file has them. Blocks.
+    pub fn read(self, now_ms: i64) -> Result<Bytes> {
+        let (mut producers, slices) = match self.0 {
+            Found::Snapshot(bytes) => return Ok(bytes),
+            Found::Earlier(producers, slices) => (producers, slices),
+        };
+        for slice in &slices {
+            for batch in slice.batches() {
+                let batch = batch?;
+                let mut marker = None;
+                if batch.header.is_control() {
+                    let bytes = slice.clone().truncated(batch.end).after(batch.start).read()?;
+                    let view = BatchView::first(&bytes).map_err(|error| error.to_string());
+                    marker = view.and_then(|view| transaction_marker(&view)).map_err(|detail| {
+                        let offset = batch.header.base_offset;
+                        Error::corrupt(producers.directory(), format!("offset {offset}: {detail}"))
+                    })?;
+                }
+                // The transaction index has the aborted ones already.
+                let _ = producers.apply(&batch.header, marker);
+            }
+        }
+        producers.expire(now_ms);
+        producers.snapshot_bytes()
+    }
+}
