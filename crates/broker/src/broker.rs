@@ -331,6 +331,12 @@ impl Broker {
         Accounts::new(self.image.load_full(), tokens, self.clock.now_ms(), seed)
     }
 
+    /// The id of its cluster.
+    #[must_use]
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
     /// The configuration in force.
     #[must_use]
     pub fn values(&self) -> BrokerValues {
@@ -374,6 +380,7 @@ impl Broker {
     ) -> fmt::Result {
         metrics::partitions::write(metrics, &self.replicas, &self.fetch_sessions)?;
         metrics::remote::write(metrics, &self.replicas)?;
+        metrics::log_store::write(metrics, &self.replicas)?;
         self.requests.write(metrics)?;
         metrics::quotas::write(metrics, &self.quotas, self.monotonic())?;
         self.client_metrics.write(metrics, self.monotonic())?;

@@ -140,6 +140,7 @@ async fn replay<S: CoordinatorShard>(
     context: &ShardContext<S>,
     turns: &Arc<Semaphore>,
 ) -> Result<Runner<S::Machine>, LoadError> {
+    context.partition.released().await;
     let load_bytes = context.parts.log_config.load_bytes;
     let mut loader = Loader::new(&*context.shard, Arc::clone(&context.partition), load_bytes)?;
     loop {

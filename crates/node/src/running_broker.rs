@@ -168,8 +168,8 @@ impl RunningBroker {
             let config = FetcherConfig::of(&broker.values());
             partitions.follow_leaders(config, inter_broker, Arc::new(Tcp));
         }
-        let tiering =
-            tiering.map(|tiering| tiering.start(&broker, environment, &metadata_directory));
+        let tiering = tiering
+            .map(|tiering| tiering.start(&broker, environment, &metadata_directory, logs.epoch));
         let watch = DirectoryWatch {
             partitions: Arc::clone(&partitions),
             registration: Arc::clone(&registration),
@@ -193,7 +193,8 @@ impl RunningBroker {
         partitions.discard_unclaimed();
         let started = broker.cleaner.start().and_then(|()| broker.copiers.start(copiers(config)));
         started.map_err(|error| StartError::new("cannot start the threads for logs", error))?;
-        let replication = membership.may_have_peers.then(|| {
+        // With a store, a node by itself reports the end of its take-overs.
+        let replication = (membership.may_have_peers || tiering.is_some()).then(|| {
             let changes = InSyncChanges::start(Arc::clone(&partitions), Arc::clone(&registration));
             (changes, LogStarts::start(Arc::clone(&partitions)))
         });

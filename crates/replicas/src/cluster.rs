@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::handovers::Handovers;
+use crate::log_store::LogStoreManager;
 use crate::remote::RemoteLogManager;
 use crate::throttles::Throttles;
 
@@ -29,6 +30,8 @@ pub(crate) struct Cluster {
     pub handovers: Handovers,
     /// Tiered storage, while it runs.
     pub remote: ArcSwapOption<RemoteLogManager>,
+    /// Snapshots and the journal in the store, while they run.
+    pub log_store: ArcSwapOption<LogStoreManager>,
     /// Replicas that have joined in-sync sets of this broker's partitions, and that have left them.
     joined: AtomicU64,
     left: AtomicU64,
@@ -58,6 +61,7 @@ impl Cluster {
             throttles: Throttles::default(),
             handovers: Handovers::default(),
             remote: ArcSwapOption::empty(),
+            log_store: ArcSwapOption::empty(),
             joined: AtomicU64::new(0),
             left: AtomicU64::new(0),
             clock,
@@ -76,6 +80,21 @@ impl Cluster {
     /// The latest metadata.
     pub fn image(&self) -> Guard<Arc<MetadataImage>> {
         self.image.load()
+    }
+
+    /// True while the broker works with an object store.
+    pub fn has_store(&self) -> bool {
+        self.log_store.load().is_some()
+    }
+
+    /// Has the tasks that work with the store compared with the roles and settings of the partitions.
+    pub fn review_duties(&self) {
+        if let Some(remote) = &*self.remote.load() {
+            remote.request_review();
+        }
+        if let Some(log_store) = &*self.log_store.load() {
+            log_store.request_review();
+        }
     }
 
     /// Time for lags, which never steps.

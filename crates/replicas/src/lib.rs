@@ -10,6 +10,7 @@
 //! - [`fetchers`]: copy the records of partitions that other brokers lead
 //! - [`cluster`]: the other brokers as partitions see them; `handovers`: leaderships that have just come
 //! - `remote`: tiered storage: copies segments to an object store, and reads them
+//! - `log_store`: snapshots of partitions in that store, and the journal of diskless topics
 //! - `throttles`: limits on what brokers copy from each other
 //! - [`waiters`]: long polls and `acks=all`, woken by appends
 //! - [`cleaner`]: compacts logs
@@ -20,6 +21,7 @@ mod cluster;
 pub mod fetch_session;
 mod fetchers;
 mod handovers;
+mod log_store;
 mod partition;
 mod remote;
 mod replica_manager;
@@ -31,6 +33,7 @@ pub mod fixture;
 
 pub use cleaner::{Cleaner, Report};
 pub use fetchers::{BrokerConnections, BrokerListener, ConnectionFailure, FetcherConfig};
+pub use log_store::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTopicReport};
 pub use partition::{
     Append, AppendFailure, Counters, Counts, Deletion, Fetch, Fetched, FutureUsage, InSyncDecision,
     InSyncProposal, OffsetQuery, Partition, PartitionRequest, ReadableFollower, SettingsSource,

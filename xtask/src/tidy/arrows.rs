@@ -22,6 +22,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("journal", &["wire", "world"]),
     ("log", &["wire", "world", "journal"]),
     ("remote-log", &["wire", "java", "world", "log", "object-store"]),
+    ("log-store", &["wire", "world", "log", "object-store", "remote-log"]),
     ("metadata", &["wire", "java", "settings", "text-files"]),
     ("controller", &["wire", "java", "metadata", "machine", "security"]),
     ("transaction-coordinator", &["wire", "metadata", "machine"]),
@@ -42,6 +43,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "security",
             "object-store",
             "remote-log",
+            "log-store",
         ],
     ),
     (
@@ -97,6 +99,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "raft",
             "object-store",
             "remote-log",
+            "log-store",
             "security",
             "tls",
             "http-client",

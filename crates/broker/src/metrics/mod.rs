@@ -6,7 +6,7 @@
 //!
 //! # Layout
 //! - `partitions`: counters of partitions and fetch sessions
-//! - `remote`: tiered storage
+//! - `remote`: tiered storage; `log_store`: snapshots and diskless topics
 //! - [`requests`]: requests of each API, and the time of their phases
 //! - `coordinators`: groups and transactions; `shares`: share groups; `quotas`: clients that have one
 //! - [`clients`]: metrics that clients push
@@ -15,6 +15,7 @@
 pub mod clients;
 pub(crate) mod coordinators;
 pub mod history;
+pub(crate) mod log_store;
 pub(crate) mod partitions;
 pub(crate) mod per_thread;
 pub(crate) mod quotas;

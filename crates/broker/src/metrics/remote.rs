@@ -12,7 +12,7 @@ const TOPICS: &str = "kafka_server_brokertopicmetrics_";
 const MANAGER: &str = "kafka_log_remote_remotelogmanager_";
 
 /// One family: name, help, and the value that it shows.
-type Family<Source> = (&'static str, &'static str, fn(&Source) -> u64);
+pub(super) type Family<Source> = (&'static str, &'static str, fn(&Source) -> u64);
 
 const TOPIC_COUNTERS: [Family<RemoteCounts>; 10] = [
     ("remotefetchrequests", "Reads from remote storage", |counts| counts.fetch_requests),

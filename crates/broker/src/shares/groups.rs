@@ -231,7 +231,7 @@ impl Broker {
         config: &Arc<ShareGroupConfig>,
     ) -> Result<Arc<ShareLeader>, ErrorCode> {
         let (broker_id, leader_epoch) = partition.leader();
-        if broker_id != self.node_id {
+        if broker_id != self.node_id || partition.is_withheld() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let id = (topic_id, partition.index());

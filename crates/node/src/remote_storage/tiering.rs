@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use ottla_broker::{Broker, MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
 use ottla_metadata::config::tiering::{
-    METADATA_PREFIX, Retention, STORE_URL, SYSTEM_ENABLE, is_enabled,
+    DISKLESS_ENABLE, METADATA_PREFIX, Retention, STORE_URL, SYSTEM_ENABLE, is_enabled,
 };
 use ottla_metadata::config::{Layers, ServerConfig, broker, resolve, topic};
 use ottla_metadata::{MetadataImage, ResourceType};
 use ottla_object_store::ObjectStore;
-use ottla_replicas::{RemoteStorageParts, ReplicaManager};
+use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
 use super::plug_in::PlugInKeys;
 use super::store::{idle_keys, segment_store};
@@ -75,12 +75,13 @@ impl Tiering {
         Ok(Some(Self { store, shape: shape(config).map_err(refused)? }))
     }
 
-    /// Starts to follow the list of remote segments, and the work on tiered partitions.
+    /// Starts to follow the list of remote segments, and the work on partitions that are tiered, get snapshots or are diskless.
     pub(crate) fn start(
         self,
         broker: &Arc<Broker>,
         environment: &Environment,
         metadata_directory: &Path,
+        broker_epoch: i64,
     ) -> RunningTiering {
         tracing::info!(store = self.store.url(""), "tiered storage is on");
         let parts = RemoteMetadataParts {
@@ -90,19 +91,23 @@ impl Tiering {
         };
         let mut metadata = RemoteMetadata::start(broker, parts);
         let parts = RemoteStorageParts {
-            store: self.store,
+            store: Arc::clone(&self.store),
             catalogue: metadata.catalogue(),
             metadata: metadata.log(),
         };
         let storage = broker.replicas.start_remote_storage(parts, &broker.values());
         metadata.delete_for_deleted_topics(storage);
+        let cluster_id = broker.cluster_id().to_owned();
+        let parts = LogStoreParts { store: self.store, cluster_id, broker_epoch };
+        broker.replicas.start_log_store(parts, &broker.values());
         RunningTiering { partitions: Arc::clone(&broker.replicas), metadata }
     }
 }
 
 impl RunningTiering {
-    /// Ends copies and deletions under way. The next leader of their partitions finishes or removes them.
+    /// Writes the last snapshots, and ends copies and deletions under way. The next leader of their partitions finishes or removes them.
     pub(crate) async fn stop(self) {
+        self.partitions.write_last_snapshots().await;
         self.partitions.stop_remote_storage().await;
         self.metadata.stop().await;
     }
@@ -111,16 +116,21 @@ impl RunningTiering {
 /// Keeps a broker without tiering from serving tiered topics: it would take the start of its disk for that of the log.
 ///
 /// # Errors
-/// A topic is tiered.
+/// A topic is tiered, or diskless: its acknowledged records may be in the store alone.
 pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartError> {
+    let hint = format!("start with {SYSTEM_ENABLE}=true and {STORE_URL}");
+    if let Some(topic) = image.diskless_topics().next() {
+        let detail = format!("it has {DISKLESS_ENABLE}=true, and this broker has no store");
+        let primary = format!("cannot serve the diskless topic {}", topic.name);
+        return Err(StartError::new(primary, detail).hint(hint));
+    }
     let mut configs = image.configs.iter();
     let tiered =
         configs.find(|(resource, own)| resource.kind == ResourceType::Topic && is_enabled(own));
     let Some((topic, _)) = tiered else { return Ok(()) };
     let detail = "You have to delete all topics with the property remote.storage.enable=true before disabling tiered storage \
                   cluster-wide";
-    Err(StartError::new(format!("cannot serve the tiered topic {}", topic.name), detail)
-        .hint(format!("start with {SYSTEM_ENABLE}=true and {STORE_URL}")))
+    Err(StartError::new(format!("cannot serve the tiered topic {}", topic.name), detail).hint(hint))
 }
 
 fn refused(detail: impl std::fmt::Display) -> StartError {

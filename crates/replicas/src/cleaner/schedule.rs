@@ -110,7 +110,7 @@ impl Schedule {
             }
             state.entries.get(&name).map(|entry| entry.cleaned_to)
         };
-        match partition.with_log(|log| log.compaction_need(cleaned_to, now_ms))? {
+        match partition.with_whole_log(|log| log.compaction_need(cleaned_to, now_ms))? {
             Ok(need) => need,
             Err(error) => {
                 self.failed(partition, &error, now_ms);
@@ -127,7 +127,7 @@ impl Schedule {
         now_ms: i64,
     ) -> Option<Compaction> {
         let cleaned_to = self.cleaned_to(partition);
-        match partition.with_log(|log| log.plan_compaction(cleaned_to, now_ms))? {
+        match partition.with_whole_log(|log| log.plan_compaction(cleaned_to, now_ms))? {
             Ok(plan) => plan,
             Err(error) => {
                 self.failed(partition, &error, now_ms);

@@ -2,7 +2,7 @@
 //!
 //! This is the first stage of a produce request. When [`Partition::append`] returns, the order of the
 //! records is fixed; they become *durable* with the high watermark and, with `ottla.durability=fsync` or
-//! `flush.messages`, with the disk ([`Partition::is_durable`]).
+//! `flush.messages`, with the disk; those of a diskless partition with the store ([`Partition::is_durable`]).
 
 use std::sync::Arc;
 
@@ -99,7 +99,9 @@ impl Partition {
             return Err(AppendFailure::of(ErrorCode::NotLeaderOrFollower));
         }
         let enough_replicas = state.isr_len() >= state.min_isr();
-        if append.required_acks == -1 && !enough_replicas {
+        // The store is a diskless partition's replica. Markers go on: transactions have to end.
+        let is_store_away = state.stored.is_full() && append.origin == AppendOrigin::Client;
+        if append.required_acks == -1 && !enough_replicas || is_store_away {
             return Err(AppendFailure::of(ErrorCode::NotEnoughReplicas));
         }
         let options = LeaderAppend {
@@ -124,6 +126,9 @@ impl Partition {
             }
         };
         let has_room = log.has_room();
+        if !appended.duplicate {
+            state.stored.changed(appended.bytes);
+        }
         let flush_is_due = state.flush_is_due();
         let progress = state.advance(&self.cluster);
         let is_replicated = state.leadership.is_replicated();
@@ -184,7 +189,8 @@ impl Partition {
     }
 
     /// True when everything below `offset` is as safe as `required_acks` asks: written to every in-sync
-    /// replica for −1, and on disk where `ottla.durability` or `flush.messages` says so.
+    /// replica for −1, on disk where `ottla.durability` or `flush.messages` says so, and in the store if the partition is
+    /// diskless.
     ///
     /// # Errors
     /// `NOT_ENOUGH_REPLICAS_AFTER_APPEND`, or the error after lost leadership, deletion or a failed disk.
@@ -231,9 +237,10 @@ impl Partition {
         }
     }
 
-    /// True when so much waits for the disk that producers have to wait before they send more.
+    /// True when so much waits for the disk or the store that producers have to wait before they send more.
     pub fn is_behind(&self) -> bool {
-        self.with_log(|log| log.is_behind()) == Some(true)
+        let state = self.state.lock();
+        state.log.as_ref().is_some_and(Log::is_behind) || state.stored.is_behind()
     }
 
     /// Notes that the journal has appended records on disk.
@@ -320,7 +327,7 @@ impl State {
         if required_acks == -1 && is_committed && self.largest_isr_len() < self.min_isr() {
             return Err(ErrorCode::NotEnoughReplicasAfterAppend);
         }
-        Ok(is_committed && is_flushed)
+        Ok(is_committed && is_flushed && self.stored.acknowledged_end() >= offset)
     }
 
     pub(super) fn flush_is_due(&self) -> bool {

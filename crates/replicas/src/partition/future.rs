@@ -154,6 +154,7 @@ impl Partition {
         let Some(future) = place.as_mut() else { return Ok(Promoted::Over) };
         let mut state = self.state.lock();
         let leader_epoch = state.leadership.leader_epoch();
+        let has_epoch_begun = leader_epoch >= 0 && !state.leadership.is_withheld();
         let settings = Arc::clone(&state.settings);
         let Ok(log) = state.log_mut() else { return Ok(Promoted::Over) };
         future.follow(log, now_ms)?;
@@ -178,7 +179,7 @@ impl Partition {
         if let Some(offset) = highest_remote {
             promoted.set_highest_remote_offset(offset);
         }
-        if leader_epoch >= 0 {
+        if has_epoch_begun {
             promoted.assign_epoch_start(leader_epoch).map_err(failed)?;
         }
         self.policy.store(Arc::new(promoted.append_policy()));

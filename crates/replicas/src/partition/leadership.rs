@@ -2,8 +2,8 @@
 //!
 //! The high watermark is the smallest log end among the in-sync replicas. A leader that is alone in sync
 //! moves it with every append, or with `ottla.durability=fsync` once the records are on disk: so clients
-//! and coordinators never see a record that a crash can take back. It stands still while fewer replicas than
-//! `min.insync.replicas` are in sync.
+//! and coordinators never see a record that a crash can take back. A diskless partition's waits for the store as well. It
+//! stands still while fewer replicas than `min.insync.replicas` are in sync.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,6 +15,7 @@ use super::Partition;
 use super::consumers::ReadableFollower;
 use super::leading::{FollowerFetch, InSyncProposal, Leading};
 use super::state::State;
+use super::stored::Election;
 use crate::cluster::Cluster;
 
 /// The metadata's view of one partition.
@@ -26,12 +27,18 @@ pub(crate) struct Assignment {
     pub partition_epoch: i32,
     pub replicas: Vec<i32>,
     pub isr: Vec<i32>,
+    /// True after an unclean election, until the leader has reported that it serves (KIP-704).
+    pub is_recovering: bool,
 }
 
 /// The role of this broker's replica.
 #[derive(Debug)]
-enum Role {
+pub(super) enum Role {
     Leader(Leading),
+    /// Is the leader since this time, and serves nothing until its log has all that the store has.
+    TakingOver(Duration),
+    /// Is the leader by metadata that lags: another broker has taken the partition over in the store.
+    Fenced,
     /// Copies the leader's log, or waits for a leader.
     Follower,
 }
@@ -39,7 +46,7 @@ enum Role {
 #[derive(Debug)]
 pub(super) struct Leadership {
     assignment: Assignment,
-    role: Role,
+    pub(super) role: Role,
     /// The leader epoch in which this broker began to lead, if it leads. Later ones are elections of the same leader.
     led_since: i32,
 }
@@ -66,6 +73,11 @@ impl Default for Leadership {
 impl Leadership {
     pub(super) fn is_leader(&self, broker_id: i32) -> bool {
         self.assignment.leader == broker_id
+    }
+
+    /// True while the metadata names this broker as the leader, and its log may lack acknowledged records.
+    pub(super) fn is_withheld(&self) -> bool {
+        matches!(self.role, Role::TakingOver(_) | Role::Fenced)
     }
 
     /// True while another broker leads.
@@ -126,7 +138,7 @@ impl Leadership {
     fn leading(&self) -> Option<&Leading> {
         match &self.role {
             Role::Leader(leading) => Some(leading),
-            Role::Follower => None,
+            Role::TakingOver(_) | Role::Fenced | Role::Follower => None,
         }
     }
 
@@ -134,7 +146,7 @@ impl Leadership {
     fn leading_mut(&mut self) -> Option<(&mut Leading, &Assignment)> {
         match &mut self.role {
             Role::Leader(leading) => Some((leading, &self.assignment)),
-            Role::Follower => None,
+            Role::TakingOver(_) | Role::Fenced | Role::Follower => None,
         }
     }
 }
@@ -168,7 +180,7 @@ impl State {
     }
 
     pub(super) fn leader_log(&mut self, broker_id: i32) -> Result<&mut Log, ErrorCode> {
-        let is_leader = self.leadership.is_leader(broker_id);
+        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_withheld();
         let log = self.log_mut()?;
         if is_leader { Ok(log) } else { Err(ErrorCode::NotLeaderOrFollower) }
     }
@@ -178,7 +190,7 @@ impl State {
         if self.log.as_ref().is_none_or(|log| !log.is_out_of_room()) {
             return self.leader_log(broker_id);
         }
-        let is_leader = self.leadership.is_leader(broker_id);
+        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_withheld();
         self.log.as_mut().filter(|_| is_leader).ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
@@ -194,7 +206,7 @@ impl State {
         // Else a follower that catches up under load would never reach the high watermark.
         let reached = leading.replicated_end(
             &self.leadership.assignment,
-            log.durable_end(),
+            log.durable_end().min(self.stored.acknowledged_end()),
             |id, follower| {
                 follower.is_caught_up(leader_end, cluster.now(), cluster.lag_max)
                     && cluster.may_join(id, follower.broker_epoch)
@@ -220,15 +232,37 @@ impl Partition {
                 return Ok(());
             }
             let is_new_epoch = assignment.leader_epoch > known.leader_epoch;
-            let leads = assignment.leader == self.identity.broker_id;
+            // Changes of the metadata come in batches: in an epoch that was skipped, another broker may have led.
+            let is_unbroken = assignment.leader_epoch <= known.leader_epoch.saturating_add(1);
+            let (leader, is_recovering) = (assignment.leader, assignment.is_recovering);
+            let leads = leader == self.identity.broker_id;
             state.leadership.assignment = assignment;
-            match &mut state.leadership {
-                leadership if !leads => leadership.role = Role::Follower,
+            let State { leadership, stored, .. } = &mut *state;
+            match leadership {
+                leadership if !leads => {
+                    let has_served = is_unbroken && !leadership.is_withheld();
+                    stored.leadership_ended(leader, has_served);
+                    leadership.role = Role::Follower;
+                }
                 Leadership { role: Role::Leader(leading), assignment, .. } if !is_new_epoch => {
                     leading.reassigned(assignment);
                 }
-                _ => self.begin_to_lead(&mut state)?,
+                leadership if leadership.is_withheld() && !is_new_epoch => {}
+                leadership => {
+                    let election = Election {
+                        leader_epoch: leadership.leader_epoch(),
+                        goes_on: is_unbroken && leadership.leading().is_some(),
+                        is_unclean: is_recovering && self.cluster.has_store(),
+                    };
+                    if stored.elected(election) {
+                        leadership.role = Role::TakingOver(self.cluster.now());
+                    } else {
+                        self.begin_to_lead(&mut state)?;
+                    }
+                }
             }
+            self.note_role(&state);
+            self.report_recovery(&mut state);
             let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);
             (state.advance_high_watermark(&self.cluster)?, waits_for_flush)
         };
@@ -244,13 +278,13 @@ impl Partition {
     }
 
     /// Begins a leader epoch. The whole log stays: what is above the high watermark may commit in this epoch.
-    fn begin_to_lead(&self, state: &mut State) -> Result<(), ottla_log::Error> {
+    pub(super) fn begin_to_lead(&self, state: &mut State) -> Result<(), ottla_log::Error> {
         let epoch = state.leadership.leader_epoch();
         let epoch_start = state.log.as_ref().map(Log::log_end_offset);
         if let Some(log) = &mut state.log {
             log.assign_epoch_start(epoch)?;
         }
-        if matches!(state.leadership.role, Role::Follower) {
+        if state.leadership.leading().is_none() {
             state.leadership.led_since = epoch;
         }
         if state.leadership.is_replicated() {
@@ -258,6 +292,18 @@ impl Partition {
         }
         state.leadership.role = Role::Leader(Leading::new(epoch_start, self.cluster.now()));
         Ok(())
+    }
+
+    /// Has the controller told that the leader of an unclean election serves (KIP-704). Without a store there is nothing to
+    /// recover, and the next change of the in-sync set tells it.
+    pub(super) fn report_recovery(&self, state: &mut State) {
+        if let Some((leading, assignment)) = state.leadership.leading_mut()
+            && assignment.is_recovering
+            && self.cluster.has_store()
+            && leading.propose_same(assignment, self.cluster.own_epoch())
+        {
+            self.cluster.propose((self.identity.topic_id, self.identity.index));
+        }
     }
 
     /// The leader and its epoch.
@@ -316,6 +362,7 @@ impl Partition {
     pub(super) fn smallest_log_start(&self, state: &State) -> i64 {
         let own = state.log.as_ref().map_or(-1, Log::log_start_offset);
         let Some(leading) = state.leadership.leading() else { return own };
+        let own = own.min(state.stored.log_start());
         let image = self.cluster.image();
         let known = image.partition(self.identity.topic_id, self.identity.index);
         let Assignment { leader, replicas, .. } = &state.leadership.assignment;
@@ -333,7 +380,7 @@ impl Partition {
     }
 
     /// Wakes the deletions that no replica holds back any more.
-    fn wake_deletions(&self, state: &State) {
+    pub(super) fn wake_deletions(&self, state: &State) {
         if !self.waiters.is_empty() {
             self.waiters.deleted(self.smallest_log_start(state));
         }
@@ -366,6 +413,8 @@ impl Partition {
     pub(crate) fn shrink_in_sync_set(&self, deadline: Instant) -> bool {
         let Some(mut state) = self.state.try_lock_until(deadline) else { return false };
         self.propose_shrinking(&mut state);
+        // The controller refuses the report of a broker that is fenced.
+        self.report_recovery(&mut state);
         true
     }
 
@@ -407,6 +456,7 @@ impl Partition {
                     leading.withdraw(proposal);
                 }
                 state.leadership.assignment.isr = isr;
+                state.leadership.assignment.is_recovering = false;
                 state.leadership.assignment.partition_epoch = partition_epoch;
             }
             // The controller has not applied it and never will.

@@ -191,6 +191,15 @@ impl Leading {
         lagging
     }
 
+    /// Proposes the set as it is; false if a proposal is open. Every proposal says that the leader has recovered.
+    pub(super) fn propose_same(&mut self, assignment: &Assignment, own_epoch: i64) -> bool {
+        let is_free = self.proposal.is_none();
+        if is_free {
+            self.propose(assignment, assignment.isr.clone(), None, own_epoch);
+        }
+        is_free
+    }
+
     fn propose(
         &mut self,
         assignment: &Assignment,
@@ -225,6 +234,7 @@ mod tests {
             partition_epoch: 7,
             replicas: vec![1, 2, 3],
             isr: isr.to_vec(),
+            is_recovering: false,
         }
     }
 

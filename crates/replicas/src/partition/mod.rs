@@ -9,6 +9,7 @@
 //! - [`read`]: reads of consumers and followers; [`consumers`]: followers that consumers may read from
 //! - [`offsets`]: look-ups by time and epoch, DeleteRecords
 //! - [`tiering`]: both with records in remote storage
+//! - [`stored`]: the duties of a leader towards the store, and its wait for it; [`diskless`]: their effects
 //! - [`leadership`]: the role of this replica, the high watermark; [`leading`]: followers and the in-sync set
 //! - [`following`]: copies the records of another leader
 //! - [`future`]: the copy that grows while the partition moves to another directory
@@ -20,6 +21,7 @@ mod append;
 mod cleaning;
 mod consumers;
 mod counters;
+mod diskless;
 mod flush;
 mod following;
 mod future;
@@ -34,6 +36,7 @@ mod read;
 mod replication_tests;
 mod settings;
 mod state;
+mod stored;
 mod tiering;
 mod traffic;
 
@@ -51,11 +54,13 @@ pub use tiering::Tier;
 pub use traffic::Traffic;
 
 pub(crate) use cleaning::CleaningTurn;
+pub(crate) use diskless::LedLog;
 pub(crate) use flush::Flusher;
 pub(crate) use following::{FetchedRecords, FollowFailure, FollowPosition};
 pub(crate) use future::{Copied, CopyFailure, Promoted};
 pub(crate) use journals::Journals;
 pub(crate) use leadership::Assignment;
-pub(crate) use settings::KnownReplica;
+pub(crate) use settings::{KnownReplica, StoreKeys};
 pub(crate) use state::{Identity, Services};
+pub(crate) use stored::StoreDuty;
 pub(crate) use tiering::ReplicaLog;

@@ -153,6 +153,7 @@ impl Partition {
                 return Err(ErrorCode::KafkaStorageError);
             }
         }
+        state.stored.changed(0);
         let low_watermark = self.smallest_log_start(&state);
         drop(state);
         self.waiters.deleted(low_watermark);
@@ -173,8 +174,9 @@ impl Partition {
     /// The producers that the log remembers.
     ///
     /// # Errors
-    /// `NOT_LEADER_OR_FOLLOWER` when deleted, `KAFKA_STORAGE_ERROR`.
+    /// `NOT_LEADER_OR_FOLLOWER` when deleted and during a take-over, `KAFKA_STORAGE_ERROR`.
     pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, ErrorCode> {
-        Ok(self.state.lock().log()?.active_producers())
+        let state = self.state.lock();
+        Ok(state.readable_log(None, false, self.identity.broker_id)?.active_producers())
     }
 }

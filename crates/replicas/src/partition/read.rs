@@ -153,7 +153,8 @@ impl State {
     ) -> Result<&ottla_log::Log, ErrorCode> {
         let log = self.log()?;
         self.leadership.check_epoch(current_leader_epoch)?;
-        if only_from_leader && !self.leadership.is_leader(broker_id) {
+        let is_elsewhere = only_from_leader && !self.leadership.is_leader(broker_id);
+        if is_elsewhere || self.leadership.is_withheld() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         Ok(log)

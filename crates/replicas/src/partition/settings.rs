@@ -8,6 +8,7 @@ use ottla_log::{
     BrokerCompression, CleanupPolicy, Durability, LogConfig, Tiering, TimestampType, TopicPartition,
 };
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::tiering::{gets_snapshots, is_diskless};
 use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topic};
 use ottla_remote_log::METADATA_TOPIC;
 use ottla_wire::Uuid;
@@ -37,6 +38,14 @@ pub(crate) struct TopicTiering {
     pub tiering: Option<Tiering>,
     /// `remote.log.delete.on.disable`.
     pub deletes_on_disable: bool,
+}
+
+/// The settings of a topic for snapshots and the journal in the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StoreKeys {
+    pub gets_snapshots: bool,
+    /// `ottla.diskless.enable`.
+    pub is_diskless: bool,
 }
 
 /// The sources of a broker's values: its properties file, and the metadata.
@@ -81,6 +90,20 @@ impl SettingsSource {
         let Some(own) = own else { return TopicTiering::default() };
         let values = self.values(image);
         InForce { own: Some(own.as_ref()), layers: values.layers() }.tiering()
+    }
+
+    /// The settings in force for a topic's snapshots and journal, on a broker that has a store or not.
+    pub(crate) fn store_keys(
+        &self,
+        image: &MetadataImage,
+        topic: &str,
+        has_store: bool,
+    ) -> StoreKeys {
+        let own = image.configs.topic(topic).map(Arc::as_ref);
+        StoreKeys {
+            gets_snapshots: has_store && gets_snapshots(topic, own, self.values(image).layers()),
+            is_diskless: own.is_some_and(is_diskless),
+        }
     }
 
     /// The broker's own values.

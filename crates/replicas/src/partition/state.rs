@@ -1,6 +1,7 @@
 //! This broker's replica of a partition, and its state.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
 use ottla_log::{AppendPolicy, Log, LogKey, Offsets};
@@ -13,6 +14,7 @@ use super::flush::{Flusher, QueuedTasks};
 use super::future::Future;
 use super::leadership::Leadership;
 use super::settings::TopicSettings;
+use super::stored::Stored;
 use super::traffic::Mark;
 use crate::cluster::Cluster;
 use crate::replica_manager::DirectorySlot;
@@ -54,6 +56,8 @@ pub struct Partition {
     pub(super) future: Mutex<Option<Future>>,
     pub(super) queued_tasks: QueuedTasks,
     pub(super) cleaning: Cleaning,
+    /// A copy of that part of the role, so that requests ask without the lock.
+    pub(super) is_withheld: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -68,6 +72,7 @@ pub(super) struct State {
     pub(super) checkpointed_start: i64,
     /// `remote.log.delete.on.disable`.
     pub(super) deletes_on_disable: bool,
+    pub(super) stored: Stored,
 }
 
 impl Partition {
@@ -87,6 +92,7 @@ impl Partition {
             leadership: Leadership::default(),
             lag: 0,
             deletes_on_disable: false,
+            stored: Stored::default(),
         };
         Self {
             identity,
@@ -101,6 +107,7 @@ impl Partition {
             future: Mutex::default(),
             queued_tasks: QueuedTasks::default(),
             cleaning: Cleaning::default(),
+            is_withheld: AtomicBool::new(false),
         }
     }
 
@@ -222,6 +229,7 @@ impl Partition {
         let log = {
             let mut state = self.state.lock();
             state.leadership = Leadership::default();
+            self.note_role(&state);
             state.log.take()
         };
         self.slot.load().give_up();

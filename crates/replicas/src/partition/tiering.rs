@@ -104,7 +104,9 @@ impl Partition {
     pub(crate) fn remote_duty(&self) -> Option<Duty> {
         let state = self.state.lock();
         let is_tiered = state.log.as_ref()?.tiering().is_some();
-        (is_tiered || state.deletes_on_disable).then(|| Duty {
+        // A leader whose log is not whole yet would take remote segments for those of another history, and delete them.
+        let is_due = (is_tiered || state.deletes_on_disable) && !state.leadership.is_withheld();
+        is_due.then(|| Duty {
             leader_epoch: state.leadership.leader_epoch(),
             is_leader: state.leadership.is_leader(self.identity.broker_id),
             is_tiered,
@@ -143,7 +145,9 @@ impl ReplicaLog {
 impl LockedLog for ReplicaLog {
     fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
         let mut state = self.partition.state.lock();
-        let is_current = state.leadership.leader_epoch() == self.leader_epoch;
+        let leadership = &state.leadership;
+        let is_current =
+            leadership.leader_epoch() == self.leader_epoch && !leadership.is_withheld();
         // Copies are the way in which a full disk gets room.
         let log = state.log.as_mut().filter(|log| !log.is_offline() || log.is_out_of_room())?;
         (is_current && self.log_end.is_none_or(|end| end == log.log_end_offset()))
@@ -151,6 +155,8 @@ impl LockedLog for ReplicaLog {
     }
 
     fn log_start_raised(&self) {
-        self.partition.call_followers(&self.partition.state.lock());
+        let mut state = self.partition.state.lock();
+        state.stored.changed(0);
+        self.partition.call_followers(&state);
     }
 }

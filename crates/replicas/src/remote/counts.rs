@@ -58,6 +58,16 @@ impl Accounts {
         add(counts.by_topic.entry(topic.to_owned()).or_default());
     }
 
+    /// Waits until copies are within their quota.
+    pub async fn copy_turn(&self) {
+        self.copy_quota.take(0).await;
+    }
+
+    /// Counts bytes against the quota of copies, after they were uploaded.
+    pub fn count_copied(&self, bytes: u64) {
+        self.copy_quota.settle(0, usize::try_from(bytes).unwrap_or(usize::MAX));
+    }
+
     /// Forgets the counts of deleted topics. The totals keep them.
     pub(super) fn retain(&self, image: &MetadataImage) {
         self.counts.lock().by_topic.retain(|topic, _| image.topics.by_name(topic).is_some());

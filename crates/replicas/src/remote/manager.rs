@@ -99,8 +99,9 @@ impl ReplicaManager {
         storage
     }
 
-    /// Ends all copies and reads, and lets go of the parts. Call it before the logs are closed.
+    /// Ends all copies, reads, snapshots and uploads, and lets go of the parts. Call it before the logs are closed.
     pub async fn stop_remote_storage(&self) {
+        self.cluster.log_store.store(None);
         let Some(remote) = self.cluster.remote.swap(None) else { return };
         remote.is_stopped.send_replace(true);
         remote.is_stopped.closed().await;
@@ -115,9 +116,7 @@ impl ReplicaManager {
 
     /// Has the tasks compared with the roles and settings of the partitions.
     pub(crate) fn review_remote_duties(&self) {
-        if let Some(remote) = &*self.cluster.remote.load() {
-            remote.duties.changed.notify_one();
-        }
+        self.cluster.review_duties();
     }
 }
 
@@ -139,6 +138,11 @@ impl RemoteLogManager {
         self.accounts.fetch_quota.configure(values, "remote.log.manager.fetch");
         let index_bytes = values.size("remote.log.index.file.cache.total.size.bytes");
         self.storage.set_index_cache_bytes(index_bytes as u64);
+    }
+
+    /// Has the tasks compared with the roles and settings of the partitions.
+    pub fn request_review(&self) {
+        self.duties.changed.notify_one();
     }
 
     /// Runs a task until it ends or tiered storage stops.

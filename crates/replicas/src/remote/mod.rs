@@ -28,3 +28,4 @@ pub use report::{RemotePartitionReport, RemoteReport};
 
 pub(crate) use duties::Duty;
 pub(crate) use manager::RemoteLogManager;
+pub(crate) use pool::Pool;

@@ -26,7 +26,7 @@ impl ReplicaManager {
     /// Deletes segments that retention does not keep. Their files are removed when they are due.
     pub fn run_retention(&self, now_ms: i64) {
         for partition in self.all() {
-            let outcome = partition.with_log(|log| log.delete_old_segments(now_ms));
+            let outcome = partition.with_whole_log(|log| log.delete_old_segments(now_ms));
             let (topic, index) = (partition.topic(), partition.index());
             match outcome {
                 Some(Ok(segments)) if segments > 0 => {

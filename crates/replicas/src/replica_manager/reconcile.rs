@@ -8,14 +8,15 @@ use std::sync::Arc;
 
 use ottla_log::{Log, TopicPartition};
 use ottla_metadata::{
-    Changes, ConfigResource, MetadataImage, PartitionImage, ResourceType, TopicFate, TopicImage,
+    Changes, ConfigResource, LeaderRecovery, MetadataImage, PartitionImage, ResourceType,
+    TopicFate, TopicImage,
 };
 use ottla_wire::Uuid;
 
 use super::creation::{AT_ONCE, Creating};
 use super::deletion::Unclaimed;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
-use crate::partition::{Assignment, Identity, Partition, Services, TopicSettings};
+use crate::partition::{Assignment, Identity, Partition, Services, StoreKeys, TopicSettings};
 
 /// The metadata that partitions are brought in line with.
 #[derive(Clone, Copy)]
@@ -116,6 +117,7 @@ impl ReplicaManager {
         let broker_id = self.settings.broker_id;
         let mut hosted = self.topic_by_id(topic.id);
         let mut settings = None;
+        let keys = self.settings.store_keys(image, &topic.name, self.cluster.has_store());
         for index in indices {
             let Some(partition) = topic.partition(*index) else { continue };
             if !partition.replicas.contains(&broker_id) {
@@ -142,13 +144,13 @@ impl ReplicaManager {
                 if let ReplicaState::Online(partition) = &replica {
                     partition.set_tiering(*tiering);
                 }
-                self.assign(&replica, partition);
+                self.assign(&replica, partition, keys);
                 if let ReplicaState::Online(partition) = &replica {
                     self.resume_move(partition, now_ms);
                 }
                 hosted.set(*index, replica);
             } else {
-                self.assign(&hosted.replica(*index), partition);
+                self.assign(&hosted.replica(*index), partition, keys);
             }
         }
         self.review_remote_duties();
@@ -209,7 +211,8 @@ impl ReplicaManager {
             return ReplicaState::Loading;
         }
         let claimed = self.claim(&name, topic.id);
-        if claimed.is_none() && target.creating == Creating::Soon {
+        let is_new = claimed.is_none();
+        if is_new && target.creating == Creating::Soon {
             self.creation.plan(topic.id, index);
             return ReplicaState::Planned;
         }
@@ -232,6 +235,9 @@ impl ReplicaManager {
             slot: self.states.slot(directory),
         };
         let partition = Partition::new(identity, log, Arc::clone(settings), services);
+        if is_new {
+            partition.log_is_new();
+        }
         let partition = Arc::new(partition);
         self.journals.join(&partition);
         ReplicaState::Online(partition)
@@ -308,15 +314,19 @@ impl ReplicaManager {
         for topic in topics {
             let settings = Arc::new(self.settings.topic(image, &topic.name));
             let tiering = self.settings.tiering(image, &topic.name);
+            let keys = self.settings.store_keys(image, &topic.name, self.cluster.has_store());
             for partition in topic.online() {
                 partition.set_tiering(tiering);
+                partition.set_store_keys(keys);
                 partition.update_settings(Arc::clone(&settings));
             }
         }
     }
 
-    fn assign(&self, replica: &ReplicaState, image: &PartitionImage) {
+    fn assign(&self, replica: &ReplicaState, image: &PartitionImage, keys: StoreKeys) {
         let ReplicaState::Online(partition) = replica else { return };
+        // A leader epoch begins by the keys of the same metadata.
+        partition.set_store_keys(keys);
         self.compare_assignment(partition, image);
         let assignment = Assignment {
             leader: image.leader,
@@ -324,6 +334,7 @@ impl ReplicaManager {
             partition_epoch: image.partition_epoch,
             replicas: image.replicas.clone(),
             isr: image.isr.clone(),
+            is_recovering: image.leader_recovery == LeaderRecovery::Recovering,
         };
         let (topic, index) = (partition.topic(), partition.index());
         let (leader, leader_epoch) = (image.leader, image.leader_epoch);

@@ -66,6 +66,7 @@ pub(crate) async fn list_offsets(
         }
     }
     let mut topics = Vec::with_capacity(request.topics.len());
+    let mut searches = Vec::new();
     for topic in &request.topics {
         let may_describe =
             context.is_allowed(broker, Operation::Describe, ResourceType::Topic, &topic.name);
@@ -83,17 +84,26 @@ pub(crate) async fn list_offsets(
                 }
                 (Some(params), Some(_)) => Ok(params),
             };
-            partitions.push(answer(broker, &topic.name, partition, params));
+            let answer = answer(broker, &topic.name, partition, params);
+            // No other look-up ever waits.
+            if partition.timestamp >= 0 || partition.timestamp == timestamp::MAX {
+                let at = (topics.len(), partitions.len());
+                searches.push(async move { (at, answer.await) });
+                partitions.push(ListOffsetsPartitionResponse::default());
+            } else {
+                partitions.push(answer.await);
+            }
         }
         if !partitions.is_empty() || topic.partitions.is_empty() {
-            // KIP-1075: searches in remote storage run side by side.
-            topics.push(async move {
-                let (name, partitions) = (topic.name.clone(), join_all(partitions).await);
-                ListOffsetsTopicResponse { name, partitions, ..Default::default() }
-            });
+            let name = topic.name.clone();
+            topics.push(ListOffsetsTopicResponse { name, partitions, ..Default::default() });
         }
     }
-    ListOffsetsResponse { topics: join_all(topics).await, ..ListOffsetsResponse::default() }
+    // KIP-1075: searches in remote storage run side by side.
+    for ((topic, partition), answer) in join_all(searches).await {
+        topics[topic].partitions[partition] = answer;
+    }
+    ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
 }
 
 async fn answer(

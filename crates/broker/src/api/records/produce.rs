@@ -8,6 +8,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry::{Occupied, Vacant};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_log::{AppendOrigin, Appended, Refusal};
 use ottla_replicas::{Append, AppendFailure, Counters, Partition};
@@ -16,6 +17,7 @@ use ottla_wire::messages::produce_response::{PartitionProduceResponse, TopicProd
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
 use ottla_wire::records::CompressionType;
 use ottla_wire::{ErrorCode, Uuid};
+use tokio::time::{Instant, timeout_at};
 
 use super::incoming_batch::{IncomingBatch, IncomingTopic, incoming};
 use super::produce_appended::{PendingProduce, ResponseIndex, failed, is_expected};
@@ -42,6 +44,9 @@ pub(crate) async fn produce(
         let id = transactional_id.as_ref();
         id.is_some_and(|id| context.is_allowed(broker, operation, resource, id))
     });
+    if checked.is_ok() && withheld(&topics).next().is_some() {
+        Box::pin(wait_for_take_overs(&topics, timeout_ms)).await;
+    }
     if let (Ok(()), Some(id)) = (&checked, &transactional_id) {
         checked = verify_batches(broker, context.version, id, &mut topics).await;
     }
@@ -74,6 +79,24 @@ fn check_whole(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Resul
     }
     // Apache Kafka stumbles over missing records and fails the whole request.
     if has_null { Err(refusal(ErrorCode::UnknownServerError, String::new())) } else { Ok(()) }
+}
+
+/// The partitions of a request that their leader does not serve yet.
+fn withheld(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Partition>> {
+    let batches = topics.iter().flat_map(|topic| &topic.batches);
+    batches.filter_map(|batch| batch.partition.as_ref().ok()).filter(|each| each.is_withheld())
+}
+
+/// Waits a moment for partitions that are taken over from the store. A new diskless topic would refuse its first records
+/// otherwise, and might take the next ones before those come again.
+async fn wait_for_take_overs(topics: &[IncomingTopic], timeout_ms: i32) {
+    let begun = Instant::now();
+    let time_max = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+    let partitions: Vec<_> =
+        withheld(topics).map(|each| (each, each.take_over_patience().min(time_max))).collect();
+    for (partition, patience) in partitions {
+        let _ = timeout_at(begun + patience, partition.released()).await;
+    }
 }
 
 /// The response that refuses everything.

@@ -126,6 +126,9 @@ impl ReplicaManager {
         if let Some(remote) = &*self.cluster.remote.load() {
             remote.configure(values);
         }
+        if let Some(log_store) = &*self.cluster.log_store.load() {
+            log_store.configure(values);
+        }
         if let Some(fetchers) = self.fetchers.get() {
             let count = values.number("num.replica.fetchers").unwrap_or(1);
             fetchers.resize(usize::try_from(count).unwrap_or(1));

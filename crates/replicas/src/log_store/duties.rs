@@ -1,0 +1,111 @@
+//! Keeps a task for each partition that this broker leads and the store has, and replaces it with every leader epoch.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
+
+use super::LogStoreManager;
+use super::leader::LeaderTask;
+use super::progress::{Phase, Progress};
+use crate::cluster::PartitionId;
+use crate::partition::StoreDuty;
+use crate::{Partition, ReplicaManager};
+
+/// Longest time between two reviews.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
+/// Shortest time between two reviews: each looks at every partition, and changes come in crowds.
+const REVIEW_PAUSE: Duration = Duration::from_millis(20);
+
+/// The tasks of the partitions.
+#[derive(Debug, Default)]
+pub(super) struct Duties {
+    pub changed: Notify,
+    tasks: Mutex<HashMap<PartitionId, Task>>,
+}
+
+/// The task of one duty. It ends when this is dropped.
+#[derive(Debug)]
+struct Task {
+    partition: Weak<Partition>,
+    duty: StoreDuty,
+    progress: Arc<Mutex<Progress>>,
+    handle: AbortHandle,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.handle.abort();
+    }
+}
+
+impl Duties {
+    /// The partitions that have a task, with its state.
+    pub fn progress(&self) -> Vec<(Arc<Partition>, Progress)> {
+        let of = |task: &Task| Some((task.partition.upgrade()?, *task.progress.lock()));
+        self.tasks.lock().values().filter_map(of).collect()
+    }
+
+    /// The number of partitions that have changed since their last snapshot, and have no journal.
+    pub fn count_behind(&self) -> usize {
+        let is_behind = |(partition, progress): &(Arc<Partition>, Progress)| {
+            matches!(progress.phase, Phase::Snapshots | Phase::Switching)
+                && progress.lag(partition).is_some()
+        };
+        self.progress().into_iter().filter(is_behind).count()
+    }
+}
+
+impl LogStoreManager {
+    /// Reviews the tasks after changes and by a timer.
+    pub(super) async fn supervise(self: Arc<Self>, replicas: Weak<ReplicaManager>) {
+        let mut warned_at = None;
+        loop {
+            let Some(replicas) = replicas.upgrade() else { return };
+            self.review(&replicas);
+            drop(replicas);
+            self.warn_of_stalls(&mut warned_at);
+            sleep(REVIEW_PAUSE).await;
+            let _ = timeout(REVIEW_INTERVAL, self.duties.changed.notified()).await;
+        }
+    }
+
+    /// Begins and ends tasks as the partitions ask.
+    pub(super) fn review(self: &Arc<Self>, replicas: &ReplicaManager) {
+        // Under the lock, so that a review never undoes a later one.
+        let mut tasks = self.duties.tasks.lock();
+        // A leadership of an earlier day must not fence today's leader.
+        if !replicas.is_caught_up() || *self.is_ending.borrow() {
+            return;
+        }
+        let mut former = std::mem::take(&mut *tasks);
+        let mut due = Vec::new();
+        for partition in replicas.all() {
+            let Some(duty) = partition.store_duty() else { continue };
+            let id = (partition.topic_id(), partition.index());
+            let is_same = |task: &Task| {
+                task.duty == duty && task.partition.as_ptr() == Arc::as_ptr(&partition)
+            };
+            match former.remove(&id).filter(is_same) {
+                Some(task) => drop(tasks.insert(id, task)),
+                None => due.push((id, partition, duty)),
+            }
+        }
+        drop(former);
+        // Read after the duties: it is not older than the metadata that has brought them.
+        let metadata_offset = replicas.cluster.image().provenance.offset;
+        // All are known before the first one runs, so that take-overs from one journal share their fence.
+        let new: Vec<_> = (due.iter())
+            .map(|(_, partition, duty)| LeaderTask::new(self, partition, *duty, metadata_offset))
+            .collect();
+        for ((id, partition, duty), task) in due.into_iter().zip(new) {
+            let (partition, progress) = (Arc::downgrade(&partition), task.progress());
+            let handle = self.remote.spawn(task.run(self.is_ending.subscribe()));
+            tasks.insert(id, Task { partition, duty, progress, handle });
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! The task that uploads the records of a broker's diskless partitions, one object at a time.
+
+use std::fmt;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use ottla_log_store::{Journal, PartitionId};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::LogStoreManager;
+use super::retries::Retries;
+use crate::partition::LedLog;
+
+/// Longest pause between two tries of an upload. Producers wait for the first that succeeds.
+const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Time between two deletions of the objects that snapshots cover.
+const TRIM_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The way in which a partition asks for an upload.
+pub(crate) struct Uploads {
+    /// Weak, since the journal holds its partitions.
+    journal: Weak<Journal<LedLog>>,
+    partition: PartitionId,
+}
+
+impl Uploads {
+    /// Has the next upload look at the partition.
+    pub fn wake(&self) {
+        if let Some(journal) = self.journal.upgrade() {
+            journal.wake(&self.partition);
+        }
+    }
+}
+
+impl fmt::Debug for Uploads {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Uploads").field(&self.partition).finish()
+    }
+}
+
+impl LogStoreManager {
+    /// The uploads for a partition. The first call starts the journal's tasks.
+    pub(super) fn uploads(self: &Arc<Self>, partition: PartitionId) -> Uploads {
+        self.journal_started.call_once(|| {
+            self.remote.spawn(Arc::clone(self).upload());
+            self.remote.spawn(Arc::clone(self).trim());
+        });
+        Uploads { journal: Arc::downgrade(&self.journal), partition }
+    }
+
+    async fn upload(self: Arc<Self>) {
+        let mut retries = Retries::new(UPLOAD_PAUSE_MAX);
+        loop {
+            self.journal.wait().await;
+            let due = loop {
+                let begun = Instant::now();
+                let failure = match self.journal.upload().await {
+                    Ok(None) => break begun,
+                    Ok(Some(uploaded)) => {
+                        self.counts.lock().uploaded(uploaded.bytes, begun.elapsed());
+                        break begun + self.intervals.borrow().upload;
+                    }
+                    Err(failure) => failure,
+                };
+                self.counts.lock().upload_errors += 1;
+                if retries.is_warning_due() {
+                    tracing::warn!(
+                        error = &failure as &dyn std::error::Error,
+                        "cannot upload the journal, will retry: diskless topics acknowledge nothing meanwhile; hint: check the store"
+                    );
+                }
+                retries.pause().await;
+            };
+            if retries.succeeded() {
+                tracing::info!("the journal is uploaded again");
+            }
+            match due > Instant::now() {
+                true => sleep_until(due).await,
+                false => tokio::task::yield_now().await,
+            }
+        }
+    }
+
+    async fn trim(self: Arc<Self>) {
+        let mut retries = Retries::new(TRIM_INTERVAL);
+        loop {
+            sleep(TRIM_INTERVAL).await;
+            match self.journal.trim().await {
+                Ok(()) => _ = retries.succeeded(),
+                Err(failure) if retries.is_warning_due() => tracing::warn!(
+                    error = &failure as &dyn std::error::Error,
+                    "cannot delete old objects of the journal, will retry"
+                ),
+                Err(_) => {}
+            }
+        }
+    }
+}

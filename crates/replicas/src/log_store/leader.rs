@@ -1,0 +1,268 @@
+//! The task of one partition in one leader epoch: take-over or claim, then snapshots, and a last one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_log_store::{Error, Leader, LeaderLog, Leadership, LockedLog};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::LogStoreManager;
+use super::progress::{Extent, Phase, Progress};
+use super::retries::Retries;
+use crate::partition::{LedLog, Partition, StoreDuty};
+
+/// Bytes that a claim may have to upload while clients wait for it. A larger log goes to the store by snapshots first.
+const CLAIM_BYTES_MAX: u64 = 32 << 20;
+/// Snapshots after which a partition claims the journal, even if they do not catch up with its producers.
+const CATCH_UP_ROUNDS_MAX: usize = 20;
+/// Longest pause between two tries.
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// Tries of the last snapshot.
+const LAST_TRIES_MAX: usize = 3;
+
+/// The work of one leader.
+pub(super) struct LeaderTask {
+    manager: Arc<LogStoreManager>,
+    leadership: Leadership,
+    duty: StoreDuty,
+    log: Arc<LedLog>,
+    leader: Leader<LedLog>,
+    progress: Arc<Mutex<Progress>>,
+    retries: Retries,
+}
+
+impl LeaderTask {
+    pub fn new(
+        manager: &Arc<LogStoreManager>,
+        partition: &Arc<Partition>,
+        duty: StoreDuty,
+        metadata_offset: i64,
+    ) -> Self {
+        let leader_epoch = duty.leader_epoch;
+        let log = Arc::new(LedLog::in_epoch(partition, leader_epoch));
+        let leadership =
+            Leadership { partition: partition.remote_id(), leader_epoch, metadata_offset };
+        let mut leader =
+            Leader::new(Arc::clone(&manager.journal), leadership.clone(), Arc::clone(&log));
+        let phase = match duty.is_diskless {
+            _ if partition.is_withheld() => Phase::TakingOver,
+            true => Phase::Switching,
+            false => Phase::Snapshots,
+        };
+        if phase == Phase::TakingOver {
+            leader.expect_take_over();
+        }
+        let progress = Progress { phase, as_of: Instant::now(), extent: Extent::default() };
+        let (progress, retries) = (Arc::new(Mutex::new(progress)), Retries::new(PAUSE_MAX));
+        Self { manager: Arc::clone(manager), leadership, duty, log, leader, progress, retries }
+    }
+
+    pub fn progress(&self) -> Arc<Mutex<Progress>> {
+        Arc::clone(&self.progress)
+    }
+
+    /// Works until it is aborted, or the broker stops.
+    pub async fn run(mut self, mut is_ending: watch::Receiver<bool>) {
+        let ending = async { drop(is_ending.wait_for(|is_ending| *is_ending).await) };
+        tokio::select! {
+            biased;
+            () = ending => {}
+            () = self.lead() => return,
+        }
+        if self.phase() == Phase::TakingOver || !self.duty.gets_snapshots {
+            return;
+        }
+        self.retries = Retries::new(PAUSE_MAX);
+        for _ in 0..LAST_TRIES_MAX {
+            let Err(failure) = self.snapshot().await else { return };
+            if !self.may_retry(failure).await {
+                return;
+            }
+        }
+    }
+
+    /// Returns when nothing is left to do in this leader epoch.
+    async fn lead(&mut self) {
+        loop {
+            let outcome = match self.phase() {
+                Phase::TakingOver => self.take_over().await,
+                Phase::Switching => self.switch().await,
+                Phase::Snapshots if !self.duty.gets_snapshots => return,
+                Phase::Snapshots | Phase::Diskless => self.round().await,
+            };
+            match outcome {
+                Ok(()) => self.succeeded(),
+                Err(failure) => {
+                    if !self.may_retry(failure).await {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Brings the log up to the store, and has the partition serve.
+    async fn take_over(&mut self) -> Result<(), Error> {
+        let manager = Arc::clone(&self.manager);
+        let next = manager.claims.run(self.bring_up()).await?;
+        self.log.serve()?;
+        self.progress.lock().phase = next;
+        let (partition, leader_epoch) = (&self.leadership.partition, self.duty.leader_epoch);
+        let log_end = self.log.with_log(|log| log.log_end_offset());
+        if next != Phase::Switching {
+            tracing::info!(%partition, leader_epoch, log_end, "partition taken over from the store");
+        }
+        Ok(())
+    }
+
+    async fn bring_up(&mut self) -> Result<Phase, Error> {
+        if !self.duty.is_diskless {
+            self.leader.recover().await?;
+            return Ok(Phase::Snapshots);
+        }
+        // No leader has finished the switch, so the disks have everything. Clients should not wait until all that is uploaded.
+        if self.is_large()
+            && !self.log.waits_for_journal()
+            && self.manager.store.claimed_epoch(&self.leadership.partition).await?.is_none()
+        {
+            // The one that expects a take-over would keep the indexes of journals in memory.
+            let (journal, log) = (Arc::clone(&self.manager.journal), Arc::clone(&self.log));
+            self.leader = Leader::new(journal, self.leadership.clone(), log);
+            return Ok(Phase::Switching);
+        }
+        self.log.wait_for_journal(self.manager.uploads(self.leadership.partition.clone()))?;
+        self.leader.take_over().await?;
+        Ok(Phase::Diskless)
+    }
+
+    /// Claims the journal for a partition that serves: after its key was turned on, and in each further leader epoch.
+    async fn switch(&mut self) -> Result<(), Error> {
+        if !self.log.waits_for_journal() {
+            // This also shows that the store works, before acknowledgements depend on it.
+            for _ in 0..CATCH_UP_ROUNDS_MAX {
+                if self.snapshot().await? <= CLAIM_BYTES_MAX {
+                    break;
+                }
+            }
+            self.log.wait_for_journal(self.manager.uploads(self.leadership.partition.clone()))?;
+        }
+        self.manager.claims.run(self.leader.claim()).await?;
+        self.progress.lock().phase = Phase::Diskless;
+        let (partition, leader_epoch) = (&self.leadership.partition, self.duty.leader_epoch);
+        tracing::info!(%partition, leader_epoch, "partition is diskless: the store has all that it acknowledges");
+        Ok(())
+    }
+
+    /// Writes a snapshot, and waits until the next one is due.
+    async fn round(&mut self) -> Result<(), Error> {
+        let (begun, mut intervals) = (Instant::now(), self.manager.intervals.subscribe());
+        let accounts = Arc::clone(&self.manager.remote.accounts);
+        // The journal grows until the snapshots of its partitions are written, so they count and do not wait.
+        if !self.duty.is_diskless && self.progress_now().lag(&self.log.partition).is_some() {
+            let interval = intervals.borrow().snapshot;
+            let _ = timeout(interval, accounts.copy_turn()).await;
+        }
+        self.snapshot().await?;
+        self.succeeded();
+        loop {
+            let due = begun + intervals.borrow_and_update().snapshot;
+            tokio::select! {
+                () = sleep_until(due) => return Ok(()),
+                () = self.log.snapshot_wanted.notified() => return Ok(()),
+                _ = intervals.changed() => {}
+            }
+        }
+    }
+
+    /// Writes a snapshot unless nothing has changed. Returns the bytes that it has uploaded.
+    async fn snapshot(&mut self) -> Result<u64, Error> {
+        let (as_of, extent) = (Instant::now(), self.log.with_log(Extent::of).ok_or(Error::Over)?);
+        let mut bytes = 0;
+        // A log that never had a record is restored without a snapshot.
+        if self.duty.is_diskless || extent != Extent::default() {
+            let pool = match self.phase() {
+                Phase::Diskless => &self.manager.diskless_snapshots,
+                _ => &self.manager.snapshots,
+            };
+            let snapshot = pool.run(self.leader.snapshot()).await?;
+            bytes = snapshot.bytes;
+            self.manager.remote.accounts.count_copied(bytes);
+            let mut counts = self.manager.counts.lock();
+            counts.snapshots += u64::from(snapshot.is_written);
+            counts.snapshot_bytes += bytes;
+        }
+        let mut progress = self.progress.lock();
+        (progress.as_of, progress.extent) = (as_of, extent);
+        Ok(bytes)
+    }
+
+    fn succeeded(&mut self) {
+        if self.retries.succeeded() {
+            tracing::info!(partition = %self.leadership.partition, "the store works again for a partition");
+        }
+    }
+
+    /// Logs a failure and pauses. Returns false if this leader must not write any more.
+    async fn may_retry(&mut self, failure: Error) -> bool {
+        let may_retry = self.note(&failure);
+        if may_retry {
+            self.retries.pause().await;
+        }
+        may_retry
+    }
+
+    fn note(&mut self, failure: &Error) -> bool {
+        let (partition, phase) = (&self.leadership.partition, self.phase());
+        let error = failure as &dyn std::error::Error;
+        match failure {
+            // The task is about to be replaced, or the log is offline.
+            Error::Over => {}
+            Error::Superseded { .. } => {
+                if phase == Phase::TakingOver || self.log.waits_for_journal() {
+                    self.log.fenced();
+                } else {
+                    tracing::warn!(
+                        %partition, error,
+                        "no more snapshots in this leader epoch: the store has one of a later leader; \
+                         hint: if the metadata does not follow, check that no other cluster uses the store"
+                    );
+                }
+                return false;
+            }
+            other => {
+                if let Error::Log(error) = other {
+                    self.log.partition.report(error);
+                }
+                self.manager.counts.lock().failed(phase);
+                match phase {
+                    _ if !self.retries.is_warning_due() => {}
+                    Phase::TakingOver => tracing::warn!(
+                        %partition, error,
+                        "cannot take a partition over from the store, will retry: it is not served meanwhile; hint: check the store"
+                    ),
+                    Phase::Switching => {
+                        tracing::warn!(%partition, error, "cannot claim the journal for a diskless partition yet, will retry");
+                    }
+                    Phase::Diskless | Phase::Snapshots => {
+                        tracing::warn!(%partition, error, "cannot write a snapshot, will retry");
+                    }
+                }
+            }
+        }
+        true
+    }
+
+    fn is_large(&self) -> bool {
+        self.log.with_log(|log| log.size() > CLAIM_BYTES_MAX) == Some(true)
+    }
+
+    fn phase(&self) -> Phase {
+        self.progress_now().phase
+    }
+
+    fn progress_now(&self) -> Progress {
+        *self.progress.lock()
+    }
+}

@@ -1,0 +1,134 @@
+//! Snapshots and diskless partitions on a disk and a store in memory.
+//!
+//! # Layout
+//! - `snapshots`: their times; `journal`: acknowledgements and switches; `take_over`: new leaders and fences
+mod journal;
+mod snapshots;
+mod take_over;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_log::Appended;
+use ottla_log_store::{LogStore, Parts, Stored};
+use ottla_metadata::MetadataDelta;
+use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_wire::Uuid;
+use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
+use ottla_world::memory::{ManualClock, MemoryDisk, SeededRandom};
+
+use super::StoredTopicReport;
+use crate::Partition;
+use crate::fixture::remote::{Bucket, until};
+use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
+
+const DISKLESS: [(&str, &str); 1] = [(DISKLESS_ENABLE, "true")];
+/// Longer than every time-out, and shorter than [`until`] waits.
+const OUTAGE: Duration = Duration::from_secs(1200);
+
+/// A broker that has topic `t` with one partition.
+struct Host {
+    fixture: Fixture,
+    bucket: Bucket,
+    id: Uuid,
+    partition: Arc<Partition>,
+}
+
+impl Host {
+    /// The only replica, in a new cluster.
+    fn new(configs: &[(&str, &str)]) -> Self {
+        Self::replicated(configs, &[BROKER])
+    }
+
+    /// The leader, with all replicas in sync.
+    fn replicated(configs: &[(&str, &str)], replicas: &[i32]) -> Self {
+        let (mut fixture, bucket) = (Fixture::new(), Bucket::default());
+        bucket.attach_all(fixture.partitions(), 1, &[]);
+        let id = fixture.create_replicated("t", 1, configs, replicas, replicas);
+        let partition = fixture.partition("t", 0);
+        Self { fixture, bucket, id, partition }
+    }
+
+    /// Another process with this disk, which leads in the next epoch but one. This one does not hear of it.
+    fn successor(&self, disk: MemoryDisk, records: &[MetadataRecord]) -> Self {
+        let mut delta = MetadataDelta::new(self.fixture.image.as_ref().clone());
+        delta.apply(&self.election(-1, false)).expect("a known partition");
+        let image = delta.image(self.fixture.image.provenance);
+        let mut fixture =
+            Fixture::on(disk, Arc::new(ManualClock::new(START_MS)), &["/data"], image);
+        let broker_epoch = 2 + i64::from(self.partition.leader().1);
+        self.bucket.attach_all(fixture.partitions(), broker_epoch, &[]);
+        fixture.apply(records.iter().cloned().chain([self.election(BROKER, true)]));
+        let partition = fixture.partition("t", 0);
+        Self { fixture, bucket: self.bucket.clone(), id: self.id, partition }
+    }
+
+    /// Closes the logs without a last snapshot, and starts again on the same disk.
+    async fn restart(self) -> Self {
+        self.fixture.partitions().stop_remote_storage().await;
+        self.fixture.partitions().shutdown(1, START_MS);
+        self.fixture.disk.crash();
+        self.successor(self.fixture.disk.clone(), &[])
+    }
+
+    fn election(&self, leader: i32, is_unclean: bool) -> MetadataRecord {
+        MetadataRecord::PartitionChange(PartitionChangeRecord {
+            topic_id: self.id,
+            partition_id: 0,
+            leader,
+            leader_recovery_state: if is_unclean { 1 } else { -1 },
+            ..PartitionChangeRecord::default()
+        })
+    }
+
+    /// Turns the key off as the controller does: with a new leader epoch.
+    fn switch_off(&mut self) {
+        let records = [config("t", DISKLESS_ENABLE, None), self.election(BROKER, false)];
+        self.fixture.apply(records);
+    }
+
+    async fn served(&self) {
+        until(|| !self.partition.is_withheld()).await;
+    }
+
+    fn append(&self) -> Appended {
+        self.partition.append(batch(&["value"]), append(1)).expect("a leader that serves")
+    }
+
+    /// Appends so many records, and waits for the acknowledgement of each.
+    async fn produce(&self, records: usize) {
+        self.served().await;
+        for _ in 0..records {
+            self.acknowledged(&self.append()).await;
+        }
+    }
+
+    async fn acknowledged(&self, appended: &Appended) {
+        until(|| self.partition.is_acknowledged(appended, 1).expect("still the leader")).await;
+    }
+
+    fn high_watermark(&self) -> i64 {
+        self.partition.log_offsets().expect("open").high_watermark
+    }
+
+    fn report(&self) -> StoredTopicReport {
+        let report = self.fixture.partitions().log_store_report().expect("there is a store");
+        report.by_topic.get("t").copied().unwrap_or_default()
+    }
+
+    /// The newest snapshot.
+    async fn stored(&self) -> Option<Stored> {
+        let store = LogStore::new(Parts {
+            store: self.bucket.store.clone(),
+            clock: self.fixture.clock.clone(),
+            random: Arc::new(SeededRandom::new(1)),
+            cluster_id: "cluster".to_owned(),
+            catalogue: None,
+        });
+        store.describe(&self.partition.remote_id()).await.expect("the store is there")
+    }
+
+    async fn stored_end(&self) -> Option<i64> {
+        self.stored().await.map(|stored| stored.log_end)
+    }
+}

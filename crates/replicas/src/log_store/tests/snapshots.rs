@@ -1,0 +1,77 @@
+//! The times at which snapshots are written.
+
+use std::time::Duration;
+
+use ottla_metadata::config::tiering::SNAPSHOT_ENABLE;
+use tokio::time::{Instant, sleep};
+
+use super::{Host, OUTAGE};
+use crate::fixture::config;
+use crate::fixture::remote::until;
+
+const SNAPSHOTS: [(&str, &str); 1] = [(SNAPSHOT_ENABLE, "true")];
+/// The default interval, and a moment.
+const INTERVAL: Duration = Duration::from_secs(61);
+
+#[tokio::test(start_paused = true)]
+async fn changes_reach_the_store_within_the_interval_and_rest_costs_nothing() {
+    let host = Host::new(&SNAPSHOTS);
+    sleep(10 * INTERVAL).await;
+    assert_eq!(host.bucket.store.requests(), 0, "the partition is empty");
+    for end in 1..=3 {
+        host.append();
+        sleep(INTERVAL).await;
+        assert_eq!(host.stored_end().await, Some(end));
+    }
+    let requests = host.bucket.store.requests();
+    sleep(10 * INTERVAL).await;
+    assert_eq!(host.bucket.store.requests(), requests);
+    assert_eq!(host.report().snapshot_lag, Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_of_the_topic_starts_and_ends_snapshots() {
+    let mut host = Host::new(&[]);
+    host.append();
+    sleep(INTERVAL).await;
+    assert_eq!(host.bucket.store.requests(), 0);
+    host.fixture.apply([config("t", SNAPSHOT_ENABLE, Some("true"))]);
+    sleep(INTERVAL).await;
+    host.fixture.apply([config("t", SNAPSHOT_ENABLE, None)]);
+    host.append();
+    sleep(2 * INTERVAL).await;
+    assert_eq!(host.stored_end().await, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_shows_as_lag_and_holds_no_producer_up() {
+    let host = Host::new(&SNAPSHOTS);
+    host.bucket.store.go_away(OUTAGE);
+    assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
+    until(|| host.report().snapshot_lag > OUTAGE / 2).await;
+    until(|| host.report().snapshot_lag.is_zero()).await;
+    assert_eq!(host.stored_end().await, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn orderly_stop_writes_a_last_snapshot_unless_another_broker_leads() {
+    for (next_leader, expected) in [(-1, 2), (2, 1)] {
+        let mut host = Host::new(&SNAPSHOTS);
+        host.append();
+        sleep(INTERVAL).await;
+        host.append();
+        host.fixture.lead_elsewhere(host.id, next_leader);
+        host.fixture.partitions().write_last_snapshots().await;
+        assert_eq!(host.stored_end().await, Some(expected));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn orderly_stop_does_not_wait_for_a_store_that_is_away() {
+    let (host, begun) = (Host::new(&SNAPSHOTS), Instant::now());
+    host.bucket.store.go_away(OUTAGE);
+    host.append();
+    host.fixture.partitions().write_last_snapshots().await;
+    host.fixture.partitions().stop_remote_storage().await;
+    assert!(begun.elapsed() <= Duration::from_secs(10));
+}

@@ -1,0 +1,168 @@
+//! New leaders of diskless partitions, and the former ones.
+
+use std::sync::Arc;
+
+use ottla_log::Isolation;
+use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_object_store::Faults;
+use ottla_wire::ErrorCode;
+use ottla_world::memory::MemoryDisk;
+use tokio::time::sleep;
+
+use super::{DISKLESS, Host, OUTAGE};
+use crate::fixture::remote::{TIERED, offload, until};
+use crate::fixture::{BROKER, append, batch, config};
+use crate::{Fetch, InSyncDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
+
+/// The errors of a produce, a fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and DescribeProducers.
+fn errors(partition: &Arc<Partition>) -> [Option<ErrorCode>; 6] {
+    let request = PartitionRequest {
+        fetch_offset: 0,
+        log_start_offset: -1,
+        bytes_max: 1000,
+        current_leader_epoch: None,
+        last_fetched_epoch: None,
+    };
+    let fetch = Fetch {
+        replica: None,
+        replica_epoch: -1,
+        only_from_leader: false,
+        isolation: Isolation::HighWatermark,
+        bytes_left: 1000,
+        min_one_batch: true,
+    };
+    let query = OffsetQuery {
+        timestamp: timestamp::EARLIEST,
+        current_leader_epoch: None,
+        isolation: None,
+        only_from_leader: false,
+    };
+    [
+        partition.append(batch(&["late"]), append(1)).err().map(|failure| failure.code),
+        partition.fetch(&request, &fetch).err(),
+        partition.offset_for(&query).err(),
+        partition.epoch_end(None, 0).err(),
+        partition.delete_records(0).err(),
+        partition.active_producers().err(),
+    ]
+}
+
+const REFUSED: [Option<ErrorCode>; 6] = [Some(ErrorCode::NotLeaderOrFollower); 6];
+
+#[tokio::test(start_paused = true)]
+async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recovery() {
+    let host = Host::new(&DISKLESS);
+    host.produce(3).await;
+    host.bucket.store.go_away(OUTAGE);
+    let next = host.successor(MemoryDisk::new(2), &[]);
+    sleep(OUTAGE / 2).await;
+    assert_eq!((errors(&next.partition), next.report().taking_over), (REFUSED, 1));
+    assert_eq!(next.partition.in_sync_proposal(), None);
+    next.partition.released().await;
+    assert_eq!(next.high_watermark(), 3);
+    let former_end = next.partition.epoch_end(None, 0).expect("serves").expect("a known epoch");
+    assert_eq!(former_end.end_offset, 3);
+    let (_, proposal) = next.fixture.partitions().take_in_sync_proposals().pop().expect("a report");
+    let partition_epoch = proposal.partition_epoch + 1;
+    let decision = InSyncDecision::Current { isr: vec![BROKER], leader_epoch: 2, partition_epoch };
+    next.partition.in_sync_decided(&proposal, decision);
+    next.fixture.partitions().shrink_in_sync_sets();
+    assert_eq!(next.partition.in_sync_proposal(), None, "it is reported once");
+    assert_eq!(errors(&next.partition), [None; 6]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn fenced_leader_acknowledges_nothing_more() {
+    let host = Host::new(&DISKLESS);
+    host.produce(1).await;
+    let next = host.successor(MemoryDisk::new(2), &[]);
+    next.served().await;
+    let lost = host.append();
+    until(|| host.partition.is_acknowledged(&lost, 1) != Ok(false)).await;
+    assert_eq!(host.partition.is_acknowledged(&lost, 1), Err(ErrorCode::NotLeaderOrFollower));
+    assert_eq!((errors(&host.partition), host.high_watermark()), (REFUSED, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_that_has_missed_an_epoch_takes_over_again() {
+    let mut host = Host::new(&DISKLESS);
+    host.produce(1).await;
+    let between = host.successor(MemoryDisk::new(2), &[]);
+    between.produce(3).await;
+    let lost = host.append();
+    let elections = [-1, 2, -1, BROKER].map(|leader| host.election(leader, false));
+    host.fixture.apply(elections);
+    host.served().await;
+    assert_eq!(host.high_watermark(), 4);
+    assert_eq!(host.partition.is_acknowledged(&lost, 1), Err(ErrorCode::NotLeaderOrFollower));
+}
+
+#[tokio::test(start_paused = true)]
+async fn take_over_ends_although_the_key_is_turned_off() {
+    for is_off_before in [false, true] {
+        let host = Host::new(&DISKLESS);
+        host.produce(3).await;
+        host.bucket.store.go_away(OUTAGE);
+        let off = is_off_before.then(|| config("t", DISKLESS_ENABLE, None));
+        let mut next = host.successor(MemoryDisk::new(2), off.as_slice());
+        sleep(OUTAGE / 2).await;
+        next.switch_off();
+        next.served().await;
+        assert_eq!(next.high_watermark(), 3);
+        assert_eq!(next.partition.is_acknowledged(&next.append(), -1), Ok(true));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unfinished_switch_of_a_large_log_goes_on_while_it_serves() {
+    let mut host = Host::new(&[]);
+    let large = batch(&[&"x".repeat(1_000_000)]);
+    for _ in 0..34 {
+        host.partition.append(large.clone(), append(1)).expect("a leader");
+    }
+    host.fixture.apply([config("t", DISKLESS_ENABLE, Some("true"))]);
+    let host = host.restart().await;
+    host.bucket.store.set_faults(Faults { delay_max: OUTAGE / 1000, ..Faults::default() });
+    host.partition.released().await;
+    assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
+    until(|| host.report().claimed == 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_leader_leaves_remote_segments_alone() {
+    let host = Host::new(&[&TIERED[..], &DISKLESS].concat());
+    host.produce(30).await;
+    offload(host.fixture.partitions(), &host.partition).await;
+    sleep(OUTAGE).await;
+    host.fixture.partitions().stop_remote_storage().await;
+    let segments = || host.bucket.catalogue.segment_count(&host.partition.remote_id());
+    let before = segments();
+    host.bucket.store.go_away(OUTAGE);
+    let next = host.successor(MemoryDisk::new(2), &[]);
+    sleep(OUTAGE / 2).await;
+    assert_eq!(next.partition.remote_duty(), None);
+    next.produce(1).await;
+    sleep(OUTAGE).await;
+    let offsets = next.partition.log_offsets().expect("open");
+    assert_eq!((offsets.log_start, offsets.high_watermark), (0, 31));
+    assert!(before > 0 && segments() >= before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn acknowledged_records_outlast_leaders_on_a_store_that_fails() {
+    let mut host = Host::new(&DISKLESS);
+    let (delay_max, late_max) = (OUTAGE / 10_000, OUTAGE / 100);
+    let faults =
+        Faults { delay_max, lost_request: 9, lost_answer: 9, late: 9, repeated: 9, late_max };
+    host.bucket.store.set_faults(faults);
+    let mut former = Vec::new();
+    for round in 0..10 {
+        host.produce(5).await;
+        let acknowledged = host.high_watermark();
+        host.append();
+        let next = host.successor(MemoryDisk::new(round), &[]);
+        next.served().await;
+        assert!(next.high_watermark() >= acknowledged.max(host.high_watermark()), "round {round}");
+        former.push(std::mem::replace(&mut host, next));
+    }
+}

@@ -1,0 +1,221 @@
+//! A partition whose leader works with the store: the take-over before it serves, and the journal's progress.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use ottla_log::Log;
+use ottla_log_store::{Error, Journaled, LeaderLog, LockedLog};
+use parking_lot::MutexGuard;
+use tokio::sync::Notify;
+
+use super::Partition;
+use super::leadership::Role;
+use super::settings::StoreKeys;
+use super::state::State;
+use super::stored::{Journaling, StoreDuty};
+use crate::log_store::Uploads;
+use crate::waiters::{Until, Waiter};
+
+/// Time from the beginning of a take-over for which producers wait instead of being refused. Most end within it, and one that
+/// waits for the store must not hold up the other partitions of a connection.
+const TAKE_OVER_PATIENCE: Duration = Duration::from_secs(2);
+
+impl Partition {
+    /// True while this broker is the leader and serves nothing: it takes the partition over from the store, or another broker has.
+    #[must_use]
+    pub fn is_withheld(&self) -> bool {
+        self.is_withheld.load(Ordering::Acquire)
+    }
+
+    /// Waits until [`Partition::is_withheld`] is false.
+    pub async fn released(&self) {
+        while self.is_withheld() {
+            let waiter = Waiter::for_commit();
+            let _joined = self.waiters.join(&waiter, Until::Committed(i64::MAX));
+            // A change between the look and the registration has woken no waiter.
+            if self.is_withheld() {
+                waiter.woken().await;
+            }
+        }
+    }
+
+    /// The time for which a producer should still wait for the end of a take-over.
+    #[must_use]
+    pub fn take_over_patience(&self) -> Duration {
+        let Role::TakingOver(begun) = self.state.lock().leadership.role else {
+            return Duration::ZERO;
+        };
+        (begun + TAKE_OVER_PATIENCE).saturating_sub(self.cluster.now())
+    }
+
+    /// As [`Partition::with_log`], for work that deletes records; `None` during a take-over as well.
+    pub(crate) fn with_whole_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        let mut state = self.state.lock();
+        let State { log, leadership, stored, .. } = &mut *state;
+        let log = log.as_mut().filter(|_| !leadership.is_withheld())?;
+        let log_start = log.log_start_offset();
+        let outcome = work(log);
+        if log.log_start_offset() > log_start {
+            stored.changed(0);
+        }
+        Some(outcome)
+    }
+
+    /// Applies the topic's settings for snapshots and the journal.
+    pub(crate) fn set_store_keys(&self, keys: StoreKeys) {
+        self.state.lock().stored.keys = keys;
+    }
+
+    /// Notes that the log was created just now.
+    pub(crate) fn log_is_new(&self) {
+        self.state.lock().stored.is_new = true;
+    }
+
+    /// The work that the store needs of this replica now.
+    pub(crate) fn store_duty(&self) -> Option<StoreDuty> {
+        let state = self.state.lock();
+        let is_fenced = matches!(state.leadership.role, Role::Fenced);
+        state.stored.duty().filter(|_| state.log.is_some() && !is_fenced)
+    }
+
+    /// Bytes that wait for the journal.
+    pub(crate) fn unjournaled_bytes(&self) -> u64 {
+        self.state.lock().stored.missing_bytes()
+    }
+
+    /// Publishes a change of the role to those that ask without the lock.
+    pub(super) fn note_role(&self, state: &State) {
+        self.is_withheld.store(state.leadership.is_withheld(), Ordering::Release);
+    }
+}
+
+/// The log of a partition from the beginning of a leader epoch of this broker until the partition's next leader is elected.
+#[derive(Debug)]
+pub(crate) struct LedLog {
+    pub partition: Arc<Partition>,
+    leader_epoch: i32,
+    /// Notified when the journal has to have a snapshot.
+    pub snapshot_wanted: Notify,
+}
+
+impl LedLog {
+    pub fn in_epoch(partition: &Arc<Partition>, leader_epoch: i32) -> Self {
+        Self { partition: Arc::clone(partition), leader_epoch, snapshot_wanted: Notify::new() }
+    }
+
+    /// True while acknowledgements wait for the journal.
+    pub fn waits_for_journal(&self) -> bool {
+        self.state().is_ok_and(|state| state.stored.journaling.is_some())
+    }
+
+    /// Has acknowledgements wait for the journal from now on.
+    ///
+    /// # Errors
+    /// `Over`, also if the key is off by now.
+    pub fn wait_for_journal(&self, uploads: Uploads) -> Result<(), Error> {
+        let mut state = self.state()?;
+        let State { log, stored, .. } = &mut *state;
+        if stored.journaling.is_none() {
+            let log = log.as_ref().filter(|_| stored.keys.is_diskless).ok_or(Error::Over)?;
+            // A take-over may cut the log back, whatever its high watermark was.
+            let (log_start, end) = match stored.lacks_records {
+                true => (0, 0),
+                false => (log.log_start_offset(), log.high_watermark()),
+            };
+            let journaling = Journaling { end, log_start, missing_bytes: 0, uploads };
+            stored.journaling = Some(Box::new(journaling));
+        }
+        Ok(())
+    }
+
+    /// Ends the take-over: the leader epoch begins at the present end of the log.
+    ///
+    /// # Errors
+    /// `Over`.
+    pub fn serve(&self) -> Result<(), Error> {
+        let partition = &self.partition;
+        let mut state = self.state()?;
+        if !matches!(state.leadership.role, Role::TakingOver(_)) {
+            return Err(Error::Over);
+        }
+        if let Err(error) = partition.begin_to_lead(&mut state) {
+            drop(state);
+            partition.failed(&error);
+            return Err(Error::Over);
+        }
+        state.stored.lacks_records = false;
+        partition.note_role(&state);
+        partition.report_recovery(&mut state);
+        partition.call_followers(&state);
+        let flush_is_due = state.flush_is_due();
+        drop(state);
+        if flush_is_due {
+            partition.request_flush();
+        }
+        partition.durable_end_moved(u64::MAX);
+        partition.waiters.changed();
+        partition.cluster.review_duties();
+        Ok(())
+    }
+
+    fn state(&self) -> Result<MutexGuard<'_, State>, Error> {
+        let state = self.partition.state.lock();
+        if state.stored.led_epoch == Some(self.leader_epoch) { Ok(state) } else { Err(Error::Over) }
+    }
+}
+
+impl LockedLog for LedLog {
+    fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        let mut state = self.state().ok()?;
+        state.log.as_mut().filter(|log| !log.is_offline() || log.is_out_of_room()).map(work)
+    }
+}
+
+impl LeaderLog for LedLog {
+    fn journaled(&self, stored: Journaled) {
+        let partition = &self.partition;
+        let Ok(mut state) = self.state() else { return };
+        let State { log: Some(log), stored: known, .. } = &mut *state else { return };
+        let Some(journaling) = &mut known.journaling else { return };
+        let start_has_moved = stored.log_start > journaling.log_start;
+        journaling.log_start = journaling.log_start.max(stored.log_start);
+        journaling.end = journaling.end.max(stored.end);
+        let (end, missed) = (journaling.end, journaling.missing_bytes);
+        journaling.missing_bytes = match end < log.log_end_offset() {
+            // The count only holds producers back. The next upload reports a disk that can't be read.
+            true => log.bytes_from(end).unwrap_or(missed),
+            false => 0,
+        };
+        if start_has_moved {
+            partition.wake_deletions(&state);
+        }
+        drop(state);
+        partition.durable_end_moved(u64::MAX);
+        // With acks=1 the high watermark may still wait for followers.
+        partition.waiters.committed(end);
+    }
+
+    fn fenced(&self) {
+        let partition = &self.partition;
+        let Ok(mut state) = self.state() else { return };
+        if !matches!(state.leadership.role, Role::Leader(_) | Role::TakingOver(_)) {
+            return;
+        }
+        state.leadership.role = Role::Fenced;
+        state.stored.lacks_records = true;
+        partition.note_role(&state);
+        drop(state);
+        tracing::warn!(
+            topic = %partition.topic(), partition = partition.index(), leader_epoch = self.leader_epoch,
+            "a later leader has taken a diskless partition over in the store: this broker serves it no more; \
+             hint: if the metadata does not follow, check the way to the controller, and that no other cluster uses the store"
+        );
+        partition.waiters.changed();
+        partition.cluster.review_duties();
+    }
+
+    fn wants_snapshot(&self) {
+        self.snapshot_wanted.notify_one();
+    }
+}
