@@ -21,6 +21,7 @@ use crate::node::{NodeContext, millis};
 use crate::quorum::settings::{OwnReplica, quorum_config};
 use crate::quorum::{self, QuorumHandle, ReplicaParts};
 use crate::relay::relayed;
+use crate::remote_storage::ControllerDuties;
 use crate::storage::Storage;
 
 /// Interval at which a starting broker looks how far this node has read the metadata.
@@ -51,6 +52,8 @@ pub(crate) struct MetadataSource {
     pub quorum: Arc<QuorumHandle>,
     /// Permission checks of clients' requests, before the controller in this process.
     pub gate: Arc<Gate>,
+    /// Set on a controller that has a store, before anything subscribes.
+    pub duties: Option<ControllerDuties>,
     controller: Arc<dyn ControllerChannel>,
     /// The controllers, as the configuration names them.
     controllers: String,
@@ -113,7 +116,7 @@ impl MetadataSource {
         let mut named = named.into_iter().filter_map(|key| config.text(key));
         let controllers = named.find(|text| !text.trim().is_empty()).unwrap_or_default().to_owned();
         let is_by_itself = membership.is_by_itself;
-        Ok(Self { quorum, gate, controller, controllers, is_by_itself })
+        Ok(Self { quorum, gate, duties: None, controller, controllers, is_by_itself })
     }
 
     /// The channel to the active controller.
@@ -128,14 +131,21 @@ impl MetadataSource {
     pub(crate) async fn subscribe(&self, publish: Publish) -> Result<(), StartError> {
         // No other controller counts on this thread, so the broker has a change before its client has the answer.
         if self.is_by_itself {
-            self.quorum.subscribe(publish).await;
+            self.quorum.subscribe(self.noticing(publish)).await;
             return Ok(());
         }
         let (publish, first) = relayed(publish)?;
-        self.quorum.subscribe(publish).await;
+        self.quorum.subscribe(self.noticing(publish)).await;
         // The source has ended when there is no first image.
         let _ = first.await;
         Ok(())
+    }
+
+    fn noticing(&self, publish: Publish) -> Publish {
+        match &self.duties {
+            Some(duties) => duties.noticing(publish),
+            None => publish,
+        }
     }
 
     /// Waits until this node has the metadata up to an offset, or until the source has ended.

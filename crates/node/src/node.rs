@@ -26,7 +26,7 @@ use crate::known_topics::KnownTopics;
 use crate::membership::{Membership, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{Bound, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions};
-use crate::remote_storage::{Images, Tiering};
+use crate::remote_storage::{ControllerDuties, Images, Tiering};
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
 use crate::starting_logs::UntouchedStorage;
@@ -144,8 +144,11 @@ impl Node {
             endpoints: &controller_endpoints,
             controller_security: &peers.controllers,
         };
-        let metadata = MetadataSource::open(&source, stopper.clone())?;
+        let mut metadata = MetadataSource::open(&source, stopper.clone())?;
         let images = Images::start(node, &storage.cluster_id, &metadata, &stopper)?;
+        metadata.duties = images.as_ref().filter(|_| membership.is_controller).map(|images| {
+            ControllerDuties::start(node, &storage.cluster_id, &metadata.quorum, images.store())
+        });
         let quorum = Arc::clone(&metadata.quorum);
         authentication.follow(Arc::new(move || quorum.image()), peers.stores);
         let limits = NodeLimits::new(&config, node_id, &endpoints);

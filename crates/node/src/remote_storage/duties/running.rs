@@ -1,0 +1,66 @@
+//! The tasks beside a controller that has a store, and the changes of metadata that wake them.
+
+use std::sync::Arc;
+
+use ottla_log_store::{LogStore, Parts};
+use ottla_metadata::{MetadataDelta, MetadataImage};
+use ottla_object_store::ObjectStore;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::sweep::Sweeper;
+use super::take_over::TakeOvers;
+use crate::metadata_log::Publish;
+use crate::node::{NodeContext, millis};
+use crate::quorum::QuorumHandle;
+
+/// The tasks, which end with this value.
+pub(crate) struct ControllerDuties {
+    /// Each image of a cluster that has diskless topics.
+    images: watch::Sender<Arc<MetadataImage>>,
+    _tasks: JoinSet<()>,
+}
+
+impl ControllerDuties {
+    /// Starts the tasks. They work while this node is the active controller.
+    pub(crate) fn start(
+        node: NodeContext<'_>,
+        cluster_id: &str,
+        quorum: &Arc<QuorumHandle>,
+        store: Arc<dyn ObjectStore>,
+    ) -> Self {
+        let NodeContext { config, environment, node_id, membership } = node;
+        let store = Arc::new(LogStore::new(Parts {
+            store,
+            clock: Arc::clone(&environment.clock),
+            random: Arc::clone(&environment.random),
+            cluster_id: cluster_id.to_owned(),
+            catalogue: None,
+        }));
+        let images = watch::Sender::default();
+        let mut tasks = JoinSet::new();
+        if membership.may_have_peers {
+            let take_overs = TakeOvers::new(node_id, Arc::clone(&store), Arc::clone(quorum));
+            let grace = millis(config.whole("broker.session.timeout.ms"));
+            tasks.spawn(take_overs.run(images.subscribe(), grace));
+        }
+        let (file, quorum) = (config.values().clone(), Arc::clone(quorum));
+        tasks.spawn(Sweeper { node_id, file, store, quorum }.run());
+        Self { images, _tasks: tasks }
+    }
+
+    /// Has a subscriber pass on the changes that may leave a diskless partition without a leader.
+    pub(crate) fn noticing(&self, mut publish: Publish) -> Publish {
+        let (images, mut has_diskless) = (self.images.clone(), false);
+        Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
+            let (changes, had_diskless) = (delta.changes(), has_diskless);
+            if !changes.configs.is_empty() {
+                has_diskless = image.diskless_topics().next().is_some();
+            }
+            if (has_diskless || had_diskless) && !changes.is_empty() {
+                images.send_replace(Arc::clone(image));
+            }
+            publish(image, delta);
+        })
+    }
+}

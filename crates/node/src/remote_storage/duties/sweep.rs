@@ -1,0 +1,91 @@
+//! Deletes the snapshots of topics that are gone or get none, and the journals that no partition claims.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_log_store::{ClusterView, LogStore, SWEEP_GRACE};
+use ottla_metadata::config::{Layers, Values, tiering};
+use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_wire::Uuid;
+use tokio::time::sleep;
+
+use crate::quorum::{QuorumHandle, QuorumState};
+
+/// Time before the first sweep of an active controller, in which its own broker has the store to itself.
+const FIRST_PAUSE: Duration = Duration::from_secs(3);
+
+/// Time between two sweeps. Each reads a manifest of every partition.
+const PAUSE: Duration = Duration::from_secs(30 * 60);
+
+pub(super) struct Sweeper {
+    pub node_id: i32,
+    /// The values of this node's file, which stand in for those of the brokers.
+    pub file: Values,
+    pub store: Arc<LogStore>,
+    pub quorum: Arc<QuorumHandle>,
+}
+
+/// The cluster as of one image.
+struct Cluster<'a> {
+    file: &'a Values,
+    image: Arc<MetadataImage>,
+}
+
+impl Sweeper {
+    /// Sweeps for as long as this node is the active controller, and whenever it is again.
+    pub(super) async fn run(self) {
+        let mut state = self.quorum.state();
+        let is_active = |state: &QuorumState| {
+            let active = state.controller.as_ref().map(|active| active.id);
+            state.first_image.is_some() && active == Some(self.node_id)
+        };
+        while state.wait_for(is_active).await.is_ok() {
+            tokio::select! {
+                biased;
+                has_ended = async { state.wait_for(|now| !is_active(now)).await.is_err() } => {
+                    if has_ended {
+                        return;
+                    }
+                }
+                () = self.keep_sweeping() => {}
+            }
+        }
+    }
+
+    async fn keep_sweeping(&self) {
+        sleep(FIRST_PAUSE).await;
+        loop {
+            let cluster = Cluster { file: &self.file, image: self.quorum.image() };
+            match self.store.sweep(&cluster, SWEEP_GRACE).await.map(|swept| swept.objects) {
+                Ok(0) => {}
+                Ok(objects) => tracing::info!(objects, "deleted unused snapshots and journals"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot delete unused snapshots and journals, will retry");
+                }
+            }
+            drop(cluster);
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+impl ClusterView for Cluster<'_> {
+    fn metadata_offset(&self) -> i64 {
+        self.image.provenance.offset
+    }
+
+    /// True if the values of any broker say so.
+    fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool> {
+        let Self { file, image } = self;
+        let name = &image.topics.by_id(topic_id)?.name;
+        let set = |resource: ConfigResource| image.configs.get(&resource).map(Arc::as_ref);
+        let (own, cluster) = (set(ConfigResource::topic(name)), set(ConfigResource::all_brokers()));
+        let brokers = image.brokers.keys().map(|id| set(ConfigResource::broker(*id)));
+        let mut layers = brokers.chain([None]).map(|broker| Layers { broker, cluster, file });
+        Some(layers.any(|layers| tiering::gets_snapshots(name, own, layers)))
+    }
+
+    fn broker_epoch(&self, node_id: i32) -> Option<i64> {
+        self.image.broker(node_id).map(|broker| broker.epoch)
+    }
+}

@@ -1,0 +1,218 @@
+//! Has diskless partitions without a leader taken over.
+//!
+//! The task reads a partition's claim, and asks the controller for a take-over if the store has every acknowledged
+//! record. It wakes only for changes of a cluster that has diskless topics, and has a timer only while one of their
+//! partitions has no leader.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_controller::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
+use ottla_log_store::{LogStore, PartitionId};
+use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
+use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
+use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
+use ottla_wire::{ErrorCode, Uuid};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+use crate::quorum::QuorumHandle;
+
+/// Partitions whose claims are read together, and which one request then names.
+const PARTITIONS_PER_STEP_MAX: usize = 32;
+
+/// Pause before a partition is looked at again, after a failure or a refusal.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The same for a partition without a valid claim: its fenced leader may still be writing one.
+const CLAIM_PAUSE: Duration = Duration::from_secs(20);
+
+/// A partition by topic id and index.
+type Key = (Uuid, i32);
+
+pub(super) struct TakeOvers {
+    node_id: i32,
+    store: Arc<LogStore>,
+    quorum: Arc<QuorumHandle>,
+    waiting: BTreeMap<Key, Waiting>,
+    /// The leader epochs in which partitions were given away from here, while their takers recover. Such an epoch counts
+    /// as a claim.
+    given: BTreeMap<Key, i32>,
+}
+
+/// A diskless partition without a leader.
+struct Waiting {
+    id: PartitionId,
+    partition: PartitionImage,
+    /// Time of the next look at it.
+    due: Instant,
+    /// The obstacle that was logged last.
+    told: Option<Obstacle>,
+}
+
+/// The reason for which a partition is not taken over now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Obstacle {
+    NoBroker,
+    Store,
+    NoClaim,
+}
+
+impl TakeOvers {
+    pub(super) fn new(node_id: i32, store: Arc<LogStore>, quorum: Arc<QuorumHandle>) -> Self {
+        Self { node_id, store, quorum, waiting: BTreeMap::new(), given: BTreeMap::new() }
+    }
+
+    /// `grace`: time for which nothing moves after a start. The first broker of a cluster that starts would otherwise get
+    /// the partitions of all.
+    pub(super) async fn run(
+        mut self,
+        mut images: watch::Receiver<Arc<MetadataImage>>,
+        grace: Duration,
+    ) {
+        let mut state = self.quorum.state();
+        if state.wait_for(|state| state.first_image.is_some()).await.is_err() {
+            return;
+        }
+        let earliest = Instant::now() + grace;
+        loop {
+            let active = state.borrow_and_update().controller.as_ref().map(|active| active.id);
+            let image = Arc::clone(&images.borrow_and_update());
+            if active == Some(self.node_id) {
+                self.follow(&image, earliest);
+                self.step(&image).await;
+            } else {
+                self.waiting.clear();
+            }
+            let due = self.waiting.values().map(|waiting| waiting.due).min();
+            let has_ended = tokio::select! {
+                changed = images.changed() => changed.is_err(),
+                changed = state.changed() => changed.is_err(),
+                () = sleep_until(due.unwrap_or(earliest)), if due.is_some() => false,
+            };
+            if has_ended {
+                return;
+            }
+        }
+    }
+
+    /// Notes the partitions that have no leader in this image.
+    fn follow(&mut self, image: &MetadataImage, earliest: Instant) {
+        self.given.retain(|key, epoch| {
+            image.partition(key.0, key.1).is_some_and(|partition| {
+                partition.leader_epoch < *epoch
+                    || partition.leader_recovery == LeaderRecovery::Recovering
+            })
+        });
+        let (mut before, due) = (std::mem::take(&mut self.waiting), earliest.max(Instant::now()));
+        for topic in image.diskless_topics() {
+            for (index, partition) in topic.partitions.iter().filter(|(_, each)| !each.has_leader())
+            {
+                let known = before.remove(&(topic.id, *index));
+                let known =
+                    known.filter(|known| known.partition.leader_epoch == partition.leader_epoch);
+                let waiting = known.unwrap_or_else(|| Waiting {
+                    id: PartitionId {
+                        topic_id: topic.id,
+                        partition: *index,
+                        topic: topic.name.to_string(),
+                    },
+                    partition: PartitionImage::clone(partition),
+                    due,
+                    told: None,
+                });
+                self.waiting.insert((topic.id, *index), waiting);
+            }
+        }
+    }
+
+    /// Looks at the partitions that have been due for longest.
+    async fn step(&mut self, image: &MetadataImage) {
+        let now = Instant::now();
+        let due = self.waiting.iter().map(|(key, waiting)| (waiting.due, *key));
+        let mut due: Vec<_> = due.filter(|(at, _)| *at <= now).collect();
+        due.sort_unstable();
+        let mut reads = JoinSet::new();
+        let has_takers = image.brokers.values().any(|broker| may_take_over(broker));
+        for (_, key) in due.into_iter().take(PARTITIONS_PER_STEP_MAX) {
+            let Some(waiting) = self.waiting.get_mut(&key) else { continue };
+            waiting.due = now + RETRY_PAUSE;
+            if has_takers {
+                let (store, id) = (Arc::clone(&self.store), waiting.id.clone());
+                reads.spawn(async move { (key, store.claimed_epoch(&id).await) });
+            } else {
+                waiting.hold(Obstacle::NoBroker, "");
+            }
+        }
+        let mut whole = Vec::new();
+        while let Some(read) = reads.join_next().await {
+            let Ok((key, claimed)) = read else { continue };
+            let Some(waiting) = self.waiting.get_mut(&key) else { continue };
+            let is_valid = |epoch| is_whole_in_store(&waiting.partition, epoch);
+            match claimed {
+                Err(error) => waiting.hold(Obstacle::Store, &error.to_string()),
+                Ok(Some(epoch))
+                    if is_valid(epoch) || self.given.get(&key).copied().is_some_and(is_valid) =>
+                {
+                    whole.push((key, waiting.partition.leader_epoch));
+                }
+                Ok(_) => waiting.hold(Obstacle::NoClaim, ""),
+            }
+        }
+        if !whole.is_empty() {
+            self.ask(&whole).await;
+        }
+    }
+
+    /// Asks the controller to give partitions away that are still in these leader epochs. One that has changed meanwhile
+    /// is judged anew by the next image.
+    async fn ask(&mut self, partitions: &[(Key, i32)]) {
+        let topics = partitions.iter().map(|&((topic_id, partition_index), leader_epoch)| {
+            let partition = PartitionData { partition_index, leader_epoch, ..Default::default() };
+            TopicData { topic_id, partitions: vec![partition], ..Default::default() }
+        });
+        let request = AlterPartitionRequest { topics: topics.collect(), ..Default::default() };
+        let answer = self.quorum.decide(request.into(), TAKE_OVER_VERSION).await;
+        let Ok(ResponseBody::AlterPartition(answer)) = answer else { return };
+        let answers = answer.topics.iter().flat_map(|topic| &topic.partitions);
+        for ((key, _), answer) in partitions.iter().zip(answers) {
+            let Some(waiting) = self.waiting.get_mut(key) else { continue };
+            if answer.error_code == ErrorCode::None.code() {
+                let (partition, broker) = (&waiting.id, answer.leader_id);
+                tracing::info!(%partition, broker, "diskless partition without a leader is taken over");
+                self.given.insert(*key, answer.leader_epoch);
+            } else if answer.error_code == ErrorCode::EligibleLeadersNotAvailable.code() {
+                waiting.hold(Obstacle::NoBroker, "");
+            }
+        }
+    }
+}
+
+impl Waiting {
+    /// Puts the next look off, and logs the obstacle unless it is the last one.
+    fn hold(&mut self, obstacle: Obstacle, detail: &str) {
+        let pause = if obstacle == Obstacle::NoClaim { CLAIM_PAUSE } else { RETRY_PAUSE };
+        self.due = Instant::now() + pause;
+        if self.told.replace(obstacle) == Some(obstacle) {
+            return;
+        }
+        let reason = match obstacle {
+            Obstacle::NoBroker => {
+                "no broker can take it over; hint: start or uncordon one that has the store"
+            }
+            Obstacle::Store => "its claim in the store cannot be read; hint: check the store",
+            Obstacle::NoClaim => {
+                "its last leader may have acknowledged records that the store lacks; hint: start that broker; if it is \
+                 gone for good, reassign the partition and elect its leader uncleanly"
+            }
+        };
+        tracing::warn!(
+            partition = %self.id,
+            replicas = ?self.partition.replicas,
+            detail = Some(detail).filter(|detail| !detail.is_empty()),
+            "diskless partition stays without a leader: {reason}"
+        );
+    }
+}
