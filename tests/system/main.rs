@@ -22,6 +22,8 @@
 //! - `new_topics`: programs that create topics and read them at once
 //! - `moves`: logs that move to another directory
 //! - `tiered`: old segments in an object store; `bucket`, `server`: MinIO for them
+//! - `restore`: lost clusters that come back from their stores
+//! - `diskless`: records that the store acknowledges, while their brokers end, hang and lose their disks
 //! - `kept`: state that the last release has written
 //! - `life`: a company of all parts, and what happens to it in a hundred days
 //! - `schemas`: registries that end, hang and lose their brokers
@@ -48,6 +50,7 @@ mod damage;
 mod deleted_records;
 mod descriptors;
 mod directories;
+mod diskless;
 mod elections;
 mod errors;
 mod faults;
@@ -64,6 +67,7 @@ mod new_topics;
 mod permissions;
 mod queues;
 mod quotas;
+mod restore;
 mod schemas;
 mod secured;
 mod security_page;

@@ -11,4 +11,4 @@ mod cluster;
 mod outage;
 mod reading;
 mod single;
-mod stage;
+pub mod stage;

@@ -1,0 +1,231 @@
+//! Three nodes that share a folder as their store.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use ottla_wire::messages::ProduceRequest;
+use rustix::process::Signal;
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use super::stage::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
+use super::writer::Writer;
+use crate::harness::cluster::{Cluster, Voters};
+use crate::harness::records::{self, at, text};
+use crate::harness::wait::until_true;
+use crate::tiered::stage::{self as tiered, EARLIEST_LOCAL, QUICK, TIERED, offset_at};
+
+const COMPACTED: &str = "prices";
+const PAID: &str = "payments";
+
+/// The folder that has the objects, and a file at which every request fails.
+const OBJECTS: &str = "objects";
+const NOWHERE: &str = "/dev/null";
+
+fn three_nodes() -> (Cluster, TempDir) {
+    let folder = TempDir::new().expect("a temporary directory");
+    fs::create_dir(folder.path().join(OBJECTS)).expect("created");
+    point_store(&folder, OBJECTS);
+    let settings = format!(
+        "{QUICK}{SETTINGS}ottla.remote.storage.url=file://{}/store\nbroker.session.timeout.ms=4000\n\
+         default.replication.factor=3\n",
+        folder.path().display()
+    );
+    (Cluster::start(3, Voters::InLog, &settings), folder)
+}
+
+/// Has the store of [`three_nodes`] lead to another place, in one step.
+fn point_store(folder: &TempDir, target: &str) {
+    let link = folder.path().join("link");
+    std::os::unix::fs::symlink(target, &link).expect("a link");
+    fs::rename(link, folder.path().join("store")).expect("renamed");
+}
+
+/// Creates a diskless topic whose partition is on broker 2.
+#[track_caller]
+fn create(cluster: &Cluster, topic: &str, values: &[(&str, &str)]) {
+    let values = values.iter().chain([&DISKLESS]);
+    let values: Vec<String> =
+        values.map(|(key, value)| format!("--config={key}={value}")).collect();
+    let mut arguments =
+        vec!["--create", "--if-not-exists", "--topic", topic, "--replica-assignment", "2"];
+    arguments.extend(values.iter().map(String::as_str));
+    cluster.tool_in_time(1, "topics", &arguments);
+}
+
+/// Waits until another broker than `former` has partition 0 to itself.
+#[track_caller]
+fn taken_from(cluster: &Cluster, former: i32, topic: &str) {
+    until_true("another broker takes the partition over", || {
+        cluster.partition_known_to(former % 3 + 1, topic, 0).is_some_and(|partition| {
+            partition.leader_id != former && partition.replica_nodes == [partition.leader_id]
+        })
+    });
+}
+
+#[test]
+fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
+    let (mut cluster, _store) = three_nodes();
+    cluster.client(1).create_replicated(TOPIC, (3, -1), &[DISKLESS]);
+    let writer = Writer::start(cluster.bootstrap(), TOPIC, 3);
+    writer.goes_on();
+
+    let stopped = cluster.leader(TOPIC, 0);
+    cluster.stop(stopped);
+    taken_from(&cluster, stopped, TOPIC);
+    writer.goes_on();
+    cluster.restart(stopped);
+
+    let hung = cluster.leader(TOPIC, 0);
+    let mut client = cluster.client(hung);
+    assert!(client.is_answered());
+    cluster.signal(hung, Signal::STOP);
+    taken_from(&cluster, hung, TOPIC);
+    writer.goes_on();
+    // It finds this request when it wakes, and takes itself for the leader.
+    client.send(&stray_record(), PRODUCE_VERSION).expect("sent");
+    cluster.signal(hung, Signal::CONT);
+    let answer = client.receive::<ProduceRequest>(PRODUCE_VERSION).expect("an answer");
+    let answer = &answer.responses[0].partition_responses[0];
+    writer.goes_on();
+
+    let killed = cluster.leader(TOPIC, 0);
+    cluster.kill(killed);
+    cluster.wipe(killed);
+    taken_from(&cluster, killed, TOPIC);
+    let strays = writer.stop().verify();
+    assert!(answer.error_code != 0 || strays == [answer.base_offset], "{answer:?} {strays:?}");
+}
+
+#[test]
+fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() {
+    let (mut cluster, folder) = three_nodes();
+    let set = |cluster: &Cluster, value: &str| {
+        cluster.tool_in_time(1, "configs", &["--topic", TOPIC, "--alter", "--add-config", value]);
+    };
+    create(&cluster, TOPIC, &[("min.insync.replicas", "1")]);
+    let writer = Writer::start(cluster.bootstrap(), TOPIC, 1);
+    writer.goes_on();
+
+    // The claim stays in the store, while the disk alone acknowledges.
+    point_store(&folder, NOWHERE);
+    set(&cluster, "ottla.diskless.enable=false");
+    writer.goes_on();
+    set(&cluster, "ottla.diskless.enable=true");
+    writer.goes_on();
+    let killed = cluster.leader(TOPIC, 0);
+    cluster.kill(killed);
+    point_store(&folder, OBJECTS);
+    until_true("the controller says why the partition waits", || {
+        let output = |id| fs::read_to_string(cluster.setup(id).folder().join("output"));
+        (1..=3).flat_map(output).any(|text| text.contains("records that the store lacks"))
+    });
+    cluster.restart(killed);
+    writer.goes_on();
+
+    // The second replica is out of sync when the leader ends.
+    cluster.lead(TOPIC, killed % 3 + 1);
+    cluster.in_sync(TOPIC, 0, 2);
+    writer.goes_on();
+    cluster.kill(killed);
+    writer.goes_on();
+    let second = cluster.leader(TOPIC, 0);
+    cluster.kill(second);
+    cluster.restart(killed);
+    writer.goes_on();
+    cluster.restart(second);
+    cluster.in_sync(TOPIC, 0, 2);
+    cluster.lead(TOPIC, second);
+    writer.stop().verify();
+}
+
+#[test]
+fn transactions_compaction_and_remote_segments_come_along() {
+    let (mut cluster, _store) = three_nodes();
+    let (runtime, settings) = (Runtime::new().expect("a runtime"), at(&cluster.bootstrap()));
+    let read = |topic| {
+        let found = runtime.block_on(records::read(&settings, topic)).into_iter();
+        found.map(|record| (text(record.key.as_ref()), text(record.value.as_ref())))
+    };
+    create(&cluster, PAID, &[]);
+    create(&cluster, tiered::TOPIC, &TIERED);
+    let compact = [
+        ("cleanup.policy", "compact"),
+        ("internal.segment.bytes", "2000"),
+        ("min.cleanable.dirty.ratio", "0.01"),
+    ];
+    create(&cluster, COMPACTED, &compact);
+
+    let writer = Writer::start(cluster.bootstrap(), tiered::TOPIC, 1);
+    let mut newest = BTreeMap::new();
+    for round in 0..20 {
+        let pairs = (round..20).map(|key| (key.to_string(), format!("{round:020}")));
+        newest.extend(pairs.clone());
+        let batch = pairs.map(|(key, value)| ProducerRecord::new(COMPACTED, value).with_key(key));
+        runtime.block_on(records::write(&settings, batch.collect()));
+    }
+    until_true("the topic is compacted", || read(COMPACTED).count() < 150);
+    until_true("old segments leave the disk", || {
+        offset_at(&mut cluster.client(cluster.leader(tiered::TOPIC, 0)), EARLIEST_LOCAL) > 0
+    });
+    let servers = cluster.bootstrap();
+    let (kept, dropped) = runtime.block_on(async {
+        let (kept, dropped) = (payer(&servers, "kept").await, payer(&servers, "dropped").await);
+        pay(&kept, "committed").await.commit_transaction().await.expect("committed");
+        pay(&dropped, "aborted").await.abort_transaction().await.expect("aborted");
+        pay(&kept, "open, then committed").await;
+        pay(&dropped, "open, then aborted").await;
+        (kept, dropped)
+    });
+
+    let killed = cluster.leader(PAID, 0);
+    cluster.kill(killed);
+    taken_from(&cluster, killed, PAID);
+    let paid = || read(PAID).map(|(_, value)| value).collect::<Vec<_>>();
+    until_true("the first transaction is read", || !paid().is_empty());
+    assert_eq!(paid(), ["committed"]);
+    runtime.block_on(async {
+        dropped.abort_transaction().await.expect("aborted");
+        kept.commit_transaction().await.expect("committed");
+    });
+    until_true("the open transactions end", || paid().len() > 1);
+    let written = writer.stop();
+    let verify = || {
+        assert_eq!(paid(), ["committed", "open, then committed"]);
+        assert_eq!(read(COMPACTED).collect::<BTreeMap<_, _>>(), newest);
+        written.verify();
+    };
+    verify();
+
+    // With the others cordoned, a partition waits for its broker, whose disk is new.
+    cluster.restart(killed);
+    let emptied = cluster.leader(tiered::TOPIC, 0);
+    for id in (1..=3).filter(|id| *id != emptied) {
+        cluster.restart_with(id, "cordoned.log.dirs", "*");
+    }
+    cluster.kill(emptied);
+    cluster.wipe(emptied);
+    cluster.restart(emptied);
+    assert_eq!(cluster.leader(tiered::TOPIC, 0), emptied);
+    verify();
+}
+
+async fn payer(servers: &str, id: &str) -> Producer {
+    let config = ProducerConfig::from_pairs([
+        ("bootstrap.servers", servers),
+        ("transactional.id", id),
+        ("transaction.timeout.ms", "600000"),
+    ]);
+    let producer = Producer::new(config.expect("good properties")).expect("a producer");
+    producer.init_transactions().await.expect("a producer id");
+    producer
+}
+
+/// Begins a transaction with one record.
+async fn pay<'p>(producer: &'p Producer, value: &'static str) -> &'p Producer {
+    producer.begin_transaction().expect("begun");
+    let delivery = producer.send(ProducerRecord::new(PAID, value)).await.expect("room");
+    delivery.await.expect("written");
+    producer
+}

@@ -1,0 +1,108 @@
+//! One node, which has no other copy of its records than the store.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::time::SystemTime;
+
+use super::stage::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
+use super::writer::Writer;
+use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
+use crate::harness::client::Client;
+use crate::harness::node::{Node, Setup};
+use crate::harness::tools::Tools;
+use crate::harness::wait::{until, until_true};
+use crate::tiered::stage::{files, node_with};
+
+/// A node whose metadata lies beside its logs.
+fn node_with_two_disks(lines: &str) -> Setup {
+    let setup = node_with(&format!("{SETTINGS}{lines}"));
+    let metadata = setup.folder().join("metadata");
+    setup.set("metadata.log.dir", metadata.display())
+}
+
+/// Kills a node, and starts it with an empty disk for its logs.
+#[track_caller]
+fn replace_disk(setup: &Setup, node: Node) -> Node {
+    node.kill();
+    fs::remove_dir_all(&setup.data).expect("removed");
+    setup.start()
+}
+
+#[test]
+fn topic_is_switched_under_load_and_outlasts_its_disk() {
+    let setup = node_with_two_disks("");
+    let store = setup.folder().join("store");
+    let setup = setup.set("ottla.remote.storage.url", format!("file://{}", store.display()));
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    let switch = |change: &[&str]| {
+        let arguments = [&["--topic", TOPIC, "--alter"], change].concat();
+        until("the topic is switched", || tools.run("configs", &arguments).ok());
+    };
+    let (on, off) =
+        (["--add-config", "ottla.diskless.enable=true"], ["--delete-config", DISKLESS.0]);
+    let node = setup.start();
+    Client::to(node.address).create_topic(TOPIC, 2, &[]);
+    let writer = Writer::start(node.address.to_string(), TOPIC, 2);
+    for change in [on, off] {
+        writer.goes_on();
+        switch(&change);
+    }
+    // The disk alone has these records, and the store may still have a claim from before them.
+    writer.goes_on();
+    node.kill();
+    let node = setup.start();
+    let journal = || files(&store.join("wal"));
+    let (earlier, mut written) = (journal(), BTreeSet::new());
+    switch(&on);
+    until_true("the journal grows", || {
+        written.extend(journal().difference(&earlier).cloned());
+        written.len() >= 20
+    });
+    // Marks of its beginning and fences may stay.
+    until_true("the journal is trimmed", || journal().intersection(&written).count() <= 3);
+    let node = replace_disk(&setup, node);
+    writer.goes_on();
+    switch(&off);
+    writer.goes_on();
+    switch(&on);
+    writer.stop().verify();
+    tools.run("topics", &["--delete", "--topic", TOPIC]).expect("deleted");
+    node.stop();
+    // Snapshots stay for an hour after their last change.
+    let snapshots = store.join("snapshots");
+    assert!(!files(&snapshots).is_empty());
+    for name in files(&snapshots) {
+        let file = File::open(snapshots.join(name)).expect("an object");
+        file.set_modified(SystemTime::UNIX_EPOCH).expect("another time");
+    }
+    let _node = setup.start();
+    until_true("the snapshots are deleted", || files(&snapshots).is_empty());
+}
+
+#[test]
+fn nothing_is_acknowledged_while_the_bucket_is_away() {
+    let Some(mut bucket) = Bucket::start() else { return };
+    let setup = node_with_two_disks(&format!(
+        "ottla.remote.storage.url=s3://{NAME}/east\nottla.remote.storage.endpoint={}",
+        bucket.endpoint()
+    ));
+    let setup =
+        setup.shell(&format!("export AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET}"));
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic(TOPIC, 1, &[DISKLESS]);
+    client.create_topic("ordinary", 1, &[]);
+    let writer = Writer::start(node.address.to_string(), TOPIC, 1);
+    writer.goes_on();
+    bucket.server.kill();
+    for _ in 0..4 {
+        let answer = client.call(&stray_record(), PRODUCE_VERSION).expect("an answer");
+        assert_ne!(answer.responses[0].partition_responses[0].error_code, 0);
+    }
+    until("other topics go on", || client.produce("ordinary", &[b"a"]).expect("an answer").ok());
+    bucket.server.start_again();
+    writer.goes_on();
+    let node = replace_disk(&setup, node);
+    writer.stop().verify();
+    assert!(!node.stop().output.contains(SECRET));
+}

@@ -1,0 +1,111 @@
+//! An idempotent producer that numbers its records, and remembers where each was acknowledged.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use tokio::runtime::Runtime;
+
+use super::stage::STRAY;
+use crate::harness::records::{self, at, text};
+use crate::harness::wait::until_true;
+use crate::tiered::stage::value;
+
+/// Pause between two records, and the records that are on their way together.
+const PACE: Duration = Duration::from_millis(5);
+const RECORDS_PER_ROUND: i64 = 6;
+
+/// Requests to a broker that hangs are given up soon, and records never.
+const PATIENT: [(&str, &str); 3] =
+    [("request.timeout.ms", "3000"), ("delivery.timeout.ms", "600000"), ("linger.ms", "0")];
+
+/// The numbers of records, by their partitions and offsets.
+type Numbers = BTreeMap<(i32, i64), i64>;
+
+/// A producer at work.
+pub struct Writer {
+    count: Arc<AtomicI64>,
+    is_over: Arc<AtomicBool>,
+    thread: JoinHandle<Acknowledged>,
+}
+
+/// All records of a writer that has stopped.
+pub struct Acknowledged {
+    servers: String,
+    topic: &'static str,
+    numbers: Numbers,
+}
+
+impl Writer {
+    /// Begins to write to the partitions of a topic in turn.
+    pub fn start(servers: String, topic: &'static str, partitions: i32) -> Self {
+        let (count, is_over) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
+        let (next, stops) = (Arc::clone(&count), Arc::clone(&is_over));
+        let writing = async move {
+            let config = PATIENT.into_iter().chain([("bootstrap.servers", servers.as_str())]);
+            let producer = Producer::new(ProducerConfig::from_pairs(config).expect("valid"));
+            let (producer, mut numbers) = (producer.expect("a producer"), Numbers::new());
+            while !stops.load(SeqCst) {
+                let (first, mut deliveries) = (next.load(SeqCst), Vec::new());
+                for (number, index) in
+                    (first..first + RECORDS_PER_ROUND).zip((0..partitions).cycle())
+                {
+                    let record = ProducerRecord::new(topic, value(number)).with_partition(index);
+                    deliveries.push((number, index, producer.send(record).await.expect("room")));
+                    tokio::time::sleep(PACE).await;
+                }
+                for (number, index, delivery) in deliveries {
+                    let offset = delivery.await.expect("written").offset;
+                    let other = numbers.insert((index, offset), number);
+                    assert_eq!(other, None, "offset {offset} of {topic}-{index} was given twice");
+                }
+                next.fetch_add(RECORDS_PER_ROUND, SeqCst);
+            }
+            Acknowledged { servers, topic, numbers }
+        };
+        let thread = thread::spawn(|| Runtime::new().expect("a runtime").block_on(writing));
+        Self { count, is_over, thread }
+    }
+
+    /// Waits until every partition has acknowledged records that were sent from now on.
+    #[track_caller]
+    pub fn goes_on(&self) {
+        let wanted = self.count.load(SeqCst) + 5 * RECORDS_PER_ROUND;
+        until_true("records are acknowledged", || {
+            assert!(!self.thread.is_finished(), "the producer has failed");
+            self.count.load(SeqCst) >= wanted
+        });
+    }
+
+    /// Ends after further records.
+    #[track_caller]
+    pub fn stop(self) -> Acknowledged {
+        self.goes_on();
+        self.is_over.store(true, SeqCst);
+        until_true("the last records are acknowledged", || self.thread.is_finished());
+        self.thread.join().expect("every record was written")
+    }
+}
+
+impl Acknowledged {
+    /// Checks that the topic has each record once, where it was acknowledged and in its order. Returns the offsets of
+    /// stray ones.
+    #[track_caller]
+    pub fn verify(&self) -> Vec<i64> {
+        let runtime = Runtime::new().expect("a runtime");
+        let found = runtime.block_on(records::read(&at(&self.servers), self.topic));
+        let (strays, own): (Vec<_>, Vec<_>) =
+            found.iter().partition(|record| text(record.value.as_ref()) == STRAY);
+        let mut last = BTreeMap::new();
+        for (record, (place, number)) in own.iter().zip(&self.numbers) {
+            assert_eq!((record.partition, record.offset), *place, "record {number}");
+            assert!(text(record.value.as_ref()) == value(*number), "another value at {place:?}");
+            assert!(last.insert(place.0, number) < Some(number), "record {number} is out of order");
+        }
+        assert_eq!(own.len(), self.numbers.len(), "records of {}", self.topic);
+        strays.iter().map(|record| record.offset).collect()
+    }
+}
