@@ -85,6 +85,13 @@ impl Schedule {
         let mut outlook = Outlook { at_ms: Some(now_ms), ..Outlook::default() };
         let mut waiting: Vec<(f64, Arc<Partition>)> = Vec::new();
         for partition in partitions.all() {
+            // Else tombstones could be removed from a part that still has their keys.
+            if !partition.is_being_cleaned()
+                && partition.take_rebuilt()
+                && self.cleaned_to(&partition).is_some()
+            {
+                self.cleaned(partitions, &partition, 0);
+            }
             let Some(need) = self.need(&partition, now_ms) else { continue };
             outlook.dirty_ratio_max = outlook.dirty_ratio_max.max(need.ratio());
             outlook.delay_ms_max = outlook.delay_ms_max.max(need.delay_ms);

@@ -79,6 +79,11 @@ impl Partition {
         state.stored.duty().filter(|_| state.log.is_some() && !is_fenced)
     }
 
+    /// True once after a take-over has replaced committed records by those of the store, which may be less compacted.
+    pub(crate) fn take_rebuilt(&self) -> bool {
+        std::mem::take(&mut self.state.lock().stored.is_rebuilt)
+    }
+
     /// Bytes that wait for the journal.
     pub(crate) fn unjournaled_bytes(&self) -> u64 {
         self.state.lock().stored.missing_bytes()
@@ -87,6 +92,18 @@ impl Partition {
     /// Publishes a change of the role to those that ask without the lock.
     pub(super) fn note_role(&self, state: &State) {
         self.is_withheld.store(state.leadership.is_withheld(), Ordering::Release);
+    }
+}
+
+impl State {
+    /// Commits what the store has, where too few replicas are in sync for the high watermark to get there by itself.
+    fn show_stored(&mut self) -> Result<(), ottla_log::Error> {
+        if self.isr_len() < self.min_isr()
+            && let (Some(log), Some(journaling)) = (&mut self.log, &self.stored.journaling)
+        {
+            log.update_high_watermark(journaling.end.max(log.high_watermark()))?;
+        }
+        Ok(())
     }
 }
 
@@ -139,7 +156,7 @@ impl LedLog {
         if !matches!(state.leadership.role, Role::TakingOver(_)) {
             return Err(Error::Over);
         }
-        if let Err(error) = partition.begin_to_lead(&mut state) {
+        if let Err(error) = partition.begin_to_lead(&mut state).and_then(|()| state.show_stored()) {
             drop(state);
             partition.failed(&error);
             return Err(Error::Over);
@@ -168,7 +185,12 @@ impl LedLog {
 impl LockedLog for LedLog {
     fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
         let mut state = self.state().ok()?;
-        state.log.as_mut().filter(|log| !log.is_offline() || log.is_out_of_room()).map(work)
+        let State { log, stored, .. } = &mut *state;
+        let log = log.as_mut().filter(|log| !log.is_offline() || log.is_out_of_room())?;
+        let high_watermark = log.high_watermark();
+        let outcome = work(log);
+        stored.is_rebuilt |= log.high_watermark() < high_watermark;
+        Some(outcome)
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use ottla_log::{Log, TopicPartition};
+use ottla_metadata::config::tiering::is_diskless;
 use ottla_wire::Uuid;
 use ottla_world::Random;
 
@@ -70,8 +71,8 @@ impl ReplicaManager {
         self.review_remote_duties();
     }
 
-    /// Handles a log without a partition: removed if its topic was deleted since the start, else set
-    /// aside.
+    /// Handles a log without a partition: removed if its topic was deleted since the start or another broker has taken it
+    /// over, else set aside.
     pub(super) fn discard(&self, directory: usize, log: Log) {
         let name = log.partition().clone();
         let mut delete_when_loaded = self.delete_when_loaded.lock();
@@ -80,13 +81,24 @@ impl ReplicaManager {
         };
         let is_deleted = delete_when_loaded.extract_if(is_meant).count() > 0;
         drop(delete_when_loaded);
-        if is_deleted {
+        if is_deleted || self.was_taken_over(&log) {
             let due_ms =
                 self.environment.clock.now_ms().saturating_add(log.config().file_delete_delay_ms);
             self.delete_log(directory, log, due_ms);
         } else {
             self.set_aside(directory, log);
         }
+    }
+
+    /// True for the log of a diskless partition that has gone to other brokers. Every restart leaves such logs.
+    fn was_taken_over(&self, log: &Log) -> bool {
+        let image = self.cluster.image();
+        let Some(topic) = log.topic_id().and_then(|id| image.topics.by_id(id)) else {
+            return false;
+        };
+        let partition = topic.partition(log.partition().partition);
+        image.configs.topic(&topic.name).is_some_and(|own| is_diskless(own))
+            && partition.is_some_and(|known| !known.replicas.contains(&self.settings.broker_id))
     }
 
     /// Renames the log of an unknown topic, and keeps its records.

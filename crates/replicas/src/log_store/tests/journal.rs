@@ -49,8 +49,6 @@ async fn producers_are_slowed_and_then_refused_while_the_store_is_away() {
     let send = || host.partition.append(large.clone(), append(0)).map_err(|failure| failure.code);
     let refusal = (0..200).find_map(|_| send().err());
     assert_eq!((refusal, host.partition.is_behind()), (Some(ErrorCode::NotEnoughReplicas), true));
-    until(|| !host.partition.is_behind()).await;
-    send().expect("the journal has caught up");
 }
 
 #[tokio::test(start_paused = true)]

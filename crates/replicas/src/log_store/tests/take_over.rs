@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use ottla_log::Isolation;
+use ottla_log_store::LockedLog;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_object_store::Faults;
 use ottla_wire::ErrorCode;
+use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_world::memory::MemoryDisk;
 use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
 use crate::fixture::remote::{TIERED, offload, until};
-use crate::fixture::{BROKER, append, batch, config};
+use crate::fixture::{BROKER, START_MS, append, batch, config};
+use crate::partition::LedLog;
 use crate::{Fetch, InSyncDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
 
 /// The errors of a produce, a fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and DescribeProducers.
@@ -69,6 +72,30 @@ async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recover
     next.fixture.partitions().shrink_in_sync_sets();
     assert_eq!(next.partition.in_sync_proposal(), None, "it is reported once");
     assert_eq!(errors(&next.partition), [None; 6]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn acknowledged_records_are_readable_again_with_too_few_replicas_in_sync() {
+    let mut host = Host::replicated(&[DISKLESS[0], ("min.insync.replicas", "2")], &[BROKER, 2]);
+    host.produce(3).await;
+    let (topic_id, isr) = (host.id, Some(vec![BROKER]));
+    let alone = PartitionChangeRecord { topic_id, partition_id: 0, isr, ..Default::default() };
+    host.fixture.apply([MetadataRecord::PartitionChange(alone)]);
+    let next = host.successor(MemoryDisk::new(2), &[]);
+    next.served().await;
+    assert_eq!(next.high_watermark(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn cleaner_hears_of_a_log_that_begins_anew() {
+    let host = Host::new(&DISKLESS);
+    host.produce(3).await;
+    let host = host.restart().await;
+    host.served().await;
+    assert!(!host.partition.take_rebuilt(), "the log has stayed");
+    let log = LedLog::in_epoch(&host.partition, host.partition.leader().1);
+    log.with_log(|log| log.truncate_fully_and_start_at(0, START_MS).expect("a disk that works"));
+    assert!(host.partition.take_rebuilt() && !host.partition.take_rebuilt());
 }
 
 #[tokio::test(start_paused = true)]
