@@ -150,7 +150,7 @@ pub(crate) fn options(arguments: &[String]) -> Result<Options> {
 }
 
 /// Reads the configuration, with the embedded defaults if there is no file.
-fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Notice>)> {
+pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Notice>)> {
     let file = options.file.as_deref().map(Path::new);
     let (mut config, notices) =
         configuration::read(file, &options.overrides).map_err(|error| match error {

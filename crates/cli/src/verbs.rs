@@ -43,7 +43,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
             verb("start", "start a broker and its controller", start::run),
             verb("dev", "run a cluster on this machine, to try things out", dev::run),
             verb("stop", "stop the nodes that run on this machine", stop::run),
-            verb("storage", "format log directories, show their state", storage::run),
+            verb("storage", "format, inspect and restore log directories", storage::run),
             verb("console", "serve the web console for any Kafka cluster", start::console::run),
             verb("registry", "run a schema registry for a cluster", start::registry::run),
             verb("sql-server", "run streams and tables in SQL for a cluster", start::sql::run),

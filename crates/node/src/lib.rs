@@ -47,4 +47,4 @@ pub use membership::{has_role, node_id};
 pub use node::{Environment, Node};
 pub use ottla_broker::log_levels::{LogLevels, ROOT};
 pub use properties::MetaProperties;
-pub use remote_storage::store_settings;
+pub use remote_storage::{Restore, RestoreReport, store_settings};

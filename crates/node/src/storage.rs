@@ -16,6 +16,7 @@ use crate::error::StartError;
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::network::descriptors_for_logs;
 use crate::properties::MetaProperties;
+use crate::remote_storage::refuse_unfinished;
 
 const METADATA_LOG_DIR: &str = "metadata.log.dir";
 
@@ -81,10 +82,8 @@ impl Storage {
         random: &dyn Random,
     ) -> Result<Self, StartError> {
         let configured = configured_directories(config)?;
-        let metadata_directory = match config.text(METADATA_LOG_DIR) {
-            Some(name) => absolute(METADATA_LOG_DIR, name)?.path,
-            None => configured[0].path.clone(),
-        };
+        let metadata_directory = metadata_directory(config, &configured)?;
+        refuse_unfinished(disk.as_ref(), &metadata_directory)?;
         let (mut found, absent) = open_all(disk, configured, &metadata_directory)?;
         let open_files_max = descriptors_for_logs(config.whole("ottla.log.open.files.max"));
         let descriptors = Arc::new(Descriptors::new(open_files_max));
@@ -298,6 +297,25 @@ pub(crate) fn random_id(random: &dyn Random) -> [u8; 16] {
     }
 }
 
+/// The full paths of `log.dirs`, and of the directory of the metadata log.
+pub(crate) fn configured_paths(
+    config: &ServerConfig,
+) -> Result<(Vec<PathBuf>, PathBuf), StartError> {
+    let configured = configured_directories(config)?;
+    let metadata = metadata_directory(config, &configured)?;
+    Ok((configured.into_iter().map(|directory| directory.path).collect(), metadata))
+}
+
+fn metadata_directory(
+    config: &ServerConfig,
+    configured: &[ConfiguredDirectory],
+) -> Result<PathBuf, StartError> {
+    match config.text(METADATA_LOG_DIR) {
+        Some(name) => Ok(absolute(METADATA_LOG_DIR, name)?.path),
+        None => Ok(configured[0].path.clone()),
+    }
+}
+
 fn configured_directories(config: &ServerConfig) -> Result<Vec<ConfiguredDirectory>, StartError> {
     let log_dirs = config.list("log.dirs");
     if let Some(refusal) = cordoned::refusal(&config.list("cordoned.log.dirs"), &log_dirs) {
@@ -331,7 +349,7 @@ fn absolute(key: &str, name: &str) -> Result<ConfiguredDirectory, StartError> {
     }
 }
 
-fn explained(path: &Path, error: &ottla_log::Error) -> StartError {
+pub(crate) fn explained(path: &Path, error: &ottla_log::Error) -> StartError {
     let failed = StartError::directory_failed(path, error);
     match error {
         ottla_log::Error::Locked { .. } => failed

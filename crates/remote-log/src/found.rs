@@ -93,12 +93,6 @@ impl FoundSegments {
 }
 
 impl RemoteSegment {
-    /// Key of the object with its records.
-    #[must_use]
-    pub fn key(&self, partition: &PartitionId) -> String {
-        Keys::of(partition, self).records
-    }
-
     /// Downloads the beginning of a log whose local records follow this segment, and that starts at `log_start` or later.
     ///
     /// # Errors

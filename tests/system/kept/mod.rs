@@ -9,9 +9,9 @@
 //! - `inventory`: ids and names, which must stay
 
 mod application;
-mod inventory;
+pub mod inventory;
 mod schemas;
-mod shop;
+pub mod shop;
 mod statements;
 
 use std::path::{Path, PathBuf};
@@ -30,10 +30,14 @@ const SETTLED: Duration = Duration::from_secs(15);
 
 #[test]
 fn state_of_the_last_release_goes_on_where_it_was() {
-    let mut shop = Shop::unpack(&golden().join("shop.tar.gz"));
+    let inventory = std::fs::read_to_string(golden().join("inventory.txt")).expect("readable");
+    goes_on(Shop::unpack(&golden().join("shop.tar.gz")), &inventory);
+}
+
+/// Checks that a shop which was started again has the lines of `inventory`, and works as if it had never stopped.
+pub fn goes_on(mut shop: Shop, inventory: &str) {
     let mut differences = Differences::default();
-    let expected = std::fs::read_to_string(golden().join("inventory.txt")).expect("readable");
-    let expected: Vec<&str> = expected.lines().collect();
+    let expected: Vec<&str> = inventory.lines().collect();
     differences.compare("ids and names after the start", &inventory::of(&shop), &expected);
     shop.sell_more();
     let begun = Instant::now();

@@ -26,7 +26,7 @@ pub struct Shop {
     pub connect: Part,
     pub registry: Part,
     node: Option<Node>,
-    setup: Setup,
+    pub setup: Setup,
     runtime: Runtime,
 }
 
@@ -43,7 +43,8 @@ impl Shop {
         Shop::start(Setup::new())
     }
 
-    fn start(setup: Setup) -> Shop {
+    /// Opens the one in the folder of a node.
+    pub fn start(setup: Setup) -> Shop {
         // Records and offsets are as old as the release.
         let never = i32::MAX;
         let setup = setup
@@ -222,6 +223,16 @@ impl Shop {
             part.process.stop();
         }
         self.node.take().expect("it runs").stop();
+    }
+
+    /// Kills the node and the registry, and deletes all state but the files of the connectors. The rest has stopped.
+    pub fn lose(mut self) -> Setup {
+        self.node.take().expect("it runs").kill();
+        self.registry.process.kill();
+        for state in ["data", "state", "sql/state"] {
+            fs::remove_dir_all(self.setup.folder().join(state)).expect("removed");
+        }
+        self.setup
     }
 
     /// Stops the rest, and packs the folder.

@@ -1,5 +1,6 @@
-//! Subcommands and arguments of `kafka-storage.sh`.
+//! Subcommands and arguments of `kafka-storage.sh`, and `restore`, which only `ottla storage` has.
 
+use ottla_command_line::mode::Mode;
 use ottla_command_line::options::{Argument, Command};
 
 const RELEASES: &str = "The minimum is 3.3-IV3; the default is 4.4-IV2";
@@ -31,13 +32,31 @@ pub(super) fn command() -> Command {
         .required()
         .append(),
     );
-    Command::new("kafka-storage")
+    let apaches = Command::new("kafka-storage")
         .description("The Kafka storage tool.")
         .subcommand(info)
         .subcommand(format(config()))
         .subcommand(mapping)
         .subcommand(dependencies)
-        .subcommand(Command::new("random-uuid").help("Print a random UUID."))
+        .subcommand(Command::new("random-uuid").help("Print a random UUID."));
+    match Mode::current() {
+        Mode::Apache => apaches,
+        _ => apaches.subcommand(restore()),
+    }
+}
+
+fn restore() -> Command {
+    let from = "The object store of the lost cluster: s3://BUCKET/PREFIX or file:///FOLDER.";
+    let config = "The configuration file that the node will be started with. Without one: the defaults of `ottla start`.";
+    let set = "Sets a key, whatever the file says, as for `ottla start`. May be repeated.";
+    let skip = "Goes on without the records of damaged or missing objects.";
+    Command::new("restore")
+        .help("Bring a lost cluster back from its object store, as a single node in empty directories.")
+        .argument(Argument::new(&["--from"], from).placeholder("URL").required())
+        .argument(Argument::new(&["--config", "-c"], config))
+        .argument(Argument::new(&["--override"], set).placeholder("KEY=VALUE").append())
+        .argument(Argument::new(&["--dry-run"], "Prints what the store holds, and writes nothing.").flag())
+        .argument(Argument::new(&["--skip-damaged"], skip).flag())
 }
 
 fn format(config: Argument) -> Command {

@@ -10,12 +10,14 @@
 //! - `format`: writing directories
 //! - `voters`: the first quorum of a cluster
 //! - `scram`: the first users of a cluster
+//! - `restore`: directories from an object store
 //! - `info`: state of formatted directories
 
 mod declared;
 mod directories;
 mod format;
 mod info;
+mod restore;
 mod scram;
 mod verb;
 mod voters;

@@ -9,7 +9,7 @@ use ottla_metadata::config::ServerConfig;
 use ottla_tools::features::levels;
 
 use super::directories::random_id;
-use super::{declared, format, info};
+use super::{declared, format, info, restore};
 use crate::configuration::{self, ConfigurationError};
 
 /// Runs the verb.
@@ -22,6 +22,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     match arguments.subcommand {
         Some("info") => info::info(&configuration(&arguments)?),
         Some("format") => format::format(&arguments, &configuration(&arguments)?),
+        Some("restore") => restore::restore(&arguments),
         Some("version-mapping") => levels::print_mapping(arguments.text("release-version")),
         Some("feature-dependencies") => levels::print_dependencies(arguments.texts("feature")),
         _ => output::line(random_id()),

@@ -18,6 +18,13 @@ impl PartitionId {
         let Self { topic_id, partition, topic } = self;
         format!("{topic}-{topic_id}/{partition}/")
     }
+
+    /// The keys of the objects that make up one of its segments.
+    #[must_use]
+    pub fn object_keys(&self, segment: &RemoteSegment) -> [String; 3] {
+        let Keys { records, indexes, manifest } = Keys::of(self, segment);
+        [records, indexes, manifest]
+    }
 }
 
 impl Keys {

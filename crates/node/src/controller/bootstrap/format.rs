@@ -18,7 +18,7 @@ use crate::storage::random_id;
 pub const FIRST_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
 
 /// kraft.version of a quorum whose voters are in its log (KIP-853).
-const KRAFT_VERSION: i16 = 1;
+pub(crate) const KRAFT_VERSION: i16 = 1;
 
 /// Name of the listener that controllers use among each other.
 #[must_use]

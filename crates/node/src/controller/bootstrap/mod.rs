@@ -9,5 +9,6 @@ mod format;
 mod read;
 
 pub use encode::{Voter, first_records, voters};
+pub(crate) use format::KRAFT_VERSION;
 pub use format::{FIRST_SNAPSHOT, MetadataFormat, listener_name, own_voter};
 pub use read::BootstrapRecords;

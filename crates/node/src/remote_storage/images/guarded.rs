@@ -14,8 +14,10 @@ use tokio::sync::watch;
 use super::ownership::Ownership;
 use super::stored::FOLDER;
 
+pub(crate) const SNAPSHOTS: &str = "snapshots/";
+
 /// Folders in which two clusters would use the same names, or delete what they do not know.
-const GUARDED: [&str; 3] = [FOLDER, "snapshots/", "wal/"];
+const GUARDED: [&str; 3] = [FOLDER, SNAPSHOTS, "wal/"];
 
 /// Time for which a request waits for the check.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(10);

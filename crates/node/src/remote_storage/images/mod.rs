@@ -16,4 +16,7 @@ mod running;
 mod stored;
 mod writer;
 
+pub(super) use guarded::SNAPSHOTS;
+pub(super) use history::RESTORE_GAP;
 pub(crate) use running::Images;
+pub(super) use stored::StoredImage;

@@ -23,7 +23,7 @@ use crate::remote_storage::tiering::Tiering;
 use crate::waits::announced;
 
 /// Interval at which the metadata is looked at for changes.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Pause after a failed request.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);

@@ -60,7 +60,7 @@ impl StoredImage {
 }
 
 /// Waits for a request about `key`, within the deadline.
-pub(crate) async fn in_time<T>(
+pub(super) async fn in_time<T>(
     store: &dyn ObjectStore,
     key: &str,
     request: impl Future<Output = Result<T, StoreError>>,

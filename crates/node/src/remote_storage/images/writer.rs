@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
 use ottla_object_store::{ObjectStore, StoreError};
+use tokio::time::Instant;
 
 use super::stored::{FOLDER, StoredImage, in_time};
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
@@ -12,10 +13,13 @@ use crate::metadata_log::snapshot_file::{self, SnapshotId};
 /// Images that stay in the store. The older ones stand in for a damaged one.
 const KEPT: usize = 3;
 
-/// Least time between two uploads.
+/// Average time between two uploads while the metadata keeps changing, unless the interval asks for less.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// Average rate of uploads while large metadata keeps changing, unless the interval asks for more.
+/// Pauses that a quiet cluster saves up, so that a few changes in a row are all written at once.
+const SAVED_MAX: Duration = Duration::from_secs(30);
+
+/// Rate that makes the pause after a large image longer.
 const BYTES_PER_SECOND: u64 = 100_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -35,11 +39,13 @@ pub(super) struct Writer {
     cluster_id: String,
     /// The newest image in the store, as far as this controller knows.
     written: Option<Arc<MetadataImage>>,
+    /// End of the pauses of all uploads so far, if none had been saved.
+    paid_until: Instant,
 }
 
 impl Writer {
     pub(super) fn new(store: Arc<dyn ObjectStore>, cluster_id: String) -> Self {
-        Self { store, cluster_id, written: None }
+        Self { store, cluster_id, written: None, paid_until: Instant::now() }
     }
 
     /// Notes that another controller may write.
@@ -80,7 +86,10 @@ impl Writer {
             in_time(store, &key, store.delete(&key)).await?;
         }
         self.written = Some(image);
-        Ok(pause)
+        // A short interval may have cut earlier pauses short.
+        let owed = self.paid_until.saturating_duration_since(Instant::now()).min(SAVED_MAX) + pause;
+        self.paid_until = Instant::now() + owed;
+        Ok(owed.saturating_sub(SAVED_MAX))
     }
 }
 

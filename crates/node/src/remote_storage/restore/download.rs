@@ -1,0 +1,220 @@
+//! One partition from the store: its snapshot and journal, then the remote segments that were copied since.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_log::{Log, LogDirectory, Tiering, TopicPartition};
+use ottla_log_store::{LogStore, Stored};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::tiering::is_enabled;
+use ottla_object_store::{ObjectStore, StoreError};
+use ottla_remote_log::{FoundSegments, PartitionId, RemoteSegment};
+use ottla_replicas::SettingsSource;
+
+use super::gaps::gaps;
+use super::listing::SnapshotFolders;
+use super::records::Failure;
+
+/// Attempts at one partition while the store fails, and the pause between them.
+const ATTEMPTS: usize = 5;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The store of the lost cluster.
+pub(super) struct Source<'a> {
+    pub store: Arc<dyn ObjectStore>,
+    pub logs: LogStore,
+    pub folders: SnapshotFolders,
+    pub lost: &'a MetadataImage,
+    pub settings: SettingsSource,
+    pub now_ms: i64,
+}
+
+/// One partition, as far as the store has it.
+#[derive(Default)]
+pub(super) struct Downloaded {
+    /// `None` in a dry run.
+    pub log: Option<Log>,
+    pub snapshot: Option<Stored>,
+    pub segments: FoundSegments,
+    /// A sentence on the first segments, if they are gone.
+    pub expired: Option<String>,
+    /// A sentence for each damaged or missing object.
+    pub damaged: Vec<String>,
+}
+
+/// The reason for which an attempt has ended.
+enum Fault {
+    /// Another attempt may succeed.
+    Passing(StoreError),
+    /// An object is damaged or missing.
+    Damage(String),
+    Other(Failure),
+}
+
+impl Source<'_> {
+    /// Builds the log of a partition in `directory`; without one it only looks.
+    pub(super) async fn download(
+        &self,
+        partition: &PartitionId,
+        directory: Option<&LogDirectory>,
+    ) -> Result<Downloaded, Failure> {
+        let mut log = directory.map(|directory| self.create(partition, directory)).transpose()?;
+        let mut attempts = 1;
+        loop {
+            let mut downloaded = Downloaded { log, ..Downloaded::default() };
+            match self.attempt(partition, &mut downloaded).await {
+                Ok(()) => return Ok(downloaded),
+                Err(Fault::Passing(error)) if attempts < ATTEMPTS => {
+                    tracing::warn!(%partition, %error, "the store has failed, trying again");
+                }
+                Err(Fault::Passing(error)) => return Err(error.into()),
+                Err(Fault::Damage(error)) => return Err(error.into()),
+                Err(Fault::Other(error)) => return Err(error),
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+            (log, attempts) = (downloaded.log, attempts + 1);
+        }
+    }
+
+    /// An empty log with the settings of its topic.
+    pub(super) fn create(
+        &self,
+        partition: &PartitionId,
+        directory: &LogDirectory,
+    ) -> Result<Log, Failure> {
+        let name = TopicPartition::new(&partition.topic, partition.partition);
+        let config = self.settings.topic(self.lost, &partition.topic).log;
+        let mut log = directory.create_log(&name, Some(partition.topic_id), config, self.now_ms)?;
+        log.set_tiering(self.is_tiered(partition).then(Tiering::default))?;
+        Ok(log)
+    }
+
+    fn is_tiered(&self, partition: &PartitionId) -> bool {
+        self.lost.configs.topic(&partition.topic).is_some_and(|own| is_enabled(own))
+    }
+
+    async fn attempt(&self, partition: &PartitionId, into: &mut Downloaded) -> Result<(), Fault> {
+        let described = match self.folders.has_manifest(partition) {
+            Ok(true) => self.logs.describe(partition).await.map_err(Fault::from),
+            Ok(false) => Ok(None),
+            Err(key) => {
+                Err(Fault::Damage(format!("{} has lost its manifest", self.store.url(&key))))
+            }
+        };
+        into.snapshot = into.despite_damage(described)?.flatten();
+        if let Some(log) = into.log.as_mut().filter(|_| into.snapshot.is_some()) {
+            // After damage the log keeps the records before it.
+            let rebuilt = self.logs.rebuild(partition, log).await;
+            into.snapshot = into.despite_damage(rebuilt)?.flatten().or(into.snapshot.take());
+        }
+        // A topic whose tiering was turned off may have segments that are yet to be deleted.
+        let own = self.lost.configs.topic(&partition.topic);
+        if !own.is_some_and(|own| own.contains_key("remote.storage.enable")) {
+            return Ok(());
+        }
+        // The list only saves requests: each segment has a manifest that says the same.
+        let known = match into.snapshot {
+            Some(_) => self.logs.remote_segments(partition).await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        into.segments = FoundSegments::list(self.store.as_ref(), partition, &known).await?;
+        if self.is_tiered(partition) {
+            into.damaged.extend(into.segments.damaged.iter().map(ToString::to_string));
+            let adopted = self.adopt(partition, into).await;
+            into.despite_damage(adopted)?;
+            self.note_gaps(partition, into);
+        }
+        Ok(())
+    }
+
+    /// Has the log go on after the last leader's last segment, if that is beyond its end.
+    async fn adopt(&self, partition: &PartitionId, into: &mut Downloaded) -> Result<(), Fault> {
+        let segments = into.segments.whole.iter().map(|found| &found.segment);
+        let last = segments.max_by_key(|segment| (last_epoch(segment), segment.end_offset));
+        let (Some(log), Some(last)) = (&mut into.log, last) else { return Ok(()) };
+        if last.next_offset() <= log.log_end_offset() || last_epoch(last) < log.latest_epoch() {
+            return Ok(());
+        }
+        let part = last.part_up_to(self.store.as_ref(), partition, log.log_start_offset()).await?;
+        log.start_after_remote(&part, self.now_ms).map_err(|error| match error {
+            ottla_log::Error::Corrupt { .. } => {
+                let [_, indexes, _] = partition.object_keys(last);
+                Fault::Damage(format!("cannot read {}: {error}", self.store.url(&indexes)))
+            }
+            error => Fault::Other(error.into()),
+        })
+    }
+
+    fn note_gaps(&self, partition: &PartitionId, into: &mut Downloaded) {
+        let segments = into.segments.whole.iter();
+        let segments =
+            segments.map(|found| found.segment.start_offset..found.segment.next_offset());
+        let start = into.snapshot.as_ref().map_or(0, |snapshot| snapshot.log_start);
+        let end = match &into.log {
+            Some(log) => log.local_log_start_offset(),
+            None => segments.clone().map(|offsets| offsets.end).max().unwrap_or(start),
+        };
+        let gaps = gaps(start..end, segments);
+        let sentence = |gap: std::ops::Range<i64>| {
+            let (first, last) = (gap.start, gap.end - 1);
+            let folder = self.store.url(&partition.folder());
+            format!("no whole segment in {folder} has the offsets {first} to {last}")
+        };
+        into.expired = gaps.before.filter(|_| into.snapshot.is_some()).map(sentence);
+        into.damaged.extend(gaps.within.into_iter().map(sentence));
+    }
+}
+
+impl Downloaded {
+    /// The highest leader epoch that the store knows.
+    pub(super) fn leader_epoch(&self) -> Option<i32> {
+        let segments = self.segments.whole.iter().map(|found| last_epoch(&found.segment));
+        let snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.leader_epoch);
+        segments.chain([snapshot, self.log.as_ref().and_then(Log::latest_epoch)]).max().flatten()
+    }
+
+    /// Notes damage, and passes other faults on.
+    fn despite_damage<T>(&mut self, read: Result<T, impl Into<Fault>>) -> Result<Option<T>, Fault> {
+        match read.map_err(Into::into) {
+            Err(Fault::Damage(sentence)) => {
+                self.damaged.push(sentence);
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
+    }
+}
+
+fn last_epoch(segment: &RemoteSegment) -> Option<i32> {
+    segment.leader_epochs.last().map(|last| last.leader_epoch)
+}
+
+impl From<StoreError> for Fault {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::NotFound { .. } => Self::Damage(error.to_string()),
+            StoreError::Failed { .. } => Self::Passing(error),
+            error => Self::Other(error.into()),
+        }
+    }
+}
+
+impl From<ottla_log_store::Error> for Fault {
+    fn from(error: ottla_log_store::Error) -> Self {
+        match error {
+            ottla_log_store::Error::Store(error) => error.into(),
+            ottla_log_store::Error::Unreadable { .. } => Self::Damage(error.to_string()),
+            error => Self::Other(error.into()),
+        }
+    }
+}
+
+impl From<ottla_remote_log::Error> for Fault {
+    fn from(error: ottla_remote_log::Error) -> Self {
+        match error {
+            ottla_remote_log::Error::Store(error) => error.into(),
+            ottla_remote_log::Error::Unreadable { .. } => Self::Damage(error.to_string()),
+            error => Self::Other(error.into()),
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Pure. Offsets of a tiered log that no remote segment has.
+
+use std::ops::Range;
+
+/// The offsets that are gone.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Gaps {
+    /// Before the first segment. Retention and DeleteRecords go on after a snapshot, and leave this.
+    pub before: Option<Range<i64>>,
+    /// Behind a segment. No deletion leaves these.
+    pub within: Vec<Range<i64>>,
+}
+
+/// The parts of `remote` that are in none of the `segments`, which are ordered by their starts.
+pub(super) fn gaps(remote: Range<i64>, segments: impl Iterator<Item = Range<i64>>) -> Gaps {
+    let (mut gaps, mut covered) = (Gaps::default(), remote.start);
+    for segment in segments.chain(std::iter::once(remote.end..remote.end)) {
+        let gap = covered..segment.start.min(remote.end);
+        match gap.is_empty() {
+            true => {}
+            false if covered == remote.start => gaps.before = Some(gap),
+            false => gaps.within.push(gap),
+        }
+        covered = covered.max(segment.end);
+    }
+    gaps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_first_segments_have_expired_and_others_are_lost() {
+        let found = |segments: &[(i64, i64)]| {
+            let Gaps { before, within } = gaps(10..50, segments.iter().map(|one| one.0..one.1));
+            let pair = |gap: Range<i64>| (gap.start, gap.end);
+            (before.map(pair), within.into_iter().map(pair).collect::<Vec<_>>())
+        };
+        assert_eq!(found(&[(0, 5), (5, 30), (20, 25), (28, 60), (70, 80)]), (None, vec![]));
+        assert_eq!(found(&[]), (Some((10, 50)), vec![]));
+        assert_eq!(found(&[(0, 5), (20, 50)]), (Some((10, 20)), vec![]));
+        assert_eq!(found(&[(10, 20), (30, 40)]), (None, vec![(20, 30), (40, 50)]));
+    }
+}

@@ -1,0 +1,226 @@
+//! The logs of all topics, in the order in which they depend on each other: transactions, offsets, the others, and last
+//! the list of remote segments.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use futures_util::{StreamExt as _, stream};
+use ottla_coordinator_runtime::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use ottla_log::TopicPartition;
+use ottla_metadata::TopicImage;
+use ottla_remote_log::{Event, METADATA_TOPIC, PartitionId};
+use ottla_wire::Uuid;
+
+use super::directories::{Directories, Directory};
+use super::download::{Downloaded, Source};
+use super::metadata::EPOCH_GAP;
+use super::offsets::GroupOffsets;
+use super::records::{Failure, RestoredLog};
+use super::report::RestoreReport;
+use super::transactions::Commits;
+use crate::error::StartError;
+
+/// Partitions that are downloaded at a time.
+const DOWNLOADS_MAX: usize = 16;
+
+/// The restore of the logs, under way.
+pub(super) struct Logs<'a> {
+    source: &'a Source<'a>,
+    /// `None` in a dry run.
+    directories: Option<&'a Directories>,
+    skips_damaged: bool,
+    report: &'a mut RestoreReport,
+    /// Directory and leader epoch, by topic id and partition.
+    replicas: HashMap<(Uuid, i32), (Uuid, i32)>,
+    commits: Commits,
+    offsets: GroupOffsets,
+    /// The logs of `__consumer_offsets`, which stay open for the groups that are set back.
+    coordinators: BTreeMap<i32, (RestoredLog, &'a Directory)>,
+    groups_set_back: BTreeSet<String>,
+    /// Partitions of which the store has nothing, by topic.
+    empty: BTreeMap<String, Vec<i32>>,
+    events: Vec<Event>,
+}
+
+impl<'a> Logs<'a> {
+    pub(super) fn new(
+        source: &'a Source<'a>,
+        directories: Option<&'a Directories>,
+        skips_damaged: bool,
+        report: &'a mut RestoreReport,
+    ) -> Self {
+        Self {
+            source,
+            directories,
+            skips_damaged,
+            report,
+            replicas: HashMap::new(),
+            commits: Commits::default(),
+            offsets: GroupOffsets::default(),
+            coordinators: BTreeMap::new(),
+            groups_set_back: BTreeSet::new(),
+            empty: BTreeMap::new(),
+            events: Vec::new(),
+        }
+    }
+
+    /// Restores all logs. Returns the directory and leader epoch of each partition.
+    ///
+    /// # Errors
+    /// The store or the disk fails, or an object is damaged.
+    pub(super) async fn restore(mut self) -> Result<HashMap<(Uuid, i32), (Uuid, i32)>, StartError> {
+        let (source, directories) = (self.source, self.directories);
+        let mut topics: Vec<&TopicImage> =
+            source.lost.topics.iter().map(|topic| &**topic).collect();
+        topics.retain(|topic| &*topic.name != METADATA_TOPIC);
+        topics.sort_by_key(|topic| {
+            (&*topic.name != TRANSACTIONS_TOPIC, &*topic.name != OFFSETS_TOPIC)
+        });
+        let partitions = topics.into_iter().flat_map(partitions_of).enumerate();
+        let downloads = partitions.map(|(number, partition)| async move {
+            let directory = directories.map(|all| all.for_log(number));
+            let downloaded = source.download(&partition, directory.map(|one| &one.open)).await;
+            (partition, directory, downloaded)
+        });
+        let mut downloads = stream::iter(downloads).buffered(DOWNLOADS_MAX);
+        while let Some((partition, directory, downloaded)) = downloads.next().await {
+            let mut downloaded = downloaded.map_err(|error| failed(&partition, &error))?;
+            self.note(&partition, &mut downloaded)?;
+            if let Some(directory) = directory {
+                let completed = self.complete(&partition, downloaded, directory);
+                completed.map_err(|error| failed(&partition, &error))?;
+            }
+        }
+        for (log, directory) in std::mem::take(&mut self.coordinators).into_values() {
+            directory.close(log.log, log.now_ms).map_err(|error| failed(OFFSETS_TOPIC, &error))?;
+        }
+        self.list_segments().map_err(|error| failed(METADATA_TOPIC, &error))?;
+        self.report.groups_set_back = self.groups_set_back.into_iter().collect();
+        for (topic, indexes) in self.empty {
+            let count = source.lost.topics.by_name(&topic).map_or(0, |all| all.partitions.len());
+            if indexes.len() == count {
+                self.report.empty_topics.push(topic);
+                continue;
+            }
+            // A partition that never had a record has no snapshot either.
+            let names = indexes.into_iter().map(|index| TopicPartition::new(&topic, index));
+            let read = names.filter(|name| self.offsets.highest(name).is_some_and(|at| at > 0));
+            self.report.empty_topics.extend(read.map(|name| name.to_string()));
+        }
+        Ok(self.replicas)
+    }
+
+    /// Adds a partition to the report.
+    fn note(&mut self, partition: &PartitionId, found: &mut Downloaded) -> Result<(), StartError> {
+        if !found.damaged.is_empty() && !self.skips_damaged {
+            let refused =
+                StartError::new(format!("cannot restore {partition}"), found.damaged.join("; "));
+            return Err(refused.hint(
+                "put the object back from a copy or an earlier version, and see that no node uses the store; \
+                 --skip-damaged goes on without its records",
+            ));
+        }
+        let report = &mut *self.report;
+        report.damaged.append(&mut found.damaged);
+        report.expired.extend(found.expired.take());
+        report.remote_segments += found.segments.whole.len();
+        if let Some(snapshot) = &found.snapshot {
+            let (oldest, newest) = report.snapshots_ms.unwrap_or((i64::MAX, i64::MIN));
+            report.snapshots_ms =
+                Some((oldest.min(snapshot.as_of_ms), newest.max(snapshot.as_of_ms)));
+            report.snapshots += 1;
+            report.journaled += usize::from(snapshot.is_claimed);
+        } else if found.segments.whole.is_empty() {
+            self.empty.entry(partition.topic.clone()).or_default().push(partition.partition);
+        }
+        Ok(())
+    }
+
+    /// Makes a log fit those of the coordinators, and closes it.
+    fn complete(
+        &mut self,
+        partition: &PartitionId,
+        found: Downloaded,
+        directory: &'a Directory,
+    ) -> Result<(), Failure> {
+        let leader_epoch = self.place(partition, directory, found.leader_epoch());
+        self.events.extend(found.segments.events(partition, self.report.node_id));
+        let Some(log) = found.log else { return Ok(()) };
+        let mut log = RestoredLog { log, leader_epoch, now_ms: self.source.now_ms };
+        let as_of_ms = found.snapshot.map_or(0, |snapshot| snapshot.as_of_ms);
+        self.commits.end_open(&mut log, as_of_ms, self.report)?;
+        match partition.topic.as_str() {
+            TRANSACTIONS_TOPIC => self.commits.take_from(&mut log)?,
+            OFFSETS_TOPIC => {
+                self.offsets.read(&log)?;
+                self.coordinators.insert(partition.partition, (log, directory));
+                return Ok(());
+            }
+            _ => self.meet_groups(&mut log)?,
+        }
+        directory.close(log.log, log.now_ms)
+    }
+
+    /// Notes the directory of a partition, and returns its new leader epoch.
+    fn place(
+        &mut self,
+        partition: &PartitionId,
+        directory: &Directory,
+        stored: Option<i32>,
+    ) -> i32 {
+        let PartitionId { topic_id, partition, .. } = *partition;
+        let known = self.source.lost.partition(topic_id, partition).map(|lost| lost.leader_epoch);
+        let leader_epoch = known.max(stored).unwrap_or(0).saturating_add(EPOCH_GAP);
+        self.replicas.insert((topic_id, partition), (directory.id, leader_epoch));
+        leader_epoch
+    }
+
+    /// Sees that no committed offset lies beyond the end of a log.
+    fn meet_groups(&mut self, restored: &mut RestoredLog) -> Result<(), Failure> {
+        let (name, log) = (restored.log.partition().clone(), &mut restored.log);
+        let highest = self.offsets.highest(&name).unwrap_or(0);
+        if log.log_end_offset() == 0 && highest > 0 {
+            log.truncate_fully_and_start_at(highest, restored.now_ms)?;
+        }
+        for correction in self.offsets.corrections(&name, log.log_end_offset())? {
+            if let Some((coordinator, _)) = self.coordinators.get_mut(&correction.coordinator) {
+                coordinator.append([correction.record])?;
+                self.groups_set_back.insert(correction.group);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes `__remote_log_metadata` anew.
+    fn list_segments(&mut self) -> Result<(), Failure> {
+        let topic = self.source.lost.topics.by_name(METADATA_TOPIC);
+        let (Some(directories), Some(topic)) = (self.directories, topic) else { return Ok(()) };
+        let count = i32::try_from(topic.partitions.len())?.max(1);
+        let mut records: BTreeMap<i32, Vec<_>> = BTreeMap::new();
+        for event in std::mem::take(&mut self.events) {
+            let index = event.partition.metadata_partition(count);
+            records.entry(index).or_default().push((None, Some(event.encode()?)));
+        }
+        for (number, partition) in partitions_of(topic).enumerate() {
+            let directory = directories.for_log(number);
+            let leader_epoch = self.place(&partition, directory, None);
+            let log = self.source.create(&partition, &directory.open)?;
+            let mut log = RestoredLog { log, leader_epoch, now_ms: self.source.now_ms };
+            log.append(records.remove(&partition.partition).unwrap_or_default())?;
+            directory.close(log.log, log.now_ms)?;
+        }
+        Ok(())
+    }
+}
+
+fn partitions_of(topic: &TopicImage) -> impl Iterator<Item = PartitionId> {
+    topic.partitions.keys().map(|index| PartitionId {
+        topic_id: topic.id,
+        partition: *index,
+        topic: topic.name.to_string(),
+    })
+}
+
+fn failed(name: impl std::fmt::Display, error: &Failure) -> StartError {
+    StartError::caused(format!("cannot restore {name}"), error.as_ref())
+        .hint("check the store, and the room on the disk; then run the command again")
+}

@@ -1,0 +1,155 @@
+//! The metadata of the restored cluster: that of the lost one, with a single node.
+//!
+//! The lost cluster went on after its last image. So every counter leaps: broker epochs, which are offsets of the metadata
+//! log and name journals, producer ids, and leader epochs.
+
+use std::collections::HashMap;
+
+use ottla_metadata::config::ServerConfig;
+use ottla_metadata::{
+    ApplyError, MetadataImage, NO_LEADER, Provenance, Replayer, ResourceType, directory,
+};
+use ottla_remote_log::METADATA_TOPIC;
+use ottla_wire::Uuid;
+use ottla_wire::messages::{
+    ConfigRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
+};
+
+use super::directories::Directory;
+use super::records::Failure;
+use crate::controller::bootstrap::{self, listener_name, own_voter};
+use crate::metadata_log::DIRECTORY;
+use crate::metadata_log::snapshot_file::{self, QuorumRecords, SnapshotId};
+use crate::remote_storage::images::RESTORE_GAP;
+
+/// Leap of leader and partition epochs. Clients pass over metadata with lower ones than they have seen.
+pub(super) const EPOCH_GAP: i32 = 1_000;
+
+/// Producer ids that one record of the metadata log gives out.
+const PRODUCER_ID_BLOCK: i64 = 1_000;
+
+/// The restored node, and the places of its replicas.
+pub(super) struct SingleNode {
+    pub node_id: i32,
+    pub directories: Vec<Uuid>,
+    /// Directory and leader epoch, by topic id and partition.
+    pub replicas: HashMap<(Uuid, i32), (Uuid, i32)>,
+}
+
+impl SingleNode {
+    /// The metadata after a stop in order: the broker is fenced, and its epoch is the image's offset.
+    pub(super) fn image(
+        &self,
+        lost: &MetadataImage,
+        now_ms: i64,
+    ) -> Result<MetadataImage, ApplyError> {
+        // With the time in it, a second restore from one image leaps over the first.
+        let leap = RESTORE_GAP + (now_ms - lost.provenance.timestamp_ms).max(0);
+        let offset = lost.provenance.offset + leap;
+        let own = RegisterBrokerRecord {
+            broker_id: self.node_id,
+            broker_epoch: offset,
+            fenced: true,
+            log_dirs: self.directories.clone(),
+            ..Default::default()
+        };
+        let mut records: Vec<_> = lost.records().filter_map(|record| self.kept(record)).collect();
+        records.push(MetadataRecord::RegisterBroker(own));
+        let epoch = lost.provenance.epoch.saturating_add(1);
+        let mut replayer = Replayer::default();
+        replayer.snapshot(&records, Provenance { offset, epoch, timestamp_ms: now_ms })?;
+        let next_producer_id = lost.next_producer_id.saturating_add(leap * PRODUCER_ID_BLOCK);
+        Ok(MetadataImage { next_producer_id, ..replayer.image().clone() })
+    }
+
+    fn kept(&self, record: MetadataRecord) -> Option<MetadataRecord> {
+        match record {
+            MetadataRecord::RegisterBroker(_) | MetadataRecord::RegisterController(_) => None,
+            MetadataRecord::Config(config) if !keeps_setting(&config, self.node_id) => None,
+            MetadataRecord::Partition(lost) => {
+                let PartitionRecord { topic_id, partition_id, .. } = lost;
+                let (directory, leader_epoch) = *self.replicas.get(&(topic_id, partition_id))?;
+                Some(MetadataRecord::Partition(PartitionRecord {
+                    topic_id,
+                    partition_id,
+                    replicas: vec![self.node_id],
+                    isr: vec![self.node_id],
+                    directories: vec![directory],
+                    leader: NO_LEADER,
+                    leader_epoch,
+                    partition_epoch: lost.partition_epoch.saturating_add(EPOCH_GAP),
+                    ..Default::default()
+                }))
+            }
+            other => Some(other),
+        }
+    }
+}
+
+/// False for the settings of other brokers, and for cordons, which name directories of the lost machine.
+fn keeps_setting(config: &ConfigRecord, node_id: i32) -> bool {
+    let is_of_one_broker =
+        config.resource_type == ResourceType::Broker.code() && !config.resource_name.is_empty();
+    !is_of_one_broker
+        || (config.resource_name == node_id.to_string() && config.name != "cordoned.log.dirs")
+}
+
+/// The settings of single brokers that a node does not take over, as `KEY of broker ID`.
+pub(super) fn dropped_settings(lost: &MetadataImage, node_id: i32) -> Vec<String> {
+    let dropped = lost.records().filter_map(|record| match record {
+        MetadataRecord::Config(config) if !keeps_setting(&config, node_id) => Some(config),
+        _ => None,
+    });
+    dropped.map(|config| format!("{} of broker {}", config.name, config.resource_name)).collect()
+}
+
+/// Adds `__remote_log_metadata` to an image that is older than the first remote segment.
+pub(super) fn with_segments_topic(
+    lost: &MetadataImage,
+    topic_id: Uuid,
+) -> Result<MetadataImage, ApplyError> {
+    let name = METADATA_TOPIC.to_owned();
+    let topic = TopicRecord { name: name.clone(), topic_id, ..Default::default() };
+    let directories = vec![directory::UNASSIGNED];
+    let partition = PartitionRecord { topic_id, directories, ..Default::default() };
+    let mut records = vec![MetadataRecord::Topic(topic), MetadataRecord::Partition(partition)];
+    let settings = [
+        ("cleanup.policy", "delete"),
+        ("flush.messages", "1"),
+        ("retention.bytes", "-1"),
+        ("retention.ms", "-1"),
+    ];
+    records.extend(settings.map(|(key, value)| {
+        MetadataRecord::Config(ConfigRecord {
+            resource_type: ResourceType::Topic.code(),
+            resource_name: name.clone(),
+            name: key.to_owned(),
+            value: Some(value.to_owned()),
+            ..Default::default()
+        })
+    }));
+    let mut replayer = Replayer::new(lost.clone());
+    replayer.batch(&records, lost.provenance)?;
+    Ok(replayer.image().clone())
+}
+
+/// Writes an image as the only snapshot of a metadata log, whose only voter is this node.
+pub(super) fn write_log(
+    directory: &Directory,
+    config: &ServerConfig,
+    node_id: i32,
+    image: &MetadataImage,
+) -> Result<(), Failure> {
+    let mut quorum = QuorumRecords::default();
+    if config.list("controller.quorum.voters").is_empty() {
+        let voters = [own_voter(config, node_id, directory.id)];
+        let first = bootstrap::voters(bootstrap::KRAFT_VERSION, &voters, &listener_name(config), 0);
+        let first = first.map_err(|error| error.to_string())?;
+        quorum = snapshot_file::parse(first, SnapshotId::of(Provenance::EMPTY))?.quorum;
+    }
+    let (disk, directory) = (directory.open.disk().as_ref(), directory.open.path());
+    let log = directory.join(DIRECTORY);
+    disk.create_dir_all(&log)?;
+    snapshot_file::write(disk, &log, image, &quorum)?;
+    Ok(disk.sync_dir(directory)?)
+}

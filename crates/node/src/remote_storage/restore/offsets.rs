@@ -1,0 +1,94 @@
+//! Committed offsets of groups, which may be newer than the partitions that they point into.
+//!
+//! An offset beyond a log's end would have its consumer skip the records that come next, or fall back on
+//! `auto.offset.reset`. So an empty log begins at the highest committed offset, and other offsets are set back to the end.
+
+use std::collections::{BTreeMap, HashMap};
+
+use bytes::Bytes;
+use ottla_group_coordinator::Record;
+use ottla_log::TopicPartition;
+use ottla_wire::messages::{OffsetCommitKey, OffsetCommitValue};
+use ottla_wire::records::EndTransactionMarker;
+
+use super::records::{Failure, RestoredLog};
+
+/// The offsets in `__consumer_offsets`, by the partition that they point into and their group.
+#[derive(Default)]
+pub(super) struct GroupOffsets(HashMap<TopicPartition, BTreeMap<String, Committed>>);
+
+struct Committed {
+    /// The partition of `__consumer_offsets` that has the record, and its offset there.
+    place: (i32, i64),
+    /// `None` for a tombstone.
+    value: Option<OffsetCommitValue>,
+}
+
+/// A commit that sets a group back, for a partition of `__consumer_offsets`.
+pub(super) struct Correction {
+    pub coordinator: i32,
+    pub group: String,
+    pub record: (Option<Bytes>, Option<Bytes>),
+}
+
+impl GroupOffsets {
+    /// Reads a partition of `__consumer_offsets` that has no open transaction.
+    pub(super) fn read(&mut self, log: &RestoredLog) -> Result<(), Failure> {
+        let coordinator = log.log.partition().partition;
+        let mut pending: HashMap<i64, Vec<(OffsetCommitKey, Committed)>> = HashMap::new();
+        log.read(|header, record| {
+            if header.is_control() {
+                let marker =
+                    EndTransactionMarker::read(record.key.as_deref(), record.value.as_deref());
+                let ended = pending.remove(&header.producer_id).unwrap_or_default();
+                if marker?.is_commit {
+                    ended.into_iter().for_each(|(key, committed)| self.note(key, committed));
+                }
+                return Ok(());
+            }
+            let decoded = Record::decode(record.key.unwrap_or_default(), record.value)?;
+            let Record::OffsetCommit { key, value } = decoded else { return Ok(()) };
+            let committed = Committed { place: (coordinator, record.offset), value };
+            match header.is_transactional() {
+                true => pending.entry(header.producer_id).or_default().push((key, committed)),
+                false => self.note(key, committed),
+            }
+            Ok(())
+        })
+    }
+
+    fn note(&mut self, key: OffsetCommitKey, committed: Committed) {
+        let groups = self.0.entry(TopicPartition::new(key.topic, key.partition)).or_default();
+        if groups.get(&key.group).is_none_or(|known| known.place < committed.place) {
+            groups.insert(key.group, committed);
+        }
+    }
+
+    /// The highest offset that a group has committed for a partition.
+    pub(super) fn highest(&self, partition: &TopicPartition) -> Option<i64> {
+        let committed = self.0.get(partition)?.values();
+        committed.filter_map(|committed| Some(committed.value.as_ref()?.offset)).max()
+    }
+
+    /// The commits that set groups back to the `end` of a partition.
+    pub(super) fn corrections(
+        &self,
+        partition: &TopicPartition,
+        end: i64,
+    ) -> Result<Vec<Correction>, Failure> {
+        let mut corrections = Vec::new();
+        for (group, Committed { place, value }) in self.0.get(partition).into_iter().flatten() {
+            let Some(value) = value.as_ref().filter(|value| value.offset > end) else { continue };
+            let key = OffsetCommitKey {
+                group: group.clone(),
+                topic: partition.topic.clone(),
+                partition: partition.partition,
+            };
+            let value = Some(OffsetCommitValue { offset: end, leader_epoch: -1, ..value.clone() });
+            let (key, value) = Record::OffsetCommit { key, value }.encode()?;
+            let (coordinator, group) = (place.0, group.clone());
+            corrections.push(Correction { coordinator, group, record: (Some(key), value) });
+        }
+        Ok(corrections)
+    }
+}

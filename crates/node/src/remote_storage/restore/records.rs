@@ -1,0 +1,83 @@
+//! Reads and appends of the internal topics' records, in logs that no broker serves yet.
+
+use bytes::Bytes;
+use ottla_log::{AppendOrigin, Isolation, LeaderAppend, Log, ReadOptions, Verification};
+use ottla_wire::records::{BatchBuilder, BatchHeader, BatchOptions, Batches, Record};
+
+use crate::metadata_log::log::BATCH_BYTES_MAX;
+
+/// Bytes read at a time.
+const READ_BYTES: usize = 1 << 20;
+
+/// A batch is closed at this size, far below the limits that topics usually have.
+const APPEND_BYTES: usize = 16 << 10;
+
+pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// A log that is being restored, and the leader epoch in which the restore adds to it.
+pub(super) struct RestoredLog {
+    pub log: Log,
+    pub leader_epoch: i32,
+    pub now_ms: i64,
+}
+
+impl RestoredLog {
+    /// Calls `take` with every local record, in order.
+    pub(super) fn read(
+        &self,
+        mut take: impl FnMut(&BatchHeader, Record) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut next = self.log.local_log_start_offset();
+        while next < self.log.log_end_offset() {
+            let start_offset = next;
+            let read = self.log.read(ReadOptions {
+                start_offset,
+                max_bytes: READ_BYTES,
+                min_one_batch: true,
+                isolation: Isolation::LogEnd,
+            })?;
+            // The last batch may be cut.
+            for batch in Batches::new(read.slice.read()?).map_while(Result::ok) {
+                let header = *batch.view().header();
+                for record in batch.records(BATCH_BYTES_MAX)?.iter() {
+                    take(&header, record?)?;
+                }
+                next = header.next_offset();
+            }
+            if next == start_offset {
+                // Compaction has removed the rest.
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends records, as keys and values.
+    pub(super) fn append(
+        &mut self,
+        records: impl IntoIterator<Item = (Option<Bytes>, Option<Bytes>)>,
+    ) -> Result<(), Failure> {
+        let mut records = records.into_iter().peekable();
+        while records.peek().is_some() {
+            let mut batch = BatchBuilder::new(BatchOptions::default());
+            while batch.uncompressed_bytes() < APPEND_BYTES
+                && let Some((key, value)) = records.next()
+            {
+                batch.append(self.now_ms, key.as_deref(), value.as_deref(), &[])?;
+            }
+            self.append_batch(batch.build()?.freeze())?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn append_batch(&mut self, batch: Bytes) -> Result<(), Failure> {
+        let options = LeaderAppend {
+            leader_epoch: self.leader_epoch,
+            now_ms: self.now_ms,
+            transaction_version: 0,
+            verification: Verification::NotRequired,
+        };
+        self.log.append(batch, AppendOrigin::Coordinator, options)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! The steps of a restore: the newest image, the directories, the logs, and last the metadata log.
+
+use std::sync::Arc;
+
+use ottla_log_store::{LogStore, Parts};
+use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::tiering::{STORE_URL, is_enabled};
+use ottla_metadata::{MetadataImage, ResourceType};
+use ottla_object_store::{ObjectStore, StoreError};
+use ottla_remote_log::METADATA_TOPIC;
+use ottla_replicas::SettingsSource;
+use ottla_wire::Uuid;
+use ottla_world::{Clock, Disk, Random};
+
+use super::directories::Directories;
+use super::download::Source;
+use super::listing::SnapshotFolders;
+use super::logs::Logs;
+use super::metadata::{SingleNode, dropped_settings, with_segments_topic, write_log};
+use super::report::RestoreReport;
+use crate::error::StartError;
+use crate::membership::{Membership, node_id};
+use crate::metadata_log::feature_check::first_unsupported;
+use crate::network::Endpoints;
+use crate::remote_storage::images::StoredImage;
+use crate::remote_storage::store::segment_store;
+use crate::storage::random_id;
+
+/// A restore of the cluster in the store that a configuration names, into the directories that it names.
+pub struct Restore<'a> {
+    config: &'a ServerConfig,
+    disk: Arc<dyn Disk>,
+    clock: Arc<dyn Clock>,
+    random: Arc<dyn Random>,
+    /// Only looks at the store.
+    pub is_dry_run: bool,
+    /// Goes on without the records of damaged and missing objects.
+    pub skips_damaged: bool,
+}
+
+impl<'a> Restore<'a> {
+    /// A restore for the node that will be started with `config`.
+    #[must_use]
+    pub fn new(
+        config: &'a ServerConfig,
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        random: Arc<dyn Random>,
+    ) -> Self {
+        Self { config, disk, clock, random, is_dry_run: false, skips_damaged: false }
+    }
+
+    /// Restores. Runs on a tokio runtime, and blocks its thread while the disk works.
+    ///
+    /// # Errors
+    /// The configuration is not that of a single node, a directory is not empty, the store has no cluster or a damaged
+    /// object, or it or the disk fails.
+    pub async fn run(&self) -> Result<RestoreReport, StartError> {
+        let (config, node_id) = (self.config, node_id(self.config)?);
+        if !self.is_dry_run {
+            require_single_node(config, node_id)?;
+        }
+        let store = segment_store(config)?;
+        let store = store.ok_or_else(|| StartError::config(STORE_URL, "names no store"))?;
+        let (cluster_id, lost) = newest_image(store.as_ref()).await?;
+        let lost = self.completed(lost)?;
+        let folders = SnapshotFolders::list(store.as_ref()).await.map_err(unreachable)?;
+        let mut report = RestoreReport {
+            cluster_id: cluster_id.clone(),
+            url: store.url("").trim_end_matches('/').to_owned(),
+            node_id,
+            metadata_ms: lost.provenance.timestamp_ms,
+            topics: lost.topics.len(),
+            partitions: lost.topics.iter().map(|topic| topic.partitions.len()).sum(),
+            credentials: lost.security.scram.len(),
+            acls: lost.security.acls.len(),
+            dropped_settings: dropped_settings(&lost, node_id),
+            unknown_topics: folders.unknown_topics(&lost),
+            ..RestoreReport::default()
+        };
+        let claim = || Directories::claim(config, &self.disk, self.random.as_ref());
+        let directories = (!self.is_dry_run).then(claim).transpose()?;
+        let logs = LogStore::new(Parts {
+            store: Arc::clone(&store),
+            clock: Arc::clone(&self.clock),
+            random: Arc::clone(&self.random),
+            cluster_id: cluster_id.clone(),
+            catalogue: None,
+        });
+        let settings =
+            SettingsSource { broker_id: node_id, file: Arc::new(config.values().clone()) };
+        let source =
+            Source { store, logs, folders, lost: &lost, settings, now_ms: self.clock.now_ms() };
+        let logs = Logs::new(&source, directories.as_ref(), self.skips_damaged, &mut report);
+        let replicas = logs.restore().await?;
+        let Some(directories) = directories else { return Ok(report) };
+        let node = SingleNode { node_id, directories: directories.ids_for_logs(), replicas };
+        let image = node.image(&lost, source.now_ms).map_err(|error| unusable(&error))?;
+        write_log(directories.metadata(), config, node_id, &image).map_err(|error| {
+            StartError::caused("cannot write the metadata log", error.as_ref())
+                .hint("check the room on the disk; then run the command again")
+        })?;
+        directories.finish(&cluster_id, node_id, image.provenance.offset)?;
+        Ok(report)
+    }
+
+    /// The image, with `__remote_log_metadata` if it is older than that topic.
+    fn completed(&self, lost: MetadataImage) -> Result<MetadataImage, StartError> {
+        let is_tiered = (lost.configs.iter())
+            .any(|(resource, own)| resource.kind == ResourceType::Topic && is_enabled(own));
+        if !is_tiered || lost.topics.by_name(METADATA_TOPIC).is_some() {
+            return Ok(lost);
+        }
+        let topic_id = Uuid::from_bytes(random_id(self.random.as_ref()));
+        with_segments_topic(&lost, topic_id).map_err(|error| unusable(&error))
+    }
+}
+
+fn require_single_node(config: &ServerConfig, node_id: i32) -> Result<(), StartError> {
+    let membership = Membership::of(config, node_id, &Endpoints::from_config(config)?)?;
+    if membership.is_by_itself && membership.is_broker {
+        return Ok(());
+    }
+    let detail = "a restore makes a single node, and this configuration needs other nodes";
+    Err(StartError::new("cannot restore a node of a cluster", detail).hint(
+        "set process.roles=broker,controller, remove controller.quorum.voters, and name only this node in \
+         controller.quorum.bootstrap.servers; add the other nodes afterwards",
+    ))
+}
+
+/// The cluster id and the metadata of the cluster in a store.
+async fn newest_image(store: &dyn ObjectStore) -> Result<(String, MetadataImage), StartError> {
+    let images = StoredImage::list(store).await.map_err(unreachable)?;
+    let Some(newest) = images.last() else {
+        let detail = format!("{} has no image of a cluster's metadata", store.url(""));
+        return Err(StartError::new("cannot find a cluster to restore", detail).hint(format!(
+            "give the URL that the lost cluster had in {STORE_URL}, with its prefix"
+        )));
+    };
+    let url = store.url(&newest.key());
+    if let Some(other) = images.iter().find(|other| other.cluster_id != newest.cluster_id) {
+        let detail = format!("{url} and {} are of two clusters", store.url(&other.key()));
+        return Err(StartError::new("cannot tell which cluster to restore", detail)
+            .hint("move the folder of the other cluster out of metadata/"));
+    }
+    let image = newest.read(store).await.map_err(unreachable)?.map_err(|reason| {
+        StartError::new(format!("cannot read {url}"), reason).hint(match images.len() {
+            1 => "put the object back from a copy or an earlier version",
+            _ => "move it away to restore from the image before it, which lacks the last changes",
+        })
+    })?;
+    let levels = image.features.iter().map(|(name, level)| (name.as_str(), *level));
+    if let Some(level) = first_unsupported(levels) {
+        return Err(StartError::new(format!("cannot use {url}"), level)
+            .hint("restore with the version that the lost cluster had"));
+    }
+    Ok((newest.cluster_id.clone(), image))
+}
+
+fn unreachable(error: StoreError) -> StartError {
+    StartError::new("cannot read the store", error).hint(
+        "check the URL, the credentials (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), and \
+         ottla.remote.storage.endpoint and .region after --override",
+    )
+}
+
+fn unusable(error: &dyn std::error::Error) -> StartError {
+    StartError::caused("cannot use the metadata in the store", error)
+        .hint("restore with the version that the lost cluster had")
+}

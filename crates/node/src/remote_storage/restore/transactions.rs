@@ -1,0 +1,142 @@
+//! Ends the transactions that snapshots have caught open.
+//!
+//! The snapshot of a coordinator may be older or newer than that of a partition. A transaction is committed only if the
+//! coordinator's records show that of this very one. Then all transactional ids are removed: the coordinator's epochs may be
+//! behind those in partitions, and a producer of the lost cluster must not commit records that are gone.
+
+use std::collections::{BTreeSet, HashMap};
+
+use ottla_log::ActiveProducer;
+use ottla_transaction_coordinator::{EPOCH_PER_TRANSACTION, Record, State};
+use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
+use ottla_wire::records::EndTransactionMarker;
+
+use super::records::{Failure, RestoredLog};
+use super::report::RestoreReport;
+
+/// Commits in `__transaction_state`, by producer id.
+#[derive(Default)]
+pub(super) struct Commits(HashMap<i64, Vec<Commit>>);
+
+/// A record of a transaction whose commit is decided.
+struct Commit {
+    producer_epoch: i16,
+    /// The epoch is the one after that of the transaction's records, and no other transaction has it (KIP-890).
+    is_bumped: bool,
+    started_ms: i64,
+    updated_ms: i64,
+}
+
+impl Commits {
+    /// Notes the commits of a partition of `__transaction_state`, and removes its transactional ids.
+    pub(super) fn take_from(&mut self, log: &mut RestoredLog) -> Result<(), Failure> {
+        let mut ids = BTreeSet::new();
+        log.read(|_, record| {
+            let record = Record::decode(record.key.unwrap_or_default(), record.value)?;
+            match record {
+                Record::Transaction { key, value: Some(value), .. } => {
+                    self.note(&value);
+                    ids.insert(key.transactional_id);
+                }
+                Record::Transaction { key, value: None, .. } => {
+                    ids.remove(&key.transactional_id);
+                }
+                Record::Unknown { .. } => {}
+            }
+            Ok(())
+        })?;
+        let tombstones = ids.into_iter().map(|transactional_id| {
+            let key = TransactionLogKey { transactional_id };
+            let (key, value) =
+                Record::Transaction { key, value: None, value_version: 0 }.encode()?;
+            Ok((Some(key), value))
+        });
+        log.append(tombstones.collect::<Result<Vec<_>, Failure>>()?)
+    }
+
+    fn note(&mut self, value: &TransactionLogValue) {
+        let state = State::from_id(value.transaction_status);
+        if matches!(state, Some(State::PrepareCommit | State::CompleteCommit)) {
+            self.0.entry(value.producer_id).or_default().push(Commit {
+                producer_epoch: value.producer_epoch,
+                is_bumped: value.client_transaction_version >= EPOCH_PER_TRANSACTION,
+                started_ms: value.transaction_start_timestamp_ms,
+                updated_ms: value.transaction_last_update_timestamp_ms,
+            });
+        }
+    }
+
+    /// Writes a marker for every open transaction of a log, whose snapshot was taken at `as_of_ms`.
+    pub(super) fn end_open(
+        &self,
+        log: &mut RestoredLog,
+        as_of_ms: i64,
+        report: &mut RestoreReport,
+    ) -> Result<(), Failure> {
+        let producers = log.log.active_producers();
+        for open in producers.iter().filter(|one| one.current_transaction_start_offset >= 0) {
+            let is_commit = self.has_committed(open, as_of_ms);
+            let coordinator_epoch = open.coordinator_epoch.max(0);
+            let marker = EndTransactionMarker { is_commit, coordinator_epoch };
+            let batch = marker.batch(open.producer_id, open.producer_epoch, log.now_ms)?;
+            log.append_batch(batch.freeze())?;
+            report.committed_transactions += usize::from(is_commit);
+            report.aborted_transactions += usize::from(!is_commit);
+        }
+        Ok(())
+    }
+
+    fn has_committed(&self, open: &ActiveProducer, as_of_ms: i64) -> bool {
+        // A journal or a remote segment may be newer than the snapshot.
+        let open_ms = as_of_ms.max(open.last_timestamp);
+        let mut commits = self.0.get(&open.producer_id).into_iter().flatten();
+        commits.any(|commit| match commit.is_bumped {
+            true => open.producer_epoch.checked_add(1) == Some(commit.producer_epoch),
+            // Transactions of older clients share their epoch, and only the time tells them apart.
+            false => {
+                commit.producer_epoch == open.producer_epoch
+                    && (commit.started_ms..=commit.updated_ms).contains(&open_ms)
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_commit_of_the_open_transaction_counts() {
+        let open = ActiveProducer {
+            producer_id: 7,
+            producer_epoch: 4,
+            last_sequence: 0,
+            last_timestamp: 50,
+            coordinator_epoch: -1,
+            current_transaction_start_offset: 0,
+        };
+        for (what, state, (version, epoch), (started, updated), expected) in [
+            ("decided", State::PrepareCommit, (2, 5), (0, 0), true),
+            ("complete", State::CompleteCommit, (2, 5), (0, 0), true),
+            ("aborted", State::CompleteAbort, (2, 5), (0, 200), false),
+            ("open", State::Ongoing, (2, 4), (0, 200), false),
+            ("the one before", State::CompleteCommit, (2, 4), (0, 200), false),
+            ("the one after", State::CompleteCommit, (2, 6), (0, 200), false),
+            ("an older client's", State::CompleteCommit, (0, 4), (40, 110), true),
+            ("its one before", State::CompleteCommit, (0, 4), (10, 90), false),
+            ("its one after", State::CompleteCommit, (0, 4), (110, 120), false),
+        ] {
+            let mut commits = Commits::default();
+            commits.note(&TransactionLogValue {
+                producer_id: 7,
+                producer_epoch: epoch,
+                transaction_status: state.id(),
+                client_transaction_version: version,
+                transaction_start_timestamp_ms: started,
+                transaction_last_update_timestamp_ms: updated,
+                ..TransactionLogValue::default()
+            });
+            assert_eq!(commits.has_committed(&open, 100), expected, "{what}");
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Three nodes come back as one, which takes in another.
+
+use std::fs;
+
+use tokio::runtime::Runtime;
+
+use super::stage::{
+    DISKLESS, OFTEN, append, commit, committed, has, run, settle, store, tool, url, values,
+};
+use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
+use crate::harness::client::Client;
+use crate::harness::cluster::{Cluster, Voters, format};
+use crate::harness::node::Setup;
+use crate::harness::wait::until_true;
+use crate::tiered::stage::{QUICK, TIERED, TOPIC, offloaded, read, write};
+
+#[test]
+fn three_nodes_come_back_as_one_that_grows_again() {
+    let (bucket, folder) = (Bucket::start(), tempfile::tempdir().expect("a temporary directory"));
+    let (store, url, endpoint) = match &bucket {
+        Some(bucket) => (bucket.store("east"), format!("s3://{NAME}/east"), bucket.endpoint()),
+        None => (store(folder.path()), url(folder.path()), String::new()),
+    };
+    let environment = format!(
+        "export AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET} AWS_ENDPOINT_URL_S3={endpoint}"
+    );
+    let machine = || Setup::new().shell(&environment);
+    let shared = format!("{QUICK}{OFTEN}ottla.remote.storage.url={url}\n");
+    let mut lost = Cluster::start_on(vec![machine(), machine(), machine()], Voters::InLog, &shared);
+    let tiered = [&TIERED[..], &[("min.insync.replicas", "2")]].concat();
+    lost.client(1).create_replicated(TOPIC, (1, 3), &tiered);
+    lost.client(1).create_replicated("orders", (1, 1), &[DISKLESS]);
+    write(&mut lost.client(lost.leader(TOPIC, 0)), 0..105);
+    // Another controller writes the next images, and the segments are of two leader epochs.
+    let active = lost.active_controller();
+    lost.stop(active);
+    lost.restart(active);
+    lost.in_sync(TOPIC, 0, 3);
+    lost.lead(TOPIC, lost.leader(TOPIC, 0) % 3 + 1);
+    let mut client = lost.client(lost.leader(TOPIC, 0));
+    write(&mut client, 105..205);
+    offloaded(&mut client, 205);
+    commit(lost.setup(1), "readers", TOPIC, 150);
+    tool(
+        lost.setup(2),
+        "configs --alter --entity-type brokers --entity-name 2 --add-config log.cleaner.backoff.ms=4321",
+    );
+    settle(&store, lost.addresses()[0], |_| true);
+    append(&mut lost.client(lost.leader("orders", 0)), "orders", &["the last"]);
+    (1..=3).for_each(|id| lost.kill(id));
+
+    let first = machine();
+    let host = *first.address().ip();
+    let refused =
+        run(&first, &["--from", &url, "--config", &lost.file(1)]).expect_err("three voters");
+    has(&refused, &["a restore makes a single node"]);
+    let listeners = format!("listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093");
+    let own = [&listeners, "node.id=7", "controller.listener.names=CONTROLLER", "log.dirs=one,two"];
+    let own = own.into_iter().chain(QUICK.lines()).flat_map(|line| ["--override", line]);
+    let said = run(&first, &["--from", &url].into_iter().chain(own).collect::<Vec<_>>());
+    let said = said.expect("restored");
+    has(&said, &["as node 7", "log.cleaner.backoff.ms of broker 2"]);
+    let printed = said.lines().find(|line| line.contains(" start --")).expect("a command");
+    let first = first.shell(&format!("{environment}\n[ $2 = start ] && exec {printed}"));
+    let restored = first.start();
+    let (mut client, runtime) = (Client::to(restored.address), Runtime::new().expect("a runtime"));
+    write(&mut client, 205..305);
+    offloaded(&mut client, 305);
+    read(&mut client, 0..305);
+    assert_eq!(values(&runtime, restored.address, "orders"), ["the last"]);
+    assert_eq!(committed(&first, "readers", TOPIC), Some(150));
+
+    let second = machine();
+    let (address, data) = (second.address(), second.data.display().to_string());
+    let second = second.file(&format!(
+        "process.roles=broker,controller\nnode.id=8\nlisteners=PLAINTEXT://{address},CONTROLLER://{}:9093\n\
+         controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers={host}:9093\n\
+         controller.quorum.auto.join.enable=true\nlog.dirs={data}\n{shared}",
+        address.ip()
+    ));
+    format(&second, &["--no-initial-controllers"]);
+    let _joined = second.start();
+    let plan = first.folder().join("plan.json");
+    let moved = format!(
+        r#"{{"version":1,"partitions":[{{"topic":"{TOPIC}","partition":0,"replicas":[8]}}]}}"#
+    );
+    fs::write(&plan, moved).expect("written");
+    tool(
+        &first,
+        &format!("reassign-partitions --execute --reassignment-json-file {}", plan.display()),
+    );
+    read(&mut Client::to(address.into()), 0..305);
+    until_true("the new controller votes", || {
+        let tools = crate::harness::tools::Tools::at(&first, 9092, "");
+        let rows = tools.run("metadata-quorum", &["describe", "--replication"]).unwrap_or_default();
+        rows.contains("Follower")
+    });
+}

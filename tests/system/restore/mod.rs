@@ -1,0 +1,14 @@
+//! `ottla storage restore`: lost clusters come back from their object stores.
+//!
+//! # Layout
+//! - `stage`: the command, and waits for the store
+//! - `single`: one node with topics of each kind, twice; `shop`: registry, Connect, Streams and SQL
+//! - `cluster`: three nodes and MinIO, where it is installed
+//! - `moments`: snapshots of different moments; `refusals`: damage, and nodes that would harm a store
+
+mod cluster;
+mod moments;
+mod refusals;
+mod shop;
+mod single;
+mod stage;

@@ -1,0 +1,63 @@
+//! Snapshots of partitions that are older than those of the coordinators, and than the remote segments.
+
+use std::fs;
+
+use tokio::runtime::Runtime;
+
+use super::stage::{
+    SNAPSHOTS, append, begin, commit, committed, copy, folder, has, node, restore, settle, store,
+    topic_id, values,
+};
+use crate::harness::client::Client;
+use crate::harness::wait::until_true;
+use crate::tiered::stage::{EARLIEST, TIERED, TOPIC, files, offloaded, offset_at, read, write};
+
+#[test]
+fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
+    let (setup, runtime) = (node(""), Runtime::new().expect("a runtime"));
+    let (lost, root) = (setup.start(), folder(&setup));
+    let (address, mut client) = (lost.address, Client::to(lost.address));
+    client.create_topic(TOPIC, 1, &TIERED);
+    client.create_topic("ledger", 1, &[SNAPSHOTS]);
+    let ids = [TOPIC, "ledger"].map(|topic| topic_id(address, topic));
+    write(&mut client, 0..105);
+    offloaded(&mut client, 105);
+    let committing = runtime.block_on(begin(address, "committing", "ledger", "committed"));
+    let aborting = runtime.block_on(begin(address, "aborting", "ledger", "aborted"));
+    lost.stop();
+    let earlier = setup.folder().join("earlier");
+    copy(&root.join("snapshots"), &earlier);
+    let lost = setup.start();
+    let mut client = Client::to(address);
+    runtime.block_on(committing.commit_transaction()).expect("committed");
+    runtime.block_on(aborting.abort_transaction()).expect("aborted");
+    let end = append(&mut client, "ledger", &["a", "b", "c", "d"]) + 4;
+    commit(&setup, "ahead", "ledger", end);
+    write(&mut client, 105..305);
+    offloaded(&mut client, 305);
+    settle(&store(&root), address, |_| true);
+    lost.stop();
+    fs::remove_dir_all(&setup.data).expect("removed");
+    ids.iter().for_each(|id| copy(&earlier.join(id), &root.join("snapshots").join(id)));
+    // The first segment has expired since, and a copy did not end.
+    let segments = root.join(format!("{TOPIC}-{}/0", ids[0]));
+    for name in files(&segments).iter().filter(|name| name.starts_with(&"0".repeat(20))) {
+        fs::remove_file(segments.join(name)).expect("removed");
+    }
+    let unfinished = segments.join(format!("{:020}-AAAAAAAAQACAAAAAAAAAAQ.log", 300));
+    fs::write(&unfinished, "half").expect("written");
+
+    let said = restore(&setup, &[]).expect("restored");
+    has(&said, &["1 committed, 1 aborted", "end: ahead", "the offsets 0 to 19"]);
+    let _restored = setup.start();
+    let mut client = Client::to(address);
+    assert_eq!(values(&runtime, address, "ledger"), ["committed"]);
+    assert_eq!(committed(&setup, "ahead", "ledger"), Some(append(&mut client, "ledger", &["e"])));
+    until_true("the log starts at its first segment", || offset_at(&mut client, EARLIEST) == 20);
+    let end = client.end_offset(TOPIC);
+    assert!(end >= 240, "segments after the snapshot were not adopted: {end}");
+    write(&mut client, end..end + 100);
+    offloaded(&mut client, end + 100);
+    read(&mut client, 20..end + 100);
+    until_true("the unfinished copy is deleted", || !unfinished.exists());
+}

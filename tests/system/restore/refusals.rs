@@ -1,0 +1,118 @@
+//! Restores that cannot be done, and nodes that must leave a store alone.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tokio::runtime::Runtime;
+
+use super::stage::{
+    SNAPSHOTS, append, folder, has, node, restore, settle, store, topic_id, url, values,
+};
+use crate::harness::client::Client;
+use crate::harness::node::Setup;
+use crate::tiered::stage::{TIERED, TOPIC, files, offloaded, write};
+
+/// A node that has stopped, and the ids of its tiered topic and of `ledger`.
+fn stopped() -> (Setup, [String; 2]) {
+    let setup = node("");
+    let running = setup.start();
+    let mut client = Client::to(running.address);
+    client.create_topic(TOPIC, 1, &TIERED);
+    client.create_topic("ledger", 1, &[SNAPSHOTS]);
+    append(&mut client, "ledger", &["kept"]);
+    write(&mut client, 0..125);
+    offloaded(&mut client, 125);
+    let ids = [TOPIC, "ledger"].map(|topic| topic_id(running.address, topic));
+    running.stop();
+    (setup, ids)
+}
+
+/// All objects of a store.
+fn objects(root: &Path) -> [BTreeSet<String>; 3] {
+    [files(root), files(&root.join("metadata")), files(&root.join("snapshots"))]
+}
+
+/// The objects below a folder that `is_wanted` chooses by name and content.
+fn chosen(folder: &Path, is_wanted: impl Fn(&str, &[u8]) -> bool) -> Vec<PathBuf> {
+    let content = |name: &String| fs::read(folder.join(name)).expect("readable");
+    let names = files(folder).into_iter().filter(|name| is_wanted(name, &content(name)));
+    names.map(|name| folder.join(name)).collect()
+}
+
+#[test]
+fn restore_names_what_is_wrong_and_can_be_run_again() {
+    let (setup, [tiered, ledger]) = stopped();
+    let root = folder(&setup);
+    has(&restore(&node(""), &[]).expect_err("an empty store"), &["has no image", "hint"]);
+    has(&restore(&setup, &[]).expect_err("a node's data"), &["is not empty", "hint"]);
+    assert!(setup.data.join(".kafka_cleanshutdown").exists());
+    fs::remove_dir_all(&setup.data).expect("removed");
+    let image = chosen(&root.join("metadata"), |_, _| true).pop();
+    let has_record = |_: &str, content: &[u8]| content.windows(4).any(|part| part == b"kept");
+    let piece = chosen(&root.join("snapshots").join(ledger), has_record).pop();
+    for object in [image, piece].map(|object| object.expect("an object")) {
+        let whole = fs::read(&object).expect("readable");
+        let mut damaged = whole.clone();
+        *damaged.last_mut().expect("a byte") ^= 1;
+        fs::write(&object, damaged).expect("written");
+        has(&restore(&setup, &[]).expect_err("damage"), &[&url(&object), "hint"]);
+        fs::write(&object, whole).expect("written");
+    }
+    let manifests =
+        chosen(&root.join("snapshots").join(&tiered), |name, _| name.contains("manifest"));
+    let aside = |path: &Path| {
+        path.with_file_name(format!(".{}", path.file_name().expect("a name").display()))
+    };
+    manifests.iter().for_each(|path| fs::rename(path, aside(path)).expect("moved"));
+    has(&restore(&setup, &[]).expect_err("no manifest"), &[&tiered, "has lost its manifest"]);
+    manifests.iter().for_each(|path| fs::rename(aside(path), path).expect("moved"));
+    // The last attempt has ended half way, as a killed one does.
+    has(&setup.fail().output, &["a restore into it has not ended"]);
+    let segments = root.join(format!("{TOPIC}-{tiered}"));
+    let second = chosen(&segments, |name, _| name.starts_with(&format!("0/{:020}", 20)));
+    let records = second.iter().find(|path| path.extension().is_some_and(|end| end == "log"));
+    let records = records.expect("a segment");
+    fs::remove_file(records).expect("removed");
+    has(&restore(&setup, &[]).expect_err("a hole"), &[&url(records), "--skip-damaged"]);
+    let said = restore(&setup, &["--skip-damaged"]).expect("restored");
+    has(&said, &[&url(records), "the offsets 20 to 39"]);
+    let (restored, runtime) = (setup.start(), Runtime::new().expect("a runtime"));
+    assert_eq!(values(&runtime, restored.address, "ledger"), ["kept"]);
+    assert_eq!(values(&runtime, restored.address, TOPIC).len(), 105);
+}
+
+#[test]
+fn nodes_of_other_histories_leave_a_store_alone() {
+    let (lost, _) = stopped();
+    let (root, key) = (folder(&lost), "ottla.remote.storage.url");
+    let before = objects(&root);
+    let new = node("").set(key, url(&root));
+    has(&new.fail().output, &["and this is cluster", "ottla storage restore --from"]);
+    // The same cluster id, without the metadata.
+    fs::remove_dir_all(&new.data).expect("removed");
+    fs::create_dir(&new.data).expect("a directory");
+    fs::copy(lost.data.join("meta.properties"), new.data.join("meta.properties")).expect("copied");
+    has(&new.fail().output, &["another history", "ottla storage restore --from"]);
+    // With topics of its own it serves.
+    let own = new.set(key, url(&root.with_file_name("other")));
+    let running = own.start();
+    Client::to(running.address).create_topic("ledger", 1, &[SNAPSHOTS]);
+    running.stop();
+    let own = own.set(key, url(&root));
+    let running = own.start();
+    running.says("this node writes no snapshots");
+    append(&mut Client::to(running.address), "ledger", &["other"]);
+    running.stop();
+    assert_eq!(objects(&root), before);
+
+    let kept = lost.folder().join("kept");
+    fs::rename(&lost.data, &kept).expect("moved");
+    restore(&lost, &[]).expect("restored");
+    let restored = lost.start();
+    settle(&store(&root), restored.address, |_| false);
+    restored.kill();
+    fs::remove_dir_all(&lost.data).expect("removed");
+    fs::rename(&kept, &lost.data).expect("moved");
+    has(&lost.fail().output, &["another cluster was restored", "keep this node down"]);
+}

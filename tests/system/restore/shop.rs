@@ -1,0 +1,45 @@
+//! Schemas, connectors, an application of Kafka Streams and SQL queries go on after a restore.
+
+use super::stage::{SNAPSHOTS, folder, node, restore, settle, store};
+use crate::kept::shop::Shop;
+use crate::kept::{goes_on, inventory};
+
+/// Topics of the shop's own records. All others have snapshots without being asked.
+const RECORDS: [&str; 15] = [
+    "orders",
+    "payments",
+    "names",
+    "totals",
+    "amounts",
+    "closed",
+    "named",
+    "paid",
+    "lines",
+    "people",
+    "DOUBLED",
+    "SALES",
+    "PAID_SALES",
+    "PLACED",
+    "SETTLED",
+];
+
+#[test]
+fn shop_goes_on_where_it_was_lost() {
+    // Its records are older than their retention.
+    let mut shop = Shop::start(node("log.initial.task.delay.ms=2147483647"));
+    shop.begin();
+    let (names, snapshots) = (inventory::of(&shop), format!("{}={}", SNAPSHOTS.0, SNAPSHOTS.1));
+    shop.stop_work();
+    shop.connect.process.stop();
+    for topic in RECORDS.into_iter().chain(["SUMS", "TENS"]) {
+        shop.tool("configs", &["--alter", "--topic", topic, "--add-config", &snapshots]);
+    }
+    let address = shop.setup.address().into();
+    settle(&store(&folder(&shop.setup)), address, |_| true);
+    let setup = shop.lose();
+    restore(&setup, &[]).expect("restored");
+    let shop = Shop::start(setup);
+    let marks = shop.tool("topics", &["--list", "--topic", "mark-.*"]);
+    shop.tool("topics", &["--delete", "--topic", marks.trim()]);
+    goes_on(shop, &names.join("\n"));
+}

@@ -1,0 +1,151 @@
+//! One node with topics of each kind is lost, and so is the node that is restored from it.
+
+use std::fs;
+
+use ottla_client::admin::OffsetAndMetadata;
+use ottla_client::{GroupMetadata, ProducerRecord, TopicPartition};
+use tokio::runtime::Runtime;
+
+use super::stage::{
+    DISKLESS, SNAPSHOTS, append, begin, commit, committed, folder, has, node, restore, settle,
+    store, tool, topic_id, values,
+};
+use crate::harness::client::Client;
+use crate::harness::node::Setup;
+use crate::harness::records::{self, at};
+use crate::harness::tools::Tools;
+use crate::tiered::stage::{
+    EARLIEST, EARLIEST_LOCAL, TIERED, TOPIC, offloaded, offset_at, read, write,
+};
+
+/// The listener for logins.
+const LOGIN: u16 = 9094;
+
+const CHANGES: [&str; 6] = [
+    "configs --alter --entity-type users --entity-name ann --add-config SCRAM-SHA-256=[iterations=4096,password=secret]",
+    "configs --alter --entity-type users --entity-name ann --add-config producer_byte_rate=7654321",
+    "configs --alter --entity-type brokers --entity-default --add-config log.retention.ms=987654321",
+    "configs --alter --entity-type brokers --entity-name 1 --add-config log.cleaner.backoff.ms=4321",
+    "configs --alter --entity-type topics --entity-name plain --add-config max.message.bytes=55555",
+    "acls --add --allow-principal User:ann --operation Read --topic quiet",
+];
+
+const QUESTIONS: [&str; 5] = [
+    "configs --describe --entity-type users",
+    "configs --describe --entity-type brokers",
+    "configs --describe --entity-type topics --entity-name plain",
+    "acls --list",
+    "features describe",
+];
+
+fn secured() -> Setup {
+    let setup = node(
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT\n\
+         inter.broker.listener.name=PLAINTEXT\nlistener.name.login.sasl.enabled.mechanisms=SCRAM-SHA-256\n\
+         listener.name.login.scram-sha-256.sasl.jaas.config=\
+         org.apache.kafka.common.security.scram.ScramLoginModule required;\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS",
+    );
+    let (address, host) = (setup.address(), *setup.address().ip());
+    setup.set("listeners", format!("PLAINTEXT://{address},LOGIN://{host}:{LOGIN}"))
+}
+
+/// The answers to [`QUESTIONS`], without the offsets of the metadata.
+fn answers(setup: &Setup) -> Vec<String> {
+    let said = QUESTIONS.map(|question| tool(setup, question)).concat();
+    said.lines().map(|line| line.split("Epoch:").next().unwrap_or(line).to_owned()).collect()
+}
+
+#[test]
+fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
+    let (setup, runtime) = (secured(), Runtime::new().expect("a runtime"));
+    let lost = setup.start();
+    let (address, mut client) = (lost.address, Client::to(lost.address));
+    client.create_topic(TOPIC, 1, &TIERED);
+    client.create_topic("quiet", 1, &[("remote.storage.enable", "true")]);
+    client.create_topic("table", 2, &[("cleanup.policy", "compact")]);
+    client.create_topic("plain", 1, &[]);
+    client.create_topic("ledger", 1, &[SNAPSHOTS]);
+    client.create_topic("orders", 1, &[DISKLESS]);
+    write(&mut client, 0..205);
+    append(&mut client, "quiet", &["calm"]);
+    append(&mut client, "plain", &["a", "b", "c"]);
+    let rows = ["x", "y", "z"].map(|key| ProducerRecord::new("table", key).with_key(key));
+    runtime.block_on(records::write(&at(&address.to_string()), rows.into()));
+    CHANGES.iter().for_each(|change| drop(tool(&setup, change)));
+    commit(&setup, "readers", TOPIC, 17);
+    commit(&setup, "readers", "plain", 3);
+    let open = runtime.block_on(async {
+        let done = begin(address, "done", "ledger", "committed").await;
+        done.commit_transaction().await.expect("committed");
+        let open = begin(address, "open", "ledger", "never committed").await;
+        let offset = OffsetAndMetadata { offset: 99, ..OffsetAndMetadata::default() };
+        let (offsets, group) =
+            ([(TopicPartition::new(TOPIC, 0), offset)], GroupMetadata::new("readers"));
+        open.send_offsets_to_transaction(&offsets, &group).await.expect("taken");
+        (open, begin(address, "diskless", "orders", "never committed").await)
+    });
+    append(&mut client, "ledger", &["behind it"]);
+    offloaded(&mut client, 205);
+    let before = (answers(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"));
+    settle(&store(&folder(&setup)), address, |topic| topic != "plain");
+    append(&mut client, "orders", &["the last"]);
+    let cluster =
+        lost.output().split("node 1, cluster ").nth(1).expect("a greeting")[..22].to_owned();
+    lost.kill();
+    fs::remove_dir_all(&setup.data).expect("removed");
+
+    let said = restore(&setup, &["--dry-run"]).expect("a report");
+    has(&said, &["Would restore", &cluster, "as of 20", "plain", "1 SCRAM credentials, 1 ACLs"]);
+    assert!(!setup.data.exists());
+    let said = restore(&setup, &[]).expect("restored");
+    has(&said, &["Restored", "0 committed, 3 aborted", "10 segments"]);
+    let restored = setup.start();
+    restored.says(&format!("node 1, cluster {cluster}"));
+    let mut client = Client::to(address);
+    assert_eq!(
+        before,
+        (answers(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"))
+    );
+    let ann = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=\
+               org.apache.kafka.common.security.scram.ScramLoginModule required username=\"ann\" password=\"secret\";";
+    assert_eq!(Tools::at(&setup, LOGIN, ann).run("topics", &["--list"]).as_deref(), Ok("quiet\n"));
+    assert!(offset_at(&mut client, EARLIEST_LOCAL) >= 140, "remote segments were downloaded");
+    read(&mut client, 0..205);
+    assert_eq!(values(&runtime, address, "quiet"), ["calm"]);
+    assert_eq!(values(&runtime, address, "orders"), ["the last"]);
+    assert_eq!(committed(&setup, "readers", TOPIC), Some(17));
+    assert_eq!(committed(&setup, "readers", "plain"), Some(3));
+    assert_eq!(append(&mut client, "plain", &["d"]), 3);
+    runtime.block_on(async {
+        assert!(open.0.commit_transaction().await.is_err(), "an aborted transaction was committed");
+        begin(address, "open", "ledger", "anew")
+            .await
+            .commit_transaction()
+            .await
+            .expect("committed");
+    });
+    append(&mut client, "orders", &["one more"]);
+    write(&mut client, 205..305);
+    offloaded(&mut client, 305);
+
+    // A stop in order leaves everything in the store, whatever the interval.
+    tool(
+        &setup,
+        "configs --alter --entity-type brokers --entity-default --add-config ottla.remote.snapshot.interval.ms=3600000",
+    );
+    client.create_topic("latest", 1, &[SNAPSHOTS]);
+    append(&mut client, "latest", &["just in time"]);
+    restored.stop();
+    fs::remove_dir_all(&setup.data).expect("removed");
+    restore(&setup, &[]).expect("restored again");
+    let _again = setup.start();
+    let mut client = Client::to(address);
+    write(&mut client, 305..405);
+    offloaded(&mut client, 405);
+    assert_eq!(offset_at(&mut client, EARLIEST), 0);
+    read(&mut client, 0..405);
+    assert_eq!(values(&runtime, address, "ledger"), ["committed", "behind it", "anew"]);
+    assert_eq!(values(&runtime, address, "orders"), ["the last", "one more"]);
+    assert_eq!(values(&runtime, address, "latest"), ["just in time"]);
+}

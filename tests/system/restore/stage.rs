@@ -1,0 +1,192 @@
+//! The command, waits for the store, and requests that several tests make.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use ottla_log_store::{LogStore, PartitionId, Parts};
+use ottla_object_store::{Environment, ObjectStore, StoreSettings, list_all};
+use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_wire::messages::{ListOffsetsRequest, MetadataRequest};
+use ottla_world::{OsRandom, SystemClock};
+use tokio::runtime::Runtime;
+
+use crate::harness::client::Client;
+use crate::harness::node::Setup;
+use crate::harness::records::{self, at, text};
+use crate::harness::tools::Tools;
+use crate::harness::wait::{until, until_true};
+use crate::tiered::stage::node_with;
+
+/// Settings of nodes whose snapshots follow each other quickly.
+pub const OFTEN: &str = "ottla.remote.snapshot.interval.ms=200\ntransaction.state.log.num.partitions=2\n\
+                         group.initial.rebalance.delay.ms=0\n";
+
+pub const SNAPSHOTS: (&str, &str) = ("ottla.remote.snapshot.enable", "true");
+pub const DISKLESS: (&str, &str) = ("ottla.diskless.enable", "true");
+
+/// A single node with further lines of configuration, whose store is the folder `store` beside its data.
+pub fn node(lines: &str) -> Setup {
+    let setup = node_with(&format!("{OFTEN}{lines}"));
+    let url = url(&folder(&setup));
+    setup.set("ottla.remote.storage.url", url)
+}
+
+pub fn folder(setup: &Setup) -> PathBuf {
+    setup.folder().join("store")
+}
+
+pub fn url(folder: &Path) -> String {
+    format!("file://{}", folder.display())
+}
+
+pub fn store(folder: &Path) -> Arc<dyn ObjectStore> {
+    StoreSettings::new(&url(folder), Environment::default()).open().expect("a folder")
+}
+
+/// Runs `ottla storage restore` in a node's folder. Returns its output, as an error if it fails.
+pub fn run(setup: &Setup, arguments: &[&str]) -> Result<String, String> {
+    let mut command = setup.command();
+    command.current_dir(setup.folder()).args(["storage", "restore"]).args(arguments);
+    let output = command.output().expect("the tool starts");
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(said) } else { Err(said) }
+}
+
+/// Restores the data of a [`node`] from its store.
+pub fn restore(setup: &Setup, further: &[&str]) -> Result<String, String> {
+    let (url, data) = (url(&folder(setup)), format!("log.dirs={}", setup.data.display()));
+    run(setup, &[&["--from", &url, "--override", &data], further].concat())
+}
+
+/// Checks that a text has all these.
+#[track_caller]
+pub fn has(said: &str, expected: &[&str]) {
+    for words in expected {
+        assert!(said.contains(words), "no {words:?} in:\n{said}");
+    }
+}
+
+/// Runs a tool, which succeeds. `line` has its verb and arguments.
+#[track_caller]
+pub fn tool(setup: &Setup, line: &str) -> String {
+    let words: Vec<&str> = line.split(' ').collect();
+    let tools = Tools::at(setup, setup.address().port(), "");
+    tools.run(words[0], &words[1..]).unwrap_or_else(|said| panic!("{line}: {said}"))
+}
+
+/// The committed offset of a group for partition 0.
+#[track_caller]
+pub fn committed(setup: &Setup, group: &str, topic: &str) -> Option<i64> {
+    let rows = tool(setup, &format!("consumer-groups --describe --group {group}"));
+    let mut rows = rows.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
+    rows.find(|row| row.starts_with(&[group, topic, "0"]))?[3].parse().ok()
+}
+
+/// Commits an offset for partition 0.
+#[track_caller]
+pub fn commit(setup: &Setup, group: &str, topic: &str, offset: i64) {
+    let reset = "consumer-groups --reset-offsets --execute";
+    tool(setup, &format!("{reset} --group {group} --topic {topic}:0 --to-offset {offset}"));
+}
+
+/// Appends values to partition 0, and returns the offset of the first.
+#[track_caller]
+pub fn append(client: &mut Client, topic: &str, values: &[&str]) -> i64 {
+    let values: Vec<&[u8]> = values.iter().map(|value| value.as_bytes()).collect();
+    until("a batch is written", || client.produce(topic, &values).expect("an answer").ok())
+}
+
+/// The values that a consumer with `read_committed` gets.
+pub fn values(runtime: &Runtime, address: SocketAddr, topic: &str) -> Vec<String> {
+    let found = runtime.block_on(records::read(&at(&address.to_string()), topic));
+    found.iter().map(|record| text(record.value.as_ref())).collect()
+}
+
+/// A producer with a transactional id, whose transaction has begun with one record.
+pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> Producer {
+    let own = [("transactional.id", id), ("transaction.timeout.ms", "900000")];
+    let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let config = ProducerConfig::from_pairs(at(&address.to_string()).into_iter().chain(own));
+    let producer = Producer::new(config.expect("good properties")).expect("a producer");
+    producer.init_transactions().await.expect("a producer id");
+    producer.begin_transaction().expect("begun");
+    let delivery = producer.send(ProducerRecord::new(topic, value.to_owned())).await;
+    delivery.expect("room").await.expect("written");
+    producer
+}
+
+/// Waits until a store has the metadata of a cluster, and all records of the topics that are `wanted`.
+#[track_caller]
+pub fn settle(store: &Arc<dyn ObjectStore>, address: SocketAddr, wanted: impl Fn(&str) -> bool) {
+    let (runtime, mut client) = (Runtime::new().expect("a runtime"), Client::to(address));
+    // An image with this topic has all earlier changes.
+    let mark = format!("mark-{}", crate::harness::client::now_ms());
+    client.create_topic(&mark, 1, &[]);
+    until_true("the store has the metadata", || {
+        let newest = runtime.block_on(async {
+            let images = list_all(store.as_ref(), "metadata/").await.ok()?;
+            store.get(&images.last()?.key).await.ok()
+        });
+        newest.is_some_and(|image| image.windows(mark.len()).any(|part| part == mark.as_bytes()))
+    });
+    until_true("the store has all records", || {
+        let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
+        let cluster = client.call(&all, 12).expect("an answer");
+        let logs = LogStore::new(Parts {
+            store: Arc::clone(store),
+            clock: Arc::new(SystemClock::default()),
+            random: Arc::new(OsRandom),
+            cluster_id: cluster.cluster_id.clone().expect("an id"),
+            catalogue: None,
+        });
+        let mut partitions = cluster.topics.iter().flat_map(|topic| {
+            let name = topic.name.as_deref().unwrap_or_default();
+            topic.partitions.iter().map(move |partition| (name, topic.topic_id, partition))
+        });
+        partitions.all(|(topic, topic_id, known)| {
+            if !wanted(topic) || topic == "__remote_log_metadata" || topic.starts_with("mark-") {
+                return true;
+            }
+            let id =
+                PartitionId { topic_id, partition: known.partition_index, topic: topic.to_owned() };
+            let leader = cluster.brokers.iter().find(|broker| broker.node_id == known.leader_id);
+            let end =
+                leader.and_then(|leader| end_at(&format!("{}:{}", leader.host, leader.port), &id));
+            let stored = runtime.block_on(logs.describe(&id)).ok();
+            end.is_some() && stored.map(|stored| stored.map_or(0, |stored| stored.log_end)) == end
+        })
+    });
+}
+
+fn end_at(leader: &str, partition: &PartitionId) -> Option<i64> {
+    let partition_index = partition.partition;
+    let partitions =
+        vec![ListOffsetsPartition { partition_index, timestamp: -1, ..Default::default() }];
+    let topics =
+        vec![ListOffsetsTopic { name: partition.topic.clone(), partitions, ..Default::default() }];
+    let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+    let response = Client::to(leader.parse().ok()?).call(&request, 9).ok()?;
+    let found = response.topics.first()?.partitions.first()?;
+    (found.error_code == 0).then_some(found.offset)
+}
+
+/// Replaces a folder by a copy of another that no process changes.
+#[track_caller]
+pub fn copy(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    let status = Command::new("cp").arg("-R").args([from, to]).status();
+    assert!(status.expect("cp starts").success());
+}
+
+/// The id of a topic.
+#[track_caller]
+pub fn topic_id(address: SocketAddr, name: &str) -> String {
+    let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
+    let topics = Client::to(address).call(&all, 12).expect("an answer").topics;
+    let topic = topics.iter().find(|topic| topic.name.as_deref() == Some(name));
+    topic.expect("a known topic").topic_id.to_string()
+}
