@@ -14,7 +14,7 @@ use super::writer::Writer;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
-use crate::tiered::stage::{self as tiered, EARLIEST_LOCAL, QUICK, TIERED, offset_at};
+use crate::tiered::stage::{self as tiered, EARLIEST_LOCAL, QUICK, TIERED, files, offset_at};
 
 const COMPACTED: &str = "prices";
 const PAID: &str = "payments";
@@ -76,6 +76,8 @@ fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
     taken_from(&cluster, stopped, TOPIC);
     writer.goes_on();
     cluster.restart(stopped);
+    let kept = files(cluster.data(stopped));
+    assert!(!kept.iter().any(|name| name.contains("-stray")), "{kept:?}");
 
     let hung = cluster.leader(TOPIC, 0);
     let mut client = cluster.client(hung);

@@ -29,6 +29,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The same for a partition without a valid claim: its fenced leader may still be writing one.
 const CLAIM_PAUSE: Duration = Duration::from_secs(20);
 
+const NO_BROKER: &str = "no broker can take over; hint: start or uncordon one that has the store";
+
 /// A partition by topic id and index.
 type Key = (Uuid, i32);
 
@@ -40,6 +42,8 @@ pub(super) struct TakeOvers {
     /// The leader epochs in which partitions were given away from here, while their takers recover. Such an epoch counts
     /// as a claim.
     given: BTreeMap<Key, i32>,
+    /// True once the log has said that no broker is left, until one is back.
+    lacks_brokers: bool,
 }
 
 /// A diskless partition without a leader.
@@ -62,7 +66,8 @@ enum Obstacle {
 
 impl TakeOvers {
     pub(super) fn new(node_id: i32, store: Arc<LogStore>, quorum: Arc<QuorumHandle>) -> Self {
-        Self { node_id, store, quorum, waiting: BTreeMap::new(), given: BTreeMap::new() }
+        let (waiting, given) = (BTreeMap::new(), BTreeMap::new());
+        Self { node_id, store, quorum, waiting, given, lacks_brokers: false }
     }
 
     /// `grace`: time for which nothing moves after a start. The first broker of a cluster that starts would otherwise get
@@ -82,7 +87,9 @@ impl TakeOvers {
             let image = Arc::clone(&images.borrow_and_update());
             if active == Some(self.node_id) {
                 self.follow(&image, earliest);
-                self.step(&image).await;
+                if self.has_takers(&image) {
+                    self.step().await;
+                }
             } else {
                 self.waiting.clear();
             }
@@ -90,7 +97,7 @@ impl TakeOvers {
             let has_ended = tokio::select! {
                 changed = images.changed() => changed.is_err(),
                 changed = state.changed() => changed.is_err(),
-                () = sleep_until(due.unwrap_or(earliest)), if due.is_some() => false,
+                () = sleep_until(due.unwrap_or(earliest)), if due.is_some() && !self.lacks_brokers => false,
             };
             if has_ended {
                 return;
@@ -128,23 +135,30 @@ impl TakeOvers {
         }
     }
 
+    /// False while partitions wait and no broker may take any over. Only another image changes that.
+    fn has_takers(&mut self, image: &MetadataImage) -> bool {
+        let now = Instant::now();
+        let partitions = self.waiting.values().filter(|waiting| waiting.due <= now).count();
+        let has_takers = image.brokers.values().any(|broker| may_take_over(broker));
+        let had_lacked = std::mem::replace(&mut self.lacks_brokers, partitions > 0 && !has_takers);
+        if self.lacks_brokers && !had_lacked {
+            tracing::warn!(partitions, "diskless partitions stay without a leader: {NO_BROKER}");
+        }
+        !self.lacks_brokers
+    }
+
     /// Looks at the partitions that have been due for longest.
-    async fn step(&mut self, image: &MetadataImage) {
+    async fn step(&mut self) {
         let now = Instant::now();
         let due = self.waiting.iter().map(|(key, waiting)| (waiting.due, *key));
         let mut due: Vec<_> = due.filter(|(at, _)| *at <= now).collect();
         due.sort_unstable();
         let mut reads = JoinSet::new();
-        let has_takers = image.brokers.values().any(|broker| may_take_over(broker));
         for (_, key) in due.into_iter().take(PARTITIONS_PER_STEP_MAX) {
             let Some(waiting) = self.waiting.get_mut(&key) else { continue };
             waiting.due = now + RETRY_PAUSE;
-            if has_takers {
-                let (store, id) = (Arc::clone(&self.store), waiting.id.clone());
-                reads.spawn(async move { (key, store.claimed_epoch(&id).await) });
-            } else {
-                waiting.hold(Obstacle::NoBroker, "");
-            }
+            let (store, id) = (Arc::clone(&self.store), waiting.id.clone());
+            reads.spawn(async move { (key, store.claimed_epoch(&id).await) });
         }
         let mut whole = Vec::new();
         while let Some(read) = reads.join_next().await {
@@ -199,9 +213,7 @@ impl Waiting {
             return;
         }
         let reason = match obstacle {
-            Obstacle::NoBroker => {
-                "no broker can take it over; hint: start or uncordon one that has the store"
-            }
+            Obstacle::NoBroker => NO_BROKER,
             Obstacle::Store => "its claim in the store cannot be read; hint: check the store",
             Obstacle::NoClaim => {
                 "its last leader may have acknowledged records that the store lacks; hint: start that broker; if it is \
