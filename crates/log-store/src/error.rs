@@ -30,6 +30,11 @@ pub enum Error {
     /// An object has the format of a later release.
     #[error("cannot read {url}: it has version {version}, which needs a later release of Ottla")]
     Version { url: String, version: i16 },
+    /// The store ignores the condition of a write, so it cannot stop a former leader.
+    #[error(
+        "the store has replaced {url} in spite of If-None-Match: diskless topics need a server with conditional writes"
+    )]
+    Unconditional { url: String },
     /// Another broker wrote at the same time, again and again.
     #[error("another broker has changed the partition's objects meanwhile")]
     Contended,

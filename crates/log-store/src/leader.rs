@@ -115,6 +115,7 @@ impl<L: LeaderLog> Leader<L> {
     async fn catch_up(&mut self) -> Result<()> {
         self.expect_take_over();
         self.own = None;
+        self.journal.open().await?;
         for _ in 0..TRIES_MAX {
             let newest = self.read_newest(false).await?;
             let outcome = match self.bring_up(&newest).await {
@@ -185,7 +186,13 @@ impl<L: LeaderLog> Leader<L> {
             let (log, building_from) = (self.log.as_ref(), &mut self.building_from);
             self.store.build(self.key, manifest, tail, log, building_from).await?;
         }
-        locked(self.log.as_ref(), |log| Ok(log.assign_epoch_start(self.rank.leader_epoch)?))
+        locked(self.log.as_ref(), |log| {
+            // Without a claim the disk is the truth again, so it has to keep the records.
+            if !self.is_claiming {
+                log.flush(self.store.now_ms())?;
+            }
+            Ok(log.assign_epoch_start(self.rank.leader_epoch)?)
+        })
     }
 
     /// Writes the manifest after `newest`, and its pieces.

@@ -12,6 +12,17 @@ pub(crate) struct Lineage {
     pub(crate) end: i64,
 }
 
+/// Facts about a local log that its epochs do not show.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Local {
+    /// End of snapshot and journal.
+    pub(crate) stored_end: i64,
+    /// The first offset whose records it may have lost.
+    pub(crate) hole: Option<i64>,
+    /// It was already being built from this manifest.
+    pub(crate) is_resumed: bool,
+}
+
 /// The way from a local log to the stored one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repair {
@@ -43,9 +54,9 @@ impl Lineage {
         Some(self.epochs.get(index + 1).map_or(self.end, |next| next.start_offset))
     }
 
-    /// Decides about this local log. `stored_end` is the end of snapshot and journal; `is_resumed` holds for a log
-    /// that was already being built from this manifest.
-    pub(crate) fn repair(&self, manifest: &Manifest, stored_end: i64, is_resumed: bool) -> Repair {
+    /// Decides about this local log.
+    pub(crate) fn repair(&self, manifest: &Manifest, local: Local) -> Repair {
+        let Local { stored_end, hole, is_resumed } = local;
         let leader_epoch = manifest.rank.leader_epoch;
         let Some(last) = self.epochs.last() else {
             return match self.end {
@@ -74,6 +85,7 @@ impl Lineage {
             // Without a claim the disk may have acknowledged records that the store lacks.
             _ => return Repair::Leave,
         };
+        let shared = hole.map_or(shared, |hole| hole.min(shared));
         // The cleaner may have taken the tombstone or the marker of a record that the local log still has.
         let lacks_removals = manifest.start < shared && shared < manifest.thinned_to();
         if shared < manifest.start || (lacks_removals && !is_resumed) {

@@ -8,14 +8,14 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_log::{Log, RemotePart};
 use ottla_remote_log::{LockedLog, PartitionId};
-use ottla_wire::records::crc32c;
+use ottla_wire::records::{BatchHeader, crc32c};
 use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 
 use crate::batches::from_offset;
 use crate::error::{Error, Result};
 use crate::keys::PartitionKey;
-use crate::lineage::{Lineage, Repair};
+use crate::lineage::{Lineage, Local, Repair};
 use crate::snapshot::{Manifest, Piece};
 use crate::storage::{LogStore, REQUESTS_MAX, TRIES_MAX, locked};
 
@@ -137,17 +137,20 @@ impl LogStore {
     ) -> Result<()> {
         let (stored, now_ms) = (tail.after(manifest), self.now_ms());
         let is_resumed = *building_from == Some(manifest.number);
-        if !locked(log, |log| prepare(log, manifest, stored.log_end, is_resumed, now_ms))? {
+        let hole = if is_resumed {
+            None
+        } else {
+            self.first_hole(key, manifest, stored.log_end, log).await?
+        };
+        let local = Local { stored_end: stored.log_end, hole, is_resumed };
+        if !locked(log, |log| prepare(log, manifest, local, now_ms))? {
             return Ok(());
         }
         *building_from = Some(manifest.number);
         let pieces = manifest.pieces.iter().filter(|piece| piece.bytes > 0);
         self.append_all(pieces.map(|piece| Source::piece(key, piece)).collect(), log, true).await?;
         locked(log, |log| {
-            if log.log_end_offset() <= manifest.end {
-                log.adopt_history(manifest.end, &manifest.epochs, &manifest.producers, now_ms)?;
-            }
-            Ok(())
+            Ok(log.adopt_history(manifest.end, &manifest.epochs, &manifest.producers, now_ms)?)
         })?;
         self.append_all(tail.sources, log, false).await?;
         locked(log, |log| {
@@ -155,6 +158,36 @@ impl LogStore {
             log.update_high_watermark(log.high_watermark().max(log_start))?;
             Ok(log.increment_log_start_offset(log_start).map(drop)?)
         })
+    }
+
+    /// The first hole of a compacted log that has records in the store, or lies after them. A power failure may have
+    /// made it, and the next snapshot must not take it over.
+    async fn first_hole(
+        &self,
+        key: PartitionKey,
+        manifest: &Manifest,
+        stored_end: i64,
+        log: &impl LockedLog,
+    ) -> Result<Option<i64>> {
+        // Otherwise the disk may have acknowledged records that the store lacks.
+        let is_cache = |log: &Log| manifest.claim.is_some() && log.high_watermark() <= stored_end;
+        let holes = locked(log, |log| Ok(if is_cache(log) { log.holes()? } else { Vec::new() }))?;
+        for hole in holes.into_iter().filter(|hole| hole.end > manifest.start) {
+            if hole.end > manifest.thinned_to() {
+                return Ok(Some(hole.start));
+            }
+            let overlaps =
+                |offsets: &Range<i64>| offsets.start < hole.end && hole.start < offsets.end;
+            for piece in manifest.pieces.iter().filter(|it| it.bytes > 0 && overlaps(&it.offsets)) {
+                let (_, bytes, _memory) =
+                    self.download_within_memory(Source::piece(key, piece)).await?;
+                let first = BatchHeader::read(&from_offset(&bytes, hole.start));
+                if first.is_ok_and(|first| first.base_offset < hole.end) {
+                    return Ok(Some(hole.start));
+                }
+            }
+        }
+        Ok(None)
     }
 
     async fn append_all(
@@ -202,12 +235,12 @@ impl LogStore {
     /// Reads and checks the bytes of a source that has some.
     pub(crate) async fn download(&self, source: &Source) -> Result<Bytes> {
         let range = source.position..source.position + source.bytes as u64;
-        let bytes = match &source.cached {
-            Some(bytes) => Some(bytes.clone()),
-            None => self.get_range(&source.key, range).await?,
-        };
-        match bytes {
-            Some(bytes) if bytes.len() == source.bytes && crc32c(&bytes) == source.crc => Ok(bytes),
+        let is_whole = |bytes: &Bytes| bytes.len() == source.bytes && crc32c(bytes) == source.crc;
+        if let Some(cached) = source.cached.clone().filter(is_whole) {
+            return Ok(cached);
+        }
+        match self.get_range(&source.key, range).await? {
+            Some(bytes) if is_whole(&bytes) => Ok(bytes),
             Some(_) => Err(self.unreadable(&source.key, "its checksum does not match")),
             None => Err(self.unreadable(&source.key, "it does not exist")),
         }
@@ -238,17 +271,11 @@ impl Tail {
 }
 
 /// Drops the records that the stored log has not, or that cannot stay. False for a log that is left as it is.
-fn prepare(
-    log: &mut Log,
-    manifest: &Manifest,
-    stored_end: i64,
-    is_resumed: bool,
-    now_ms: i64,
-) -> Result<bool> {
-    let local = Lineage::of(log);
-    match local.repair(manifest, stored_end, is_resumed) {
+fn prepare(log: &mut Log, manifest: &Manifest, local: Local, now_ms: i64) -> Result<bool> {
+    let lineage = Lineage::of(log);
+    match lineage.repair(manifest, local) {
         Repair::Leave => return Ok(false),
-        Repair::KeepUpTo(offset) if offset == local.end => {}
+        Repair::KeepUpTo(offset) if offset == lineage.end => {}
         // The cleaner may have worked with any record below the high watermark.
         Repair::KeepUpTo(offset) if offset >= log.high_watermark() => {
             log.truncate_to(offset, now_ms)?;

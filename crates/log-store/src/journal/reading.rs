@@ -86,8 +86,6 @@ impl LogStore {
             }
         }
         let Some((number, mut flaw)) = doubt else { return Ok(tail) };
-        // The object may be mended or deleted before the next try.
-        fronts.by_number.remove(&number);
         if let Flaw::Damaged(detail) = &mut flaw {
             detail.push_str("; it may hold acknowledged records: delete it to go on without them");
         }
@@ -100,6 +98,8 @@ impl LogStore {
         numbers: Range<u64>,
         fronts: &mut Fronts,
     ) -> Result<()> {
+        // A damaged object may have been mended or deleted since.
+        fronts.by_number.retain(|_, front| front.index.is_ok());
         let unread: Vec<u64> = numbers.filter(|it| !fronts.by_number.contains_key(it)).collect();
         let read = |number: u64| async move {
             self.read_front(id, number).await.map(|front| (number, front))

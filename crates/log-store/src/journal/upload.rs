@@ -204,14 +204,24 @@ impl<L: LeaderLog> Journal<L> {
         rank: Rank,
         log: &Arc<L>,
     ) -> Result<Seat> {
-        self.opened_ms.get_or_try_init(|| self.open()).await?;
+        self.open().await?;
         self.members.lock().seat(key, ticket, rank, log)
     }
 
-    /// Goes on after the objects of an earlier cluster that had the same broker epoch.
-    async fn open(&self) -> Result<i64> {
+    /// Finds the first number, and proves that the store refuses to replace an object. Asks the store once.
+    pub(crate) async fn open(&self) -> Result<()> {
+        self.opened_ms.get_or_try_init(|| self.begin()).await.map(drop)
+    }
+
+    async fn begin(&self) -> Result<i64> {
         let now_ms = self.store.now_ms();
         let listing = self.store.list_journal(&self.id.folder()).await?;
+        let start = self.id.start(listing.start());
+        self.store.put_if_absent(&start, Bytes::new()).await?;
+        if self.store.put_if_absent(&start, Bytes::new()).await? {
+            return Err(Error::Unconditional { url: self.store.parts.store.url(&start) });
+        }
+        // An earlier cluster may have had the same broker epoch.
         let next = listing.objects.last().map_or(0, |last| last + 1).max(listing.start());
         *self.trimmed.lock().await = next;
         self.members.lock().next = next;

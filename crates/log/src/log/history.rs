@@ -1,4 +1,6 @@
 //! Producers and leader epochs at an offset: taken from one log, and given to another that is built from its batches.
+use std::ops::Range;
+
 use bytes::Bytes;
 use ottla_wire::records::BatchView;
 
@@ -26,6 +28,19 @@ impl Log {
         self.compactions
     }
 
+    /// The offsets between the last record of a segment and the next segment, in a compacted log. The cleaner leaves
+    /// such holes, and so may a power failure that takes the end of a segment: recovery cannot tell them apart.
+    pub fn holes(&self) -> Result<Vec<Range<i64>>> {
+        let mut holes = Vec::new();
+        if self.config.cleanup_policy.compact {
+            for (segment, next_base) in self.segments.values().zip(self.segments.keys().skip(1)) {
+                holes.push(segment.next_offset()?.max(self.log_start)..*next_base);
+            }
+        }
+        holes.retain(|hole| !hole.is_empty());
+        Ok(holes)
+    }
+
     /// Finds the producers after the batches before `offset`. `known` is an earlier result with its offset: it spares
     /// reading the batches before it.
     pub fn producers_at(&self, offset: i64, known: Option<(i64, &Bytes)>) -> Result<ProducersAt> {
@@ -41,8 +56,9 @@ impl Log {
         Ok(ProducersAt(Found::Earlier(Box::new(earlier), slices)))
     }
 
-    /// Completes a log that was given all batches of another up to `end`, and none after it. Batches do not tell of
-    /// the epochs and producers whose records retention or the cleaner has taken.
+    /// Completes a log that was given all batches of another up to `end`. Batches do not tell of the epochs and
+    /// producers whose records retention or the cleaner has taken. A log that goes on after `end` only learns the
+    /// producers that it lacks.
     ///
     /// # Errors
     /// [`Error::Corrupt`] for a damaged snapshot, which changes nothing; faults of the disk.
@@ -53,9 +69,12 @@ impl Log {
         producer_snapshot: &Bytes,
         now_ms: i64,
     ) -> Result<()> {
-        assert!(self.log_end <= end, "the history reaches to the end of the log");
         let mut producers = self.producers.decoded(end, producer_snapshot)?;
         producers.expire(now_ms);
+        if self.log_end > end {
+            self.producers.add_unknown(producers);
+            return Ok(());
+        }
         self.change(Needs::Records, |log| {
             if !log.producers.agrees_with(&producers) {
                 // Only a snapshot at the base of a segment outlasts every start.

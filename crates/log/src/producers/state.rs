@@ -1,4 +1,5 @@
 //! State of a log's producers, updated by every batch.
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -103,6 +104,16 @@ impl Producers {
         self.ongoing == other.ongoing
             && (other.producers.iter())
                 .all(|(id, theirs)| self.producers.get(id).map(facts) == Some(facts(theirs)))
+    }
+
+    /// Takes the producers of an earlier state that this one has no trace of.
+    pub(crate) fn add_unknown(&mut self, earlier: Producers) {
+        for (producer_id, producer) in earlier.producers {
+            if let Entry::Vacant(unknown) = self.producers.entry(producer_id) {
+                self.ongoing.extend(producer.transaction_start.map(|first| (first, producer_id)));
+                unknown.insert(producer);
+            }
+        }
     }
 
     /// End of the batches in this state.

@@ -1,0 +1,107 @@
+//! The way of one process to the store. A paused process sends nothing and hears nothing.
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use ottla_object_store::{MemoryStore, Object, ObjectStore, StoreError};
+use tokio::sync::watch;
+
+type Answer<T> = Result<T, StoreError>;
+
+#[derive(Debug)]
+pub struct Link {
+    store: Arc<MemoryStore>,
+    pub is_paused: watch::Sender<bool>,
+    /// Pauses the process before its next conditional write into a journal.
+    pub pauses_at_journal: AtomicBool,
+    /// Acts as a server without conditional writes.
+    pub ignores_conditions: AtomicBool,
+}
+
+impl Link {
+    pub fn new(store: &Arc<MemoryStore>) -> Arc<Self> {
+        Arc::new(Self {
+            store: Arc::clone(store),
+            is_paused: watch::Sender::default(),
+            pauses_at_journal: AtomicBool::default(),
+            ignores_conditions: AtomicBool::default(),
+        })
+    }
+
+    async fn awake(&self) {
+        self.is_paused.subscribe().wait_for(|is_paused| !is_paused).await.unwrap();
+    }
+
+    async fn pass<T>(&self, request: impl Future<Output = T>) -> T {
+        self.awake().await;
+        let answer = request.await;
+        self.awake().await;
+        answer
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Link {
+    fn url(&self, key: &str) -> String {
+        self.store.url(key)
+    }
+
+    async fn put(&self, key: &str, bytes: Bytes) -> Answer<()> {
+        self.pass(self.store.put(key, bytes)).await
+    }
+
+    async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Answer<()> {
+        if self.ignores_conditions.load(Ordering::Relaxed) {
+            return self.put(key, bytes).await;
+        }
+        let is_journal = key.starts_with("wal/") && !bytes.is_empty();
+        if is_journal && self.pauses_at_journal.swap(false, Ordering::Relaxed) {
+            self.is_paused.send_replace(true);
+        }
+        self.pass(self.store.put_if_absent(key, bytes)).await
+    }
+
+    async fn get(&self, key: &str) -> Answer<Bytes> {
+        self.pass(self.store.get(key)).await
+    }
+
+    async fn get_range(&self, key: &str, range: Range<u64>) -> Answer<Bytes> {
+        self.pass(self.store.get_range(key, range)).await
+    }
+
+    async fn size(&self, key: &str) -> Answer<u64> {
+        self.pass(self.store.size(key)).await
+    }
+
+    async fn list(&self, prefix: &str, after: Option<&str>) -> Answer<Vec<Object>> {
+        self.pass(self.store.list(prefix, after)).await
+    }
+
+    async fn delete(&self, key: &str) -> Answer<()> {
+        self.pass(self.store.delete(key)).await
+    }
+
+    async fn begin_upload(&self, key: &str) -> Answer<String> {
+        self.store.begin_upload(key).await
+    }
+
+    async fn put_part(
+        &self,
+        key: &str,
+        upload: &str,
+        index: usize,
+        bytes: Bytes,
+    ) -> Answer<String> {
+        self.store.put_part(key, upload, index, bytes).await
+    }
+
+    async fn complete_upload(&self, key: &str, upload: &str, tags: &[String]) -> Answer<()> {
+        self.store.complete_upload(key, upload, tags).await
+    }
+
+    async fn abort_uploads(&self, key: &str) -> Answer<()> {
+        self.store.abort_uploads(key).await
+    }
+}

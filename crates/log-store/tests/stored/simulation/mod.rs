@@ -1,0 +1,51 @@
+//! Three brokers with partitions of one replica, which move while their former leaders go on.
+//!
+//! `OTTLA_TEST_ROUNDS=20000` runs more seeds; `OTTLA_TEST_SEED` runs one, and prints the logs before each step.
+//!
+//! # Layout
+//! - `process`: the tasks of a broker; `cluster`: the controller and the steps; `ending`: the last checks
+mod cluster;
+mod ending;
+mod process;
+
+use ottla_sim::{Seed, seeds};
+
+use cluster::Cluster;
+
+const SEEDS: u64 = 40;
+const STEPS: usize = 150;
+
+/// Numbers of the cases that a run has met.
+#[derive(Debug, Default)]
+struct Seen {
+    records: u64,
+    moves: u64,
+    fenced_leaders: u64,
+    crashes: u64,
+    lost_disks: u64,
+    switches: u64,
+    rebuilds: u64,
+    remote_segments: u64,
+}
+
+#[test]
+fn no_acknowledged_record_is_lost_doubled_or_reordered_and_no_object_is_left() {
+    let mut seen = Seen::default();
+    for seed in seeds(SEEDS) {
+        let _seed = Seed(seed);
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+        runtime.unwrap().block_on(async {
+            let mut cluster = Cluster::new(seed, &mut seen);
+            for _ in 0..STEPS {
+                cluster.step(seeds(SEEDS).count() == 1).await;
+            }
+            cluster.finish().await;
+        });
+    }
+    println!("{} seeds: {seen:?}", seeds(SEEDS).count());
+    let Seen { moves, fenced_leaders, crashes, lost_disks, switches, rebuilds, .. } = seen;
+    let counts = [moves, fenced_leaders, crashes, lost_disks, switches, rebuilds];
+    let is_wild = counts.iter().chain([&seen.records, &seen.remote_segments]).all(|it| *it > 20);
+    assert!(seeds(SEEDS).count() < SEEDS as usize || is_wild, "too tame: {seen:?}");
+}

@@ -1,0 +1,138 @@
+//! The tasks of a broker. They go on beside later steps, also when the broker is deposed and does not know it.
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_log_store::{Error, Leader};
+use ottla_world::memory::MemoryDisk;
+use tokio::task::JoinHandle;
+
+use crate::node::{Handle, Kind, Node, partition};
+use crate::topic::pass;
+
+const BACKOFF: Duration = Duration::from_millis(700);
+
+pub struct Process {
+    pub node: Node,
+    /// By partition.
+    pub leaders: Vec<Option<(Arc<Handle>, JoinHandle<()>)>>,
+    uploads: JoinHandle<()>,
+    trim: Option<JoinHandle<()>>,
+}
+
+/// The first call of a leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Opening {
+    TakeOver,
+    Recover,
+    Claim,
+    Snapshot,
+}
+
+/// Ends a task, and passes its panic on.
+pub async fn stop(task: JoinHandle<()>) {
+    task.abort();
+    if let Err(Ok(panic)) = task.await.map_err(tokio::task::JoinError::try_into_panic) {
+        std::panic::resume_unwind(panic);
+    }
+}
+
+/// Fails on an error that no fault of the simulation explains.
+pub fn judge(error: &Error, disk: Option<&MemoryDisk>) {
+    use Error::{Contended, NotLoaded, Over, Store, Superseded};
+    let is_usual = matches!(error, Over | Superseded { .. } | Store(_) | Contended | NotLoaded);
+    assert!(is_usual || disk.is_some_and(MemoryDisk::is_stopped), "{error}");
+}
+
+impl Process {
+    pub fn new(node: Node) -> Self {
+        let journal = Arc::clone(&node.journal);
+        let uploads = tokio::spawn(async move {
+            loop {
+                journal.wait().await;
+                let outcome = journal.upload().await.inspect_err(|error| judge(error, None));
+                pass(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF }).await;
+            }
+        });
+        Self { leaders: node.replicas.iter().map(|_| None).collect(), node, uploads, trim: None }
+    }
+
+    pub fn is_paused(&self) -> bool {
+        *self.node.link.is_paused.borrow()
+    }
+
+    /// Runs a leader: its opening, then a snapshot and a copy whenever it is asked.
+    pub fn run(
+        &mut self,
+        index: usize,
+        leader: (Leader<Handle>, Arc<Handle>),
+        opening: Opening,
+        wants_snapshots: bool,
+    ) {
+        let ((mut leader, handle), node) = (leader, &self.node);
+        let (disk, feed, log) = (node.disk.clone(), Arc::clone(&node.feed), Arc::clone(&handle));
+        let epoch = node.replicas[index].lock().epoch.unwrap();
+        let mut copier = (node.world.kinds[index] == Kind::Tiered).then(|| {
+            ottla_remote_log::Leader::new(Arc::clone(&node.remote), partition(index), epoch)
+        });
+        if opening == Opening::TakeOver {
+            leader.expect_take_over();
+        }
+        let task = tokio::spawn(async move {
+            let mut call = opening;
+            while wants_snapshots || call == Opening::Recover {
+                let outcome = match call {
+                    Opening::TakeOver => leader.take_over().await.map(|()| log.serve()),
+                    Opening::Recover => leader.recover().await.map(|()| log.serve()),
+                    Opening::Claim => leader.claim().await,
+                    Opening::Snapshot => leader.snapshot().await.map(drop),
+                };
+                match outcome.inspect_err(|error| judge(error, Some(&disk))) {
+                    Ok(()) if !wants_snapshots => return,
+                    Ok(()) => call = Opening::Snapshot,
+                    Err(Error::Over | Error::Superseded { .. }) => return,
+                    Err(_) => {
+                        feed.read_to_end();
+                        pass(BACKOFF).await;
+                        continue;
+                    }
+                }
+                if let Some(copier) = &mut copier {
+                    let _ = copier.copy(log.as_ref()).await;
+                }
+                log.wants_snapshot.notified().await;
+            }
+        });
+        self.leaders[index] = Some((handle, task));
+    }
+
+    /// Ends the task of a leader. True if it was fenced.
+    pub async fn drop_leader(&mut self, index: usize) -> bool {
+        let Some((handle, task)) = self.leaders[index].take() else { return false };
+        stop(task).await;
+        *handle.is_fenced.lock()
+    }
+
+    pub async fn begin_trim(&mut self) {
+        if let Some(trim) = self.trim.take_if(|trim| trim.is_finished()) {
+            stop(trim).await;
+        }
+        let journal = Arc::clone(&self.node.journal);
+        self.trim.get_or_insert_with(|| {
+            tokio::spawn(async move { journal.trim().await.unwrap_or_else(|it| judge(&it, None)) })
+        });
+    }
+
+    pub async fn kill(mut self) -> Node {
+        self.uploads.abort();
+        for index in 0..self.leaders.len() {
+            self.node.resign(index);
+        }
+        let leaders = self.leaders.drain(..).flatten().map(|(_, task)| task);
+        let tasks: Vec<_> = leaders.chain(self.trim).chain([self.uploads]).collect();
+        tasks.iter().for_each(JoinHandle::abort);
+        for task in tasks {
+            stop(task).await;
+        }
+        self.node
+    }
+}
