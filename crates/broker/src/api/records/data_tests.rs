@@ -18,7 +18,12 @@ use super::produce_appended::ProduceAnswer;
 use crate::fixture::{BROKER, Fixture, START_MS, batch, batch_with, context};
 
 /// A produce request of one partition.
-fn produce_request(topic: &str, index: i32, acks: i16, records: Option<Bytes>) -> ProduceRequest {
+pub(super) fn produce_request(
+    topic: &str,
+    index: i32,
+    acks: i16,
+    records: Option<Bytes>,
+) -> ProduceRequest {
     let partition = PartitionProduceData {
         index,
         records: records.map(Records::Bytes),
@@ -32,21 +37,25 @@ fn produce_request(topic: &str, index: i32, acks: i16, records: Option<Bytes>) -
     ProduceRequest { acks, timeout_ms: 1000, topic_data: vec![topic], ..ProduceRequest::default() }
 }
 
-async fn produce(fixture: &Fixture, version: i16, request: ProduceRequest) -> ProduceAnswer {
+pub(super) async fn produce(
+    fixture: &Fixture,
+    version: i16,
+    request: ProduceRequest,
+) -> ProduceAnswer {
     let context = context(version);
     let mut appended = append(&fixture.broker, &context, request).await;
     appended.settled().await;
     appended.answer(&fixture.broker, &context.connection.listener)
 }
 
-fn response(answer: ProduceAnswer) -> ProduceResponse {
+pub(super) fn response(answer: ProduceAnswer) -> ProduceResponse {
     match answer {
         ProduceAnswer::Response(response) => response,
         other => panic!("a response is due, not {other:?}"),
     }
 }
 
-fn only(response: &ProduceResponse) -> &PartitionProduceResponse {
+pub(super) fn only(response: &ProduceResponse) -> &PartitionProduceResponse {
     let [topic] = &response.responses[..] else { panic!("one topic, not {response:?}") };
     let [partition] = &topic.partition_responses[..] else { panic!("one partition") };
     partition

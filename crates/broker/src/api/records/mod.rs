@@ -11,6 +11,8 @@
 mod data_tests;
 mod delete_records;
 mod describe_producers;
+#[cfg(test)]
+mod diskless_tests;
 pub(crate) mod fetch;
 mod incoming_batch;
 mod leaders;
