@@ -1,12 +1,13 @@
-//! Snapshots of partitions that are older than those of the coordinators, and than the remote segments.
+//! Snapshots of partitions that are older than those of the coordinators and than the remote segments, or newer than the
+//! metadata.
 
 use std::fs;
 
 use tokio::runtime::Runtime;
 
 use super::stage::{
-    SNAPSHOTS, append, begin, commit, committed, copy, folder, has, node, restore, settle, store,
-    topic_id, values,
+    DISKLESS, SNAPSHOTS, append, begin, commit, committed, copy, folder, has, node, restore,
+    settle, store, topic_id, values,
 };
 use crate::harness::client::Client;
 use crate::harness::wait::until_true;
@@ -60,4 +61,18 @@ fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
     offloaded(&mut client, end + 100);
     read(&mut client, 20..end + 100);
     until_true("the unfinished copy is deleted", || !unfinished.exists());
+}
+
+#[test]
+fn diskless_topic_that_was_just_created_loses_nothing() {
+    let setup = node("ottla.remote.snapshot.interval.ms=3600000");
+    let lost = setup.start();
+    let mut client = Client::to(lost.address);
+    client.create_topic("orders", 1, &[DISKLESS]);
+    append(&mut client, "orders", &["acknowledged"]);
+    lost.kill();
+    fs::remove_dir_all(&setup.data).expect("removed");
+    restore(&setup, &[]).expect("restored");
+    let (restored, runtime) = (setup.start(), Runtime::new().expect("a runtime"));
+    assert_eq!(values(&runtime, restored.address, "orders"), ["acknowledged"]);
 }

@@ -11,10 +11,9 @@ use bytes::Bytes;
 use ottla_object_store::{Object, ObjectStore, StoreError};
 use tokio::sync::watch;
 
+use super::new_partitions::NewPartitions;
 use super::ownership::Ownership;
-use super::stored::FOLDER;
-
-pub(crate) const SNAPSHOTS: &str = "snapshots/";
+use super::stored::{FOLDER, SNAPSHOTS};
 
 /// Folders in which two clusters would use the same names, or delete what they do not know.
 const GUARDED: [&str; 3] = [FOLDER, SNAPSHOTS, "wal/"];
@@ -26,6 +25,7 @@ const CHECK_TIME_MAX: Duration = Duration::from_secs(10);
 pub(super) struct Guarded {
     pub store: Arc<dyn ObjectStore>,
     pub ownership: watch::Receiver<Ownership>,
+    pub new_partitions: NewPartitions,
 }
 
 impl Guarded {
@@ -63,6 +63,8 @@ impl ObjectStore for Guarded {
 
     async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.admit(key).await?;
+        let admitted = self.new_partitions.admit(key).await;
+        admitted.map_err(|detail| StoreError::Failed { url: self.url(key), detail })?;
         self.store.put_if_absent(key, bytes).await
     }
 

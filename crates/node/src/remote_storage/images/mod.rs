@@ -7,16 +7,16 @@
 //! - `stored`: names and contents of the objects
 //! - `history`: the relation of a stored image to a node's metadata
 //! - `ownership`: the check of it at a start; `guarded`: a store that waits for this check
-//! - `writer`: the active controller's uploads
-//! - `running`: both as a task of the node
+//! - `writer`: the active controller's uploads; `new_partitions`: those that a new diskless partition waits for
+//! - `running`: the check and the uploads as a task of the node
 mod guarded;
 mod history;
+mod new_partitions;
 mod ownership;
 mod running;
 mod stored;
 mod writer;
 
-pub(super) use guarded::SNAPSHOTS;
 pub(super) use history::RESTORE_GAP;
 pub(crate) use running::Images;
-pub(super) use stored::StoredImage;
+pub(super) use stored::{SNAPSHOTS, SnapshotObject, StoredImage};

@@ -6,11 +6,12 @@ use std::time::Duration;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, SYSTEM_ENABLE};
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_object_store::ObjectStore;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Mutex, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::guarded::Guarded;
+use super::new_partitions::NewPartitions;
 use super::ownership::{Claimant, ForeignStore, Ownership};
 use super::writer::{WriteError, Writer};
 use crate::error::StartError;
@@ -73,14 +74,25 @@ impl Images {
         let Some(store) = segment_store(node.config)? else { return Ok(None) };
         let (sender, ownership) = watch::channel(Ownership::Unchecked);
         let (stop, stopped) = oneshot::channel();
-        let guarded = Arc::new(Guarded { store: Arc::clone(&store), ownership: ownership.clone() });
+        let file = Arc::new(node.config.values().clone());
+        let writer = Writer::new(Arc::clone(&store), cluster_id.to_owned());
+        let guarded = Arc::new(Guarded {
+            store: Arc::clone(&store),
+            ownership: ownership.clone(),
+            new_partitions: NewPartitions {
+                quorum: Arc::clone(&metadata.quorum),
+                node_id: node.node_id,
+                file: Arc::clone(&file),
+                stored: Mutex::new((writer, Arc::default())),
+            },
+        });
         let task = Task {
             store,
             quorum: Arc::clone(&metadata.quorum),
             cluster_id: cluster_id.to_owned(),
             node_id: node.node_id,
             is_by_itself: node.membership.is_by_itself,
-            file: Arc::new(node.config.values().clone()),
+            file,
             ownership: sender,
             stopper: stopper.clone(),
         };

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
+use ottla_wire::Uuid;
 
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
 
 pub(super) const FOLDER: &str = "metadata/";
+pub(crate) const SNAPSHOTS: &str = "snapshots/";
 
 /// Longest wait for one request or listing.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
@@ -56,6 +58,23 @@ impl StoredImage {
             Ok(replayer.image().clone())
         };
         Ok(tokio::task::spawn_blocking(decode).await.unwrap_or_else(|error| Err(error.to_string())))
+    }
+}
+
+/// An object of a partition's snapshots.
+pub(crate) struct SnapshotObject {
+    pub topic_id: Uuid,
+    pub index: i32,
+    /// The number of a manifest; `None` for a piece.
+    pub manifest: Option<u64>,
+}
+
+impl SnapshotObject {
+    pub(crate) fn parse(key: &str) -> Option<Self> {
+        let (topic_id, rest) = key.strip_prefix(SNAPSHOTS)?.split_once('/')?;
+        let (index, name) = rest.split_once('/')?;
+        let manifest = name.strip_prefix("manifest-").and_then(|number| number.parse().ok());
+        Some(Self { topic_id: topic_id.parse().ok()?, index: index.parse().ok()?, manifest })
     }
 }
 

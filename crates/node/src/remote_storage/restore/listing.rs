@@ -7,7 +7,7 @@ use ottla_object_store::{ObjectStore, StoreError, list_all};
 use ottla_remote_log::PartitionId;
 use ottla_wire::Uuid;
 
-use crate::remote_storage::images::SNAPSHOTS;
+use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject};
 
 /// True for a folder with a manifest, by topic id and partition.
 pub(super) struct SnapshotFolders(BTreeMap<(Uuid, i32), bool>);
@@ -16,8 +16,9 @@ impl SnapshotFolders {
     pub(super) async fn list(store: &dyn ObjectStore) -> Result<Self, StoreError> {
         let mut folders = BTreeMap::new();
         for object in list_all(store, SNAPSHOTS).await? {
-            if let Some((folder, name)) = parse(&object.key) {
-                *folders.entry(folder).or_default() |= name.starts_with("manifest-");
+            if let Some(object) = SnapshotObject::parse(&object.key) {
+                let folder = folders.entry((object.topic_id, object.index));
+                *folder.or_default() |= object.manifest.is_some();
             }
         }
         Ok(Self(folders))
@@ -39,10 +40,4 @@ impl SnapshotFolders {
         let ids: BTreeSet<Uuid> = unknown.map(|(id, _)| *id).collect();
         ids.iter().map(Uuid::to_string).collect()
     }
-}
-
-fn parse(key: &str) -> Option<((Uuid, i32), &str)> {
-    let (topic_id, rest) = key.strip_prefix(SNAPSHOTS)?.split_once('/')?;
-    let (index, name) = rest.split_once('/')?;
-    Some(((topic_id.parse().ok()?, index.parse().ok()?), name))
 }
