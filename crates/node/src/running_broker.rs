@@ -13,7 +13,7 @@ use ottla_coordinator_runtime::{
 use ottla_metadata::config::broker::authorizer::AUTHORIZER;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
 use ottla_metadata::version::{
-    OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TIERING_MARK, TRANSACTION_VERSION,
+    DISKLESS_MARK, OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TIERING_MARK, TRANSACTION_VERSION,
 };
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::{
@@ -128,8 +128,8 @@ impl RunningBroker {
         if tiering.is_none() {
             refuse_tiered_topics(&image)?;
         }
-        let marks =
-            [&OWN_GROUP_KEYS_MARK].into_iter().chain(tiering.is_some().then_some(&TIERING_MARK));
+        let of_store = tiering.is_some().then_some([&TIERING_MARK, &DISKLESS_MARK]);
+        let marks = [&OWN_GROUP_KEYS_MARK].into_iter().chain(of_store.into_iter().flatten());
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id,
             cluster_id: storage.cluster_id.clone(),
@@ -168,8 +168,8 @@ impl RunningBroker {
             let config = FetcherConfig::of(&broker.values());
             partitions.follow_leaders(config, inter_broker, Arc::new(Tcp));
         }
-        let tiering =
-            tiering.map(|tiering| tiering.start(&broker, environment, &metadata_directory));
+        let tiering = tiering
+            .map(|tiering| tiering.start(&broker, environment, &metadata_directory, logs.epoch));
         let watch = DirectoryWatch {
             partitions: Arc::clone(&partitions),
             registration: Arc::clone(&registration),
@@ -193,7 +193,8 @@ impl RunningBroker {
         partitions.discard_unclaimed();
         let started = broker.cleaner.start().and_then(|()| broker.copiers.start(copiers(config)));
         started.map_err(|error| StartError::new("cannot start the threads for logs", error))?;
-        let replication = membership.may_have_peers.then(|| {
+        // With a store, a node by itself reports the end of its take-overs.
+        let replication = (membership.may_have_peers || tiering.is_some()).then(|| {
             let changes = InSyncChanges::start(Arc::clone(&partitions), Arc::clone(&registration));
             (changes, LogStarts::start(Arc::clone(&partitions)))
         });

@@ -1,4 +1,5 @@
 //! State of a log's producers, updated by every batch.
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -91,6 +92,28 @@ impl Producers {
 
     pub(crate) fn set_expiration(&mut self, expiration_ms: i64) {
         self.expiration_ms = expiration_ms;
+    }
+
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// True when this state has the producers of `other` as they are there, and no other open transaction.
+    pub(crate) fn agrees_with(&self, other: &Producers) -> bool {
+        let facts = |of: &Producer| (of.epoch, of.last_sequence(), of.coordinator_epoch);
+        self.ongoing == other.ongoing
+            && (other.producers.iter())
+                .all(|(id, theirs)| self.producers.get(id).map(facts) == Some(facts(theirs)))
+    }
+
+    /// Takes the producers of an earlier state that this one has no trace of.
+    pub(crate) fn add_unknown(&mut self, earlier: Producers) {
+        for (producer_id, producer) in earlier.producers {
+            if let Entry::Vacant(unknown) = self.producers.entry(producer_id) {
+                self.ongoing.extend(producer.transaction_start.map(|first| (first, producer_id)));
+                unknown.insert(producer);
+            }
+        }
     }
 
     /// End of the batches in this state.

@@ -85,6 +85,13 @@ impl Schedule {
         let mut outlook = Outlook { at_ms: Some(now_ms), ..Outlook::default() };
         let mut waiting: Vec<(f64, Arc<Partition>)> = Vec::new();
         for partition in partitions.all() {
+            // Else tombstones could be removed from a part that still has their keys.
+            if !partition.is_being_cleaned()
+                && partition.take_rebuilt()
+                && self.cleaned_to(&partition).is_some()
+            {
+                self.cleaned(partitions, &partition, 0);
+            }
             let Some(need) = self.need(&partition, now_ms) else { continue };
             outlook.dirty_ratio_max = outlook.dirty_ratio_max.max(need.ratio());
             outlook.delay_ms_max = outlook.delay_ms_max.max(need.delay_ms);
@@ -110,7 +117,7 @@ impl Schedule {
             }
             state.entries.get(&name).map(|entry| entry.cleaned_to)
         };
-        match partition.with_log(|log| log.compaction_need(cleaned_to, now_ms))? {
+        match partition.with_whole_log(|log| log.compaction_need(cleaned_to, now_ms))? {
             Ok(need) => need,
             Err(error) => {
                 self.failed(partition, &error, now_ms);
@@ -127,7 +134,7 @@ impl Schedule {
         now_ms: i64,
     ) -> Option<Compaction> {
         let cleaned_to = self.cleaned_to(partition);
-        match partition.with_log(|log| log.plan_compaction(cleaned_to, now_ms))? {
+        match partition.with_whole_log(|log| log.plan_compaction(cleaned_to, now_ms))? {
             Ok(plan) => plan,
             Err(error) => {
                 self.failed(partition, &error, now_ms);
