@@ -13,7 +13,7 @@ use super::stage::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
 use super::writer::Writer;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::records::{self, at, text};
-use crate::harness::wait::until_true;
+use crate::harness::wait::{until, until_true};
 use crate::tiered::stage::{self as tiered, EARLIEST_LOCAL, QUICK, TIERED, files, offset_at};
 
 const COMPACTED: &str = "prices";
@@ -23,12 +23,16 @@ const PAID: &str = "payments";
 const OBJECTS: &str = "objects";
 const NOWHERE: &str = "/dev/null";
 
-fn three_nodes() -> (Cluster, TempDir) {
+/// Sessions after which a broker that hangs is missed, and sessions that no busy machine ends.
+const SHORT_SESSION_MS: u32 = 4_000;
+const LONG_SESSION_MS: u32 = 120_000;
+
+fn three_nodes(session_ms: u32) -> (Cluster, TempDir) {
     let folder = TempDir::new().expect("a temporary directory");
     fs::create_dir(folder.path().join(OBJECTS)).expect("created");
     point_store(&folder, OBJECTS);
     let settings = format!(
-        "{QUICK}{SETTINGS}ottla.remote.storage.url=file://{}/store\nbroker.session.timeout.ms=4000\n\
+        "{QUICK}{SETTINGS}ottla.remote.storage.url=file://{}/store\nbroker.session.timeout.ms={session_ms}\n\
          default.replication.factor=3\n",
         folder.path().display()
     );
@@ -54,36 +58,35 @@ fn create(cluster: &Cluster, topic: &str, values: &[(&str, &str)]) {
     cluster.tool_in_time(1, "topics", &arguments);
 }
 
-/// Waits until another broker than `former` has partition 0 to itself.
+/// Waits until another broker than `former` has partition 0 to itself, and returns it.
 #[track_caller]
-fn taken_from(cluster: &Cluster, former: i32, topic: &str) {
-    until_true("another broker takes the partition over", || {
-        cluster.partition_known_to(former % 3 + 1, topic, 0).is_some_and(|partition| {
-            partition.leader_id != former && partition.replica_nodes == [partition.leader_id]
-        })
-    });
+fn taken_from(cluster: &Cluster, former: i32, topic: &str) -> i32 {
+    until("another broker takes the partition over", || {
+        let partition = cluster.partition_known_to(former % 3 + 1, topic, 0)?;
+        let leader = partition.leader_id;
+        (leader != former && partition.replica_nodes == [leader]).then_some(leader)
+    })
 }
 
 #[test]
 fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
-    let (mut cluster, _store) = three_nodes();
+    let (mut cluster, _store) = three_nodes(SHORT_SESSION_MS);
     cluster.client(1).create_replicated(TOPIC, (3, -1), &[DISKLESS]);
     let writer = Writer::start(cluster.bootstrap(), TOPIC, 3);
     writer.goes_on();
 
     let stopped = cluster.leader(TOPIC, 0);
     cluster.stop(stopped);
-    taken_from(&cluster, stopped, TOPIC);
+    let hung = taken_from(&cluster, stopped, TOPIC);
     writer.goes_on();
     cluster.restart(stopped);
     let kept = files(cluster.data(stopped));
     assert!(!kept.iter().any(|name| name.contains("-stray")), "{kept:?}");
 
-    let hung = cluster.leader(TOPIC, 0);
     let mut client = cluster.client(hung);
     assert!(client.is_answered());
     cluster.signal(hung, Signal::STOP);
-    taken_from(&cluster, hung, TOPIC);
+    let killed = taken_from(&cluster, hung, TOPIC);
     writer.goes_on();
     // It finds this request when it wakes, and takes itself for the leader.
     client.send(&stray_record(), PRODUCE_VERSION).expect("sent");
@@ -92,7 +95,6 @@ fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
     let answer = &answer.responses[0].partition_responses[0];
     writer.goes_on();
 
-    let killed = cluster.leader(TOPIC, 0);
     cluster.kill(killed);
     cluster.wipe(killed);
     taken_from(&cluster, killed, TOPIC);
@@ -102,7 +104,7 @@ fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
 
 #[test]
 fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() {
-    let (mut cluster, folder) = three_nodes();
+    let (mut cluster, folder) = three_nodes(LONG_SESSION_MS);
     let set = |cluster: &Cluster, value: &str| {
         cluster.tool_in_time(1, "configs", &["--topic", TOPIC, "--alter", "--add-config", value]);
     };
@@ -144,7 +146,7 @@ fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() 
 
 #[test]
 fn transactions_compaction_and_remote_segments_come_along() {
-    let (mut cluster, _store) = three_nodes();
+    let (mut cluster, _store) = three_nodes(LONG_SESSION_MS);
     let (runtime, settings) = (Runtime::new().expect("a runtime"), at(&cluster.bootstrap()));
     let read = |topic| {
         let found = runtime.block_on(records::read(&settings, topic)).into_iter();

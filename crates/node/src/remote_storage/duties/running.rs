@@ -1,6 +1,7 @@
 //! The tasks beside a controller that has a store, and the changes of metadata that wake them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_log_store::{LogStore, Parts};
 use ottla_metadata::{MetadataDelta, MetadataImage};
@@ -13,6 +14,9 @@ use super::take_over::TakeOvers;
 use crate::metadata_log::Publish;
 use crate::node::{NodeContext, millis};
 use crate::quorum::QuorumHandle;
+
+/// Longest time after a start in which brokers may come up before they lose their partitions: Kafka's default session.
+const GRACE_MAX: Duration = Duration::from_secs(9);
 
 /// The tasks, which end with this value.
 pub(crate) struct ControllerDuties {
@@ -41,7 +45,7 @@ impl ControllerDuties {
         let mut tasks = JoinSet::new();
         if membership.may_have_peers {
             let take_overs = TakeOvers::new(node_id, Arc::clone(&store), Arc::clone(quorum));
-            let grace = millis(config.whole("broker.session.timeout.ms"));
+            let grace = millis(config.whole("broker.session.timeout.ms")).min(GRACE_MAX);
             tasks.spawn(take_overs.run(images.subscribe(), grace));
         }
         let (file, quorum) = (config.values().clone(), Arc::clone(quorum));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log_store::{ClusterView, LogStore, SWEEP_GRACE};
+use ottla_log_store::{ClusterView, LogStore, SWEEP_GRACE, Swept};
 use ottla_metadata::config::{Layers, Values, tiering};
 use ottla_metadata::{ConfigResource, MetadataImage};
 use ottla_wire::Uuid;
@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::quorum::{QuorumHandle, QuorumState};
 
-/// Time before the first sweep of an active controller, in which its own broker has the store to itself.
+/// Time before the first sweep of an active controller. Pauses after failures begin with it, and double.
 const FIRST_PAUSE: Duration = Duration::from_secs(3);
 
 /// Time between two sweeps. Each reads a manifest of every partition.
@@ -53,18 +53,22 @@ impl Sweeper {
     }
 
     async fn keep_sweeping(&self) {
-        sleep(FIRST_PAUSE).await;
+        let (mut pause, mut after_failure) = (FIRST_PAUSE, FIRST_PAUSE);
         loop {
+            sleep(pause).await;
             let cluster = Cluster { file: &self.file, image: self.quorum.image() };
-            match self.store.sweep(&cluster, SWEEP_GRACE).await.map(|swept| swept.objects) {
-                Ok(0) => {}
-                Ok(objects) => tracing::info!(objects, "deleted unused snapshots and journals"),
+            (pause, after_failure) = match self.store.sweep(&cluster, SWEEP_GRACE).await {
+                Ok(Swept { objects, .. }) => {
+                    if objects > 0 {
+                        tracing::info!(objects, "deleted unused snapshots and journals");
+                    }
+                    (PAUSE, FIRST_PAUSE)
+                }
                 Err(error) => {
                     tracing::warn!(%error, "cannot delete unused snapshots and journals, will retry");
+                    (after_failure, (after_failure * 2).min(PAUSE))
                 }
-            }
-            drop(cluster);
-            sleep(PAUSE).await;
+            };
         }
     }
 }
