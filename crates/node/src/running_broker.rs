@@ -234,6 +234,9 @@ impl RunningBroker {
     /// Hands leaderships over, finishes accepted requests and closes the listeners.
     pub(crate) async fn stop_serving(self) -> RunningLogs {
         let Self { network, heartbeats, replication, tiering, logs, .. } = self;
+        if !self.is_by_itself {
+            logs.partitions.catch_up_snapshots().await;
+        }
         let _ = tokio::task::spawn_blocking(move || heartbeats.stop()).await;
         if self.controlled_shutdown {
             let wait_max = if self.is_by_itself { FINISH_TIMEOUT } else { HANDOVER_TIMEOUT };

@@ -4,16 +4,17 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ottla_log_store::LeaderLog;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::LogStoreManager;
 use super::leader::LeaderTask;
 use super::progress::{Phase, Progress};
 use crate::cluster::PartitionId;
-use crate::partition::StoreDuty;
+use crate::partition::{LedLog, StoreDuty};
 use crate::{Partition, ReplicaManager};
 
 /// Longest time between two reviews.
@@ -31,7 +32,7 @@ pub(super) struct Duties {
 /// The task of one duty. It ends when this is dropped.
 #[derive(Debug)]
 struct Task {
-    partition: Weak<Partition>,
+    log: Arc<LedLog>,
     duty: StoreDuty,
     progress: Arc<Mutex<Progress>>,
     handle: AbortHandle,
@@ -46,15 +47,36 @@ impl Drop for Task {
 impl Duties {
     /// The partitions that have a task, with its state.
     pub fn progress(&self) -> Vec<(Arc<Partition>, Progress)> {
-        let of = |task: &Task| Some((task.partition.upgrade()?, *task.progress.lock()));
-        self.tasks.lock().values().filter_map(of).collect()
+        let of = |task: &Task| (Arc::clone(&task.log.partition), *task.progress.lock());
+        self.tasks.lock().values().map(of).collect()
     }
 
-    /// The number of partitions that have changed since their last snapshot, and have no journal.
+    /// Has the partitions without a journal write a snapshot now, and waits for those that do not fail.
+    pub async fn catch_up(&self) {
+        let begun = Instant::now();
+        let is_due = |(partition, progress): &(Arc<Partition>, Progress)| {
+            progress.phase == Phase::Snapshots
+                && progress.as_of < begun
+                && !progress.is_failing
+                && progress.lag(partition).is_some()
+        };
+        let has_no_journal = |task: &&Task| !task.duty.is_diskless;
+        self.tasks
+            .lock()
+            .values()
+            .filter(has_no_journal)
+            .for_each(|task| task.log.wants_snapshot());
+        while self.progress().iter().any(is_due) {
+            sleep(REVIEW_PAUSE).await;
+        }
+    }
+
+    /// The number of partitions that have changed since their last snapshot, and have neither a journal nor another leader.
     pub fn count_behind(&self) -> usize {
         let is_behind = |(partition, progress): &(Arc<Partition>, Progress)| {
             matches!(progress.phase, Phase::Snapshots | Phase::Switching)
                 && progress.lag(partition).is_some()
+                && partition.store_duty().is_some()
         };
         self.progress().into_iter().filter(is_behind).count()
     }
@@ -87,9 +109,8 @@ impl LogStoreManager {
         for partition in replicas.all() {
             let Some(duty) = partition.store_duty() else { continue };
             let id = (partition.topic_id(), partition.index());
-            let is_same = |task: &Task| {
-                task.duty == duty && task.partition.as_ptr() == Arc::as_ptr(&partition)
-            };
+            let is_same =
+                |task: &Task| task.duty == duty && Arc::ptr_eq(&task.log.partition, &partition);
             match former.remove(&id).filter(is_same) {
                 Some(task) => drop(tasks.insert(id, task)),
                 None => due.push((id, partition, duty)),
@@ -102,10 +123,10 @@ impl LogStoreManager {
         let new: Vec<_> = (due.iter())
             .map(|(_, partition, duty)| LeaderTask::new(self, partition, *duty, metadata_offset))
             .collect();
-        for ((id, partition, duty), task) in due.into_iter().zip(new) {
-            let (partition, progress) = (Arc::downgrade(&partition), task.progress());
+        for ((id, _, duty), task) in due.into_iter().zip(new) {
+            let (log, progress) = (task.log(), task.progress());
             let handle = self.remote.spawn(task.run(self.is_ending.subscribe()));
-            tasks.insert(id, Task { partition, duty, progress, handle });
+            tasks.insert(id, Task { log, duty, progress, handle });
         }
     }
 }

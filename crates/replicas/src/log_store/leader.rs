@@ -54,9 +54,14 @@ impl LeaderTask {
         if phase == Phase::TakingOver {
             leader.expect_take_over();
         }
-        let progress = Progress { phase, as_of: Instant::now(), extent: Extent::default() };
+        let progress =
+            Progress { phase, as_of: Instant::now(), extent: Extent::default(), is_failing: false };
         let (progress, retries) = (Arc::new(Mutex::new(progress)), Retries::new(PAUSE_MAX));
         Self { manager: Arc::clone(manager), leadership, duty, log, leader, progress, retries }
+    }
+
+    pub fn log(&self) -> Arc<LedLog> {
+        Arc::clone(&self.log)
     }
 
     pub fn progress(&self) -> Arc<Mutex<Progress>> {
@@ -77,7 +82,7 @@ impl LeaderTask {
         self.retries = Retries::new(PAUSE_MAX);
         for _ in 0..LAST_TRIES_MAX {
             let Err(failure) = self.snapshot().await else { return };
-            if !self.may_retry(failure).await {
+            if matches!(failure, Error::Over) || !self.may_retry(failure).await {
                 return;
             }
         }
@@ -194,7 +199,7 @@ impl LeaderTask {
             counts.snapshot_bytes += bytes;
         }
         let mut progress = self.progress.lock();
-        (progress.as_of, progress.extent) = (as_of, extent);
+        (progress.as_of, progress.extent, progress.is_failing) = (as_of, extent, false);
         Ok(bytes)
     }
 
@@ -206,6 +211,7 @@ impl LeaderTask {
 
     /// Logs a failure and pauses. Returns false if this leader must not write any more.
     async fn may_retry(&mut self, failure: Error) -> bool {
+        self.progress.lock().is_failing = true;
         let may_retry = self.note(&failure);
         if may_retry {
             self.retries.pause().await;

@@ -24,6 +24,8 @@ const SNAPSHOTS_MAX: usize = 16;
 const CLAIMS_MAX: usize = 64;
 /// Interval of the snapshots of diskless partitions while there are none for a restore.
 const DISKLESS_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
+/// Time for which snapshots may delay the handover of leaderships.
+const HANDOVER_SNAPSHOTS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time that an orderly stop gives the last snapshots.
 const LAST_SNAPSHOTS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -88,6 +90,14 @@ impl ReplicaManager {
         });
         self.cluster.log_store.store(Some(Arc::clone(&manager)));
         manager.remote.spawn(Arc::clone(&manager).supervise(Arc::downgrade(self)));
+    }
+
+    /// Writes the snapshots that are behind, for three seconds at most. Call it before leaderships are handed over: when a whole
+    /// cluster stops, the next leader may end before it knows which records are committed.
+    pub async fn catch_up_snapshots(&self) {
+        let Some(manager) = self.cluster.log_store.load_full() else { return };
+        manager.review(self);
+        let _ = timeout(HANDOVER_SNAPSHOTS_TIMEOUT, manager.duties.catch_up()).await;
     }
 
     /// Writes the last snapshots of the partitions that no other broker has led after this one, for ten seconds at most. Call it

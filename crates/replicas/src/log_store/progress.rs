@@ -32,6 +32,8 @@ pub(super) struct Progress {
     pub as_of: Instant,
     /// The committed records at that time.
     pub extent: Extent,
+    /// True from a failure until the next snapshot.
+    pub is_failing: bool,
 }
 
 /// Start and end of a log's committed records.

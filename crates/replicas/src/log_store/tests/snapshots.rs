@@ -67,6 +67,15 @@ async fn orderly_stop_writes_a_last_snapshot_unless_another_broker_leads() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn snapshots_catch_up_before_a_handover() {
+    let host = Host::new(&SNAPSHOTS);
+    sleep(INTERVAL).await;
+    host.append();
+    host.fixture.partitions().catch_up_snapshots().await;
+    assert_eq!(host.stored_end().await, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn orderly_stop_does_not_wait_for_a_store_that_is_away() {
     let (host, begun) = (Host::new(&SNAPSHOTS), Instant::now());
     host.bucket.store.go_away(OUTAGE);
