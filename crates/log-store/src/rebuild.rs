@@ -208,6 +208,9 @@ impl LogStore {
                 }
                 let lacking = from_offset(&bytes, end);
                 if !lacking.is_empty() {
+                    // The new leader's epoch is announced at the end already, and would take the start of the one
+                    // before it along when that goes on.
+                    log.truncate_to(end, self.now_ms())?;
                     log.append_as_follower(lacking, i32::MAX, self.now_ms())?;
                 }
                 Ok(())

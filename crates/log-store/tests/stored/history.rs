@@ -86,15 +86,21 @@ impl History {
         assert!(
             local.is_sorted_by(|one, next| one.header.next_offset() <= next.header.base_offset)
         );
+        // A crash may bring some of the deleted segments back.
+        let from = self.floor.max(start);
+        for header in local.iter().map(|batch| batch.header).filter(|it| it.base_offset >= from) {
+            let epoch = log.epoch_for_offset(header.base_offset);
+            assert_eq!(epoch, Some(header.partition_leader_epoch), "offset {}", header.base_offset);
+        }
         let all = self.batches.iter().map(|(batch, _)| batch);
         let all: Vec<&Batch> = all.filter(|batch| batch.header.next_offset() <= end).collect();
         if log.config().cleanup_policy.compact {
-            let from = self.floor.max(start);
             assert_eq!(values(local.iter(), from), values(all.iter().copied(), from));
         } else {
-            let expected =
-                all.iter().filter(|batch| start < end && batch.header.next_offset() > start);
-            assert_eq!(local.len(), expected.count(), "acknowledged batches are lost");
+            let is_kept = |batch: &&Batch| from < end && batch.header.next_offset() > from;
+            let (found, expected) =
+                (local.iter().filter(is_kept), all.iter().copied().filter(is_kept));
+            assert_eq!(found.count(), expected.count(), "acknowledged batches are lost");
             self.check_aborted(log, &all)?;
         }
         let rest = batches_of(log, end.max(start)..log.log_end_offset())?;

@@ -77,6 +77,8 @@ pub struct Replica {
     pub is_serving: bool,
     /// Acknowledges by the journal, not by the disk.
     pub is_diskless: bool,
+    /// The recovery point that the directory has noted.
+    checkpoint: i64,
     journaled: Option<Journaled>,
     acknowledged: i64,
 }
@@ -128,14 +130,18 @@ impl World {
         self.store.keys().into_iter().filter(|key| key.contains(part)).collect()
     }
 
-    pub fn disk(&self) -> MemoryDisk {
+    fn disk(&self) -> MemoryDisk {
         let disk = MemoryDisk::new(self.random.next_u64());
         disk.create_dir_all(Path::new("/data")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
         disk
     }
 
-    pub fn open_log(&self, disk: &MemoryDisk, index: usize) -> Log {
+    pub fn new_log(&self, index: usize) -> Log {
+        self.open_log(&self.disk(), index, 0)
+    }
+
+    fn open_log(&self, disk: &MemoryDisk, index: usize, recovery_point: i64) -> Log {
         let kind = self.kinds[index];
         let config = LogConfig {
             segment_bytes: 300 + self.random.below(400) as i32,
@@ -149,8 +155,9 @@ impl World {
             min_cleanable_dirty_ratio: 0.0,
             ..LogConfig::default()
         };
-        let options =
+        let mut options =
             OpenLog::new(format!("/data/topic{index}-0"), Arc::new(config), self.now_ms());
+        options.recovery_point = recovery_point;
         let mut log = Log::open(Arc::new(disk.clone()), options).unwrap();
         let tiering = Tiering { local_retention_bytes: 0, ..Tiering::default() };
         log.set_tiering((kind == Kind::Tiered).then_some(tiering)).unwrap();
@@ -192,7 +199,20 @@ impl Observer for Unlimited {
 }
 
 impl Node {
-    pub fn start(world: &World, id: JournalId, disk: MemoryDisk) -> Self {
+    /// Starts on an empty disk.
+    pub fn new(world: &World, id: JournalId) -> Self {
+        Self::start(world, id, world.disk(), &vec![0; world.kinds.len()])
+    }
+
+    /// Starts the next process, after [`MemoryDisk::crash`] or [`MemoryDisk::kill`].
+    pub fn restart(&self, broker_epoch: i64) -> Self {
+        self.replicas.iter().for_each(|replica| replica.lock().log.go_offline());
+        let checkpoints = Vec::from_iter(self.replicas.iter().map(|it| it.lock().checkpoint));
+        let id = JournalId { broker_epoch, ..self.id };
+        Self::start(&self.world, id, self.disk.clone(), &checkpoints)
+    }
+
+    fn start(world: &World, id: JournalId, disk: MemoryDisk, checkpoints: &[i64]) -> Self {
         let (link, catalogue) = (Link::new(&world.store), Arc::new(Catalogue::new()));
         let (topic, applied) = (Arc::clone(&world.topic), Mutex::new(0));
         let feed = Arc::new(Feed { topic, catalogue: Arc::clone(&catalogue), applied });
@@ -207,9 +227,10 @@ impl Node {
         };
         let parts = Parts { store: link.clone(), catalogue: Some(catalogue), ..world.parts() };
         let store = Arc::new(LogStore::simulated(parts, world.object_bytes));
-        let replica = |index| {
+        let replica = |index: usize| {
             Arc::new(Mutex::new(Replica {
-                log: world.open_log(&disk, index),
+                log: world.open_log(&disk, index, checkpoints[index]),
+                checkpoint: checkpoints[index],
                 epoch: None,
                 is_serving: false,
                 is_diskless: false,
@@ -318,14 +339,16 @@ impl Node {
     pub fn maintain(&self, index: usize) {
         let (now_ms, mut history) = (self.world.now_ms(), self.world.histories[index].lock());
         self.feed.read_to_end();
-        let _ = self.log(index, |log| {
+        let Replica { log, checkpoint, .. } = &mut *self.replicas[index].lock();
+        let mut run = || {
+            log.flush(now_ms)?;
+            *checkpoint = log.recovery_point();
             let deleted = log.delete_old_segments(now_ms);
             if self.world.kinds[index] == Kind::Expiring {
                 history.floor = history.floor.max(log.log_start_offset());
             }
             deleted?;
             log.remove_deleted_files(now_ms)?;
-            log.flush(now_ms)?;
             let memory =
                 CleanerMemory { dedupe_bytes: 4096, io_bytes: 1024, ..CleanerMemory::default() };
             match log.plan_compaction(None, now_ms)? {
@@ -334,7 +357,8 @@ impl Node {
                 }
                 None => Ok(false),
             }
-        });
+        };
+        let _ = run();
         self.journal.wake(&partition(index));
     }
 

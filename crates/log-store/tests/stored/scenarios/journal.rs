@@ -118,3 +118,16 @@ async fn a_store_without_conditional_writes_is_refused() {
     assert!(matches!(leader.claim().await, Err(Error::Unconditional { .. })));
     assert_eq!(world.keys("snapshots/"), [""; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_that_is_written_during_a_snapshot_stays_in_the_journal() {
+    let world = World::new(1, &[Kind::Plain], 1000);
+    let node = broker(&world, 1);
+    let (mut leader, _) = take_over(&node, 0, 0).await;
+    journal_one(&node, 0).await;
+    world.store.set_faults(Faults { delay_max: Duration::from_secs(1), ..Faults::default() });
+    let (snapshot, ()) = tokio::join!(biased; leader.snapshot(), journal_one(&node, 0));
+    assert_eq!((snapshot.unwrap().end, acknowledged(&world, 0)), (1, 2));
+    node.journal.trim().await.unwrap();
+    assert_eq!(rebuilt(&world, 0).await.log_end_offset(), 2);
+}

@@ -23,7 +23,7 @@ const PRODUCER: i64 = 1;
 
 /// A broker on an empty disk, whose epoch is its id.
 fn broker(world: &World, node_id: i32) -> Node {
-    Node::start(world, JournalId { node_id, broker_epoch: node_id.into() }, world.disk())
+    Node::new(world, JournalId { node_id, broker_epoch: node_id.into() })
 }
 
 /// A leader that acknowledges by its disk.
@@ -59,7 +59,7 @@ fn acknowledged(world: &World, index: usize) -> i64 {
 
 /// The log that the store has, checked against the history.
 async fn rebuilt(world: &World, index: usize) -> Log {
-    let mut log = world.open_log(&world.disk(), index);
+    let mut log = world.new_log(index);
     world.log_store().rebuild(&partition(index), &mut log).await.unwrap().unwrap();
     world.histories[index].lock().check(&log).unwrap();
     log

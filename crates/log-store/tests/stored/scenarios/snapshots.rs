@@ -1,8 +1,8 @@
 //! Pieces, and the chain of manifests.
-use ottla_log_store::{Error, JournalId};
+use ottla_log_store::Error;
 
 use super::{PRODUCER, broker, damage, journal_one, lead, produce, rebuilt, take_over};
-use crate::node::{Kind, Node, World, partition};
+use crate::node::{Kind, World, partition};
 
 #[tokio::test(start_paused = true)]
 async fn an_unchanged_log_costs_no_request() {
@@ -89,7 +89,7 @@ async fn a_producer_whose_batches_have_expired_is_known_to_the_next_leader() {
     // Recovery without a checkpoint finds the producers in the batches alone.
     journal_one(&second, 0).await;
     second.disk.kill();
-    let third = Node::start(&world, JournalId { node_id: 2, broker_epoch: 5 }, second.disk.clone());
+    let third = second.restart(5);
     take_over(&third, 0, 2).await;
     assert_eq!(third.log(0, |log| log.active_producers())[1..], expected[1..]);
 }
@@ -133,7 +133,7 @@ async fn damage_is_reported_and_a_leader_without_a_claim_replaces_a_damaged_mani
     for part in ["/piece-", "/manifest-"] {
         let key = &world.keys(part)[0];
         damage(&world, key, 30).await;
-        let mut log = world.open_log(&world.disk(), 0);
+        let mut log = world.new_log(0);
         let error = world.log_store().rebuild(&partition(0), &mut log).await.unwrap_err();
         assert_eq!(
             error.to_string(),

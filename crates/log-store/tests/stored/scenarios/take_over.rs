@@ -141,7 +141,7 @@ async fn a_segment_of_a_compacted_log_that_a_power_failure_emptied_is_filled_aga
     let path = format!("/data/topic0-0/{second:020}.log");
     ottla_world::disk::replace_file_unsynced(&node.disk, Path::new(&path), &[]).unwrap();
     node.disk.sync_dir(Path::new("/data/topic0-0")).unwrap();
-    let node = Node::start(&world, JournalId { node_id: 1, broker_epoch: 5 }, node.disk.clone());
+    let node = node.restart(5);
     assert_eq!(node.log(0, |log| (log.log_end_offset(), log.holes().unwrap().len())), (30, 1));
     take_over(&node, 0, 1).await;
 }
@@ -152,7 +152,7 @@ async fn a_broker_that_starts_again_in_the_same_leader_epoch_fences_its_former_p
     let first = broker(&world, 1);
     let (_former, handle) = take_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
-    let second = Node::start(&world, JournalId { node_id: 1, broker_epoch: 5 }, world.disk());
+    let second = Node::new(&world, JournalId { node_id: 1, broker_epoch: 5 });
     let _leader = take_over(&second, 0, 0).await;
     journal_one(&first, 0).await;
     assert!(*handle.is_fenced.lock());
@@ -198,4 +198,19 @@ async fn a_damaged_or_lost_object_stops_the_take_over_and_is_named() {
         leader.take_over().await.unwrap();
         handle.serve();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_log_that_ends_within_the_claimed_epoch_keeps_the_start_of_that_epoch() {
+    let world = World::new(1, &[Kind::Plain], 1000);
+    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let _former = take_over(&first, 0, 0).await;
+    journal_one(&first, 0).await;
+    second.log(0, |log| {
+        let fetched = first.log(0, |log| log.slices(0..1).unwrap()[0].read().unwrap());
+        log.append_as_follower(fetched, 0, 0).unwrap();
+    });
+    journal_one(&first, 0).await;
+    take_over(&second, 0, 1).await;
+    assert_eq!(second.log(0, |log| log.epoch_for_offset(0)), Some(0));
 }

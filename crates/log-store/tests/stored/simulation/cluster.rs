@@ -5,7 +5,6 @@ use std::time::Duration;
 use ottla_log_store::{JournalId, SWEEP_GRACE};
 use ottla_object_store::Faults;
 use ottla_sim::Dice;
-use ottla_world::memory::MemoryDisk;
 use tokio::task::JoinHandle;
 
 use super::Seen;
@@ -70,7 +69,7 @@ impl<'a> Cluster<'a> {
         let mut cluster =
             Self { dice, world, processes, assignments, views, sweeps, seen, values: 0 };
         for broker in 0..BROKERS {
-            let process = cluster.start(broker, cluster.world.disk());
+            let process = cluster.start(broker);
             cluster.processes.push(process);
         }
         (0..kinds.len()).for_each(|index| cluster.appoint(index));
@@ -143,10 +142,15 @@ impl<'a> Cluster<'a> {
         self.views.len() as i64 - 1
     }
 
-    fn start(&mut self, broker: usize, disk: MemoryDisk) -> Process {
+    fn register(&mut self, broker: usize) -> JournalId {
         let node_id = broker as i32;
         let broker_epoch = self.publish(|view| _ = view.brokers.insert(node_id, view.offset));
-        Process::new(Node::start(&self.world, JournalId { node_id, broker_epoch }, disk))
+        JournalId { node_id, broker_epoch }
+    }
+
+    fn start(&mut self, broker: usize) -> Process {
+        let id = self.register(broker);
+        Process::new(Node::new(&self.world, id))
     }
 
     /// Notes what the leader of a partition has reached, before its epoch ends.
@@ -263,13 +267,12 @@ impl<'a> Cluster<'a> {
         self.seen.crashes += 1;
         let led = self.lose_leader(broker);
         let node = self.processes.remove(broker).kill().await;
-        node.replicas.iter().for_each(|replica| replica.lock().log.go_offline());
         if self.dice.one_in(2) {
             node.disk.crash()
         } else {
             node.disk.kill()
         }
-        let process = self.start(broker, node.disk);
+        let process = Process::new(node.restart(self.register(broker).broker_epoch));
         self.processes.insert(broker, process);
         led.into_iter().for_each(|index| self.appoint(index));
     }
@@ -281,7 +284,7 @@ impl<'a> Cluster<'a> {
             return;
         }
         self.seen.lost_disks += 1;
-        let (led, process) = (self.lose_leader(broker), self.start(broker, self.world.disk()));
+        let (led, process) = (self.lose_leader(broker), self.start(broker));
         let former = std::mem::replace(&mut self.processes[broker], process);
         self.processes.push(former);
         led.into_iter().for_each(|index| self.appoint(index));

@@ -19,7 +19,7 @@ impl Cluster<'_> {
     }
 
     async fn rebuild(&mut self, index: usize) -> ottla_log_store::Result<Option<(Stored, Log)>> {
-        let mut log = self.world.open_log(&self.world.disk(), index);
+        let mut log = self.world.new_log(index);
         let Some(stored) = self.world.log_store().rebuild(&partition(index), &mut log).await?
         else {
             return Ok(None);
