@@ -14,7 +14,7 @@ use crate::seams::ClusterView;
 use crate::snapshot::{Manifest, Newest};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
-/// Time after its last write for which a snapshot stays that no topic wants.
+/// Time after its last write for which a snapshot stays that its topic does not want. Those of a deleted topic go at once.
 pub const SWEEP_GRACE: Duration = Duration::from_secs(3600);
 /// Time for which the fences of a broker that is gone stay: its process may only be paused.
 pub(crate) const FENCE_LIFE: Duration = Duration::from_secs(24 * 3600);
@@ -116,7 +116,7 @@ impl<View: ClusterView> Sweep<'_, View> {
         }
         let is_due = (is_wanted.is_none() || (is_wanted == Some(false) && manifest.has_log))
             && manifest.metadata_offset <= self.cluster.metadata_offset()
-            && self.has_passed(folder.modified_ms, self.grace).await?;
+            && (is_wanted.is_none() || self.has_passed(folder.modified_ms, self.grace).await?);
         if !is_due {
             let needs = Needs::Journal(manifest.claim.as_ref().map(|claim| claim.journal));
             return Ok((store.delete(folder.needless_after(&manifest)).await?, needs));

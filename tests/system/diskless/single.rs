@@ -1,8 +1,7 @@
 //! One node, which has no other copy of its records than the store.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::time::SystemTime;
+use std::fs;
 
 use super::stage::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
 use super::writer::Writer;
@@ -66,17 +65,11 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
     writer.goes_on();
     switch(&on);
     writer.stop().verify();
-    tools.run("topics", &["--delete", "--topic", TOPIC]).expect("deleted");
-    node.stop();
-    // Snapshots stay for an hour after their last change.
     let snapshots = store.join("snapshots");
     assert!(!files(&snapshots).is_empty());
-    for name in files(&snapshots) {
-        let file = File::open(snapshots.join(name)).expect("an object");
-        file.set_modified(SystemTime::UNIX_EPOCH).expect("another time");
-    }
-    let _node = setup.start();
+    tools.run("topics", &["--delete", "--topic", TOPIC]).expect("deleted");
     until_true("the snapshots are deleted", || files(&snapshots).is_empty());
+    node.stop();
 }
 
 #[test]

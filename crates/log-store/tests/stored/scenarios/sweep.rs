@@ -20,14 +20,13 @@ async fn swept(world: &World, view: View) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deleted_topic_goes_after_the_grace_and_by_no_stale_or_foreign_image() {
+async fn a_deleted_topic_goes_at_once_but_by_no_stale_or_foreign_image() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let node = broker(&world, 1);
     let mut leader = lead(&node, 0);
     produce(&node, 0, 0, 3);
     leader.snapshot().await.unwrap();
-    assert_eq!(swept(&world, view(11, None)).await, 0);
-    pass(2 * HOUR).await;
+    assert_eq!(swept(&world, view(11, Some(false))).await, 0, "the grace is not over");
     assert_eq!(swept(&world, view(9, None)).await, 0);
     let foreign =
         LogStore::simulated(Parts { cluster_id: "theirs".to_owned(), ..world.parts() }, 1000);

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log_store::{LogStore, Parts};
-use ottla_metadata::{MetadataDelta, MetadataImage};
+use ottla_metadata::{MetadataDelta, MetadataImage, TopicFate};
 use ottla_object_store::ObjectStore;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 use super::sweep::Sweeper;
@@ -22,6 +22,7 @@ const GRACE_MAX: Duration = Duration::from_secs(9);
 pub(crate) struct ControllerDuties {
     /// Each image of a cluster that has diskless topics.
     images: watch::Sender<Arc<MetadataImage>>,
+    topic_deleted: Arc<Notify>,
     _tasks: JoinSet<()>,
 }
 
@@ -49,13 +50,16 @@ impl ControllerDuties {
             tasks.spawn(take_overs.run(images.subscribe(), grace));
         }
         let (file, quorum) = (config.values().clone(), Arc::clone(quorum));
-        tasks.spawn(Sweeper { node_id, file, store, quorum }.run());
-        Self { images, _tasks: tasks }
+        let sweeper = Sweeper { node_id, file, store, quorum, topic_deleted: Arc::default() };
+        let topic_deleted = Arc::clone(&sweeper.topic_deleted);
+        tasks.spawn(sweeper.run());
+        Self { images, topic_deleted, _tasks: tasks }
     }
 
-    /// Has a subscriber pass on the changes that may leave a diskless partition without a leader.
+    /// Has a subscriber pass on the changes that may leave a diskless partition without a leader, or snapshots without a topic.
     pub(crate) fn noticing(&self, mut publish: Publish) -> Publish {
         let (images, mut has_diskless) = (self.images.clone(), false);
+        let topic_deleted = Arc::clone(&self.topic_deleted);
         Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
             let (changes, had_diskless) = (delta.changes(), has_diskless);
             if !changes.configs.is_empty() {
@@ -63,6 +67,9 @@ impl ControllerDuties {
             }
             if (has_diskless || had_diskless) && !changes.is_empty() {
                 images.send_replace(Arc::clone(image));
+            }
+            if changes.topics.values().any(|topic| topic.fate == TopicFate::Deleted) {
+                topic_deleted.notify_one();
             }
             publish(image, delta);
         })

@@ -7,15 +7,20 @@ use ottla_log_store::{ClusterView, LogStore, SWEEP_GRACE, Swept};
 use ottla_metadata::config::{Layers, Values, tiering};
 use ottla_metadata::{ConfigResource, MetadataImage};
 use ottla_wire::Uuid;
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::quorum::{QuorumHandle, QuorumState};
 
-/// Time before the first sweep of an active controller. Pauses after failures begin with it, and double.
+/// Time before the first sweep of an active controller, and for the leaders of a deleted topic to stop writing. Pauses
+/// after failures begin with it, and double.
 const FIRST_PAUSE: Duration = Duration::from_secs(3);
 
-/// Time between two sweeps. Each reads a manifest of every partition.
+/// Time between two sweeps unless a topic is deleted. Each reads a manifest of every partition.
 const PAUSE: Duration = Duration::from_secs(30 * 60);
+
+/// Pause after a sweep as a multiple of its duration, however many topics are deleted.
+const REST_FACTOR: u32 = 5;
 
 pub(super) struct Sweeper {
     pub node_id: i32,
@@ -23,6 +28,7 @@ pub(super) struct Sweeper {
     pub file: Values,
     pub store: Arc<LogStore>,
     pub quorum: Arc<QuorumHandle>,
+    pub topic_deleted: Arc<Notify>,
 }
 
 /// The cluster as of one image.
@@ -53,22 +59,28 @@ impl Sweeper {
     }
 
     async fn keep_sweeping(&self) {
-        let (mut pause, mut after_failure) = (FIRST_PAUSE, FIRST_PAUSE);
+        let mut pause = FIRST_PAUSE;
         loop {
             sleep(pause).await;
+            let begun = Instant::now();
             let cluster = Cluster { file: &self.file, image: self.quorum.image() };
-            (pause, after_failure) = match self.store.sweep(&cluster, SWEEP_GRACE).await {
+            let swept = self.store.sweep(&cluster, SWEEP_GRACE).await;
+            drop(cluster);
+            match swept {
                 Ok(Swept { objects, .. }) => {
                     if objects > 0 {
                         tracing::info!(objects, "deleted unused snapshots and journals");
                     }
-                    (PAUSE, FIRST_PAUSE)
+                    let rest = (begun.elapsed() * REST_FACTOR).min(PAUSE);
+                    sleep(rest).await;
+                    let _ = timeout(PAUSE - rest, self.topic_deleted.notified()).await;
+                    pause = FIRST_PAUSE;
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot delete unused snapshots and journals, will retry");
-                    (after_failure, (after_failure * 2).min(PAUSE))
+                    pause = (pause * 2).min(PAUSE);
                 }
-            };
+            }
         }
     }
 }
