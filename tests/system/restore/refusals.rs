@@ -21,8 +21,10 @@ fn stopped() -> (Setup, [String; 2]) {
     client.create_topic(TOPIC, 1, &TIERED);
     client.create_topic("ledger", 1, &[SNAPSHOTS]);
     append(&mut client, "ledger", &["kept"]);
-    write(&mut client, 0..125);
-    offloaded(&mut client, 125);
+    write(&mut client, 0..120);
+    offloaded(&mut client, 120);
+    write(&mut client, 120..125);
+    settle(&store(&folder(&setup)), running.address, |_| true);
     let ids = [TOPIC, "ledger"].map(|topic| topic_id(running.address, topic));
     running.stop();
     (setup, ids)

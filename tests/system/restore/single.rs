@@ -14,8 +14,9 @@ use crate::harness::client::Client;
 use crate::harness::node::Setup;
 use crate::harness::records::{self, at};
 use crate::harness::tools::Tools;
+use crate::harness::wait::until_true;
 use crate::tiered::stage::{
-    EARLIEST, EARLIEST_LOCAL, TIERED, TOPIC, offloaded, offset_at, read, write,
+    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, offloaded, offset_at, read, write,
 };
 
 /// The listener for logins.
@@ -67,7 +68,10 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     client.create_topic("plain", 1, &[]);
     client.create_topic("ledger", 1, &[SNAPSHOTS]);
     client.create_topic("orders", 1, &[DISKLESS]);
-    write(&mut client, 0..205);
+    write(&mut client, 0..200);
+    offloaded(&mut client, 200);
+    // A snapshot with these has none of the records that have left the disk.
+    write(&mut client, 200..205);
     append(&mut client, "quiet", &["calm"]);
     append(&mut client, "plain", &["a", "b", "c"]);
     let rows = ["x", "y", "z"].map(|key| ProducerRecord::new("table", key).with_key(key));
@@ -75,9 +79,10 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     CHANGES.iter().for_each(|change| drop(tool(&setup, change)));
     commit(&setup, "readers", TOPIC, 17);
     commit(&setup, "readers", "plain", 3);
+    let done = runtime.block_on(begin(address, "done", "ledger", "committed"));
+    runtime.block_on(done.commit_transaction()).expect("committed");
+    until_true("its marker is written", || values(&runtime, address, "ledger") == ["committed"]);
     let open = runtime.block_on(async {
-        let done = begin(address, "done", "ledger", "committed").await;
-        done.commit_transaction().await.expect("committed");
         let open = begin(address, "open", "ledger", "never committed").await;
         let offset = OffsetAndMetadata { offset: 99, ..OffsetAndMetadata::default() };
         let (offsets, group) =
@@ -86,7 +91,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
         (open, begin(address, "diskless", "orders", "never committed").await)
     });
     append(&mut client, "ledger", &["behind it"]);
-    offloaded(&mut client, 205);
+    until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 199);
     let before = (answers(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"));
     settle(&store(&folder(&setup)), address, |topic| topic != "plain");
     append(&mut client, "orders", &["the last"]);
