@@ -25,6 +25,7 @@ fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
     offloaded(&mut client, 105);
     let committing = runtime.block_on(begin(address, "committing", "ledger", "committed"));
     let aborting = runtime.block_on(begin(address, "aborting", "ledger", "aborted"));
+    settle(&store(&root), address, |_| true);
     lost.stop();
     let earlier = setup.folder().join("earlier");
     copy(&root.join("snapshots"), &earlier);
@@ -68,6 +69,8 @@ fn diskless_topic_that_was_just_created_loses_nothing() {
     let setup = node("ottla.remote.snapshot.interval.ms=3600000");
     let lost = setup.start();
     let mut client = Client::to(lost.address);
+    // After so many images the controller pauses before the next.
+    (0..35).for_each(|_| settle(&store(&folder(&setup)), lost.address, |_| false));
     client.create_topic("orders", 1, &[DISKLESS]);
     append(&mut client, "orders", &["acknowledged"]);
     lost.kill();
