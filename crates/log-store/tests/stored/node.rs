@@ -349,6 +349,8 @@ impl Node {
             }
             deleted?;
             log.remove_deleted_files(now_ms)?;
+            // No checkpoint has the log start, so a crash must not bring single segments back.
+            let _ = self.disk.sync_dir(log.directory());
             let memory =
                 CleanerMemory { dedupe_bytes: 4096, io_bytes: 1024, ..CleanerMemory::default() };
             match log.plan_compaction(None, now_ms)? {

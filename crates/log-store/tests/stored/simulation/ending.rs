@@ -104,7 +104,9 @@ impl Cluster<'_> {
         let reach = |reach: i64, it: &ottla_remote_log::RemoteSegment| {
             if it.start_offset <= reach { reach.max(it.next_offset()) } else { reach }
         };
-        assert!(segments.iter().fold(stored.log_start, reach) >= log.local_log_start_offset());
+        // A crash may have taken a raised log start back.
+        let start = stored.log_start.max(self.world.histories[index].lock().floor);
+        assert!(segments.iter().fold(start, reach) >= log.local_log_start_offset());
     }
 
     async fn check_only_needed_objects_are_left(&mut self) {
