@@ -120,7 +120,10 @@ impl History {
                 let is_listed = aborted
                     .iter()
                     .any(|it| (it.producer_id, it.first_offset) == (producer_id, first));
-                assert!(is_listed, "the abort at {base_offset} is unknown");
+                assert!(
+                    is_listed,
+                    "the abort at {base_offset} of {first} is not among {aborted:?}, from {start} on"
+                );
             }
         }
         Ok(())

@@ -73,7 +73,7 @@ impl Log {
         producers.expire(now_ms);
         if self.log_end > end {
             self.producers.add_unknown(producers);
-            return Ok(());
+            return self.change(Needs::Names, |log| log.adopt_epochs(epochs, end));
         }
         self.change(Needs::Records, |log| {
             if !log.producers.agrees_with(&producers) {
@@ -87,13 +87,31 @@ impl Log {
                 log.keep_cut()?;
             }
             log.log_end = end;
-            let start = log.kept_start();
-            let epochs = epochs_within(epochs, start..end);
-            if epochs != epochs_within(log.epochs.entries(), start..end) && !epochs.is_empty() {
-                log.epochs.replace(epochs)?;
-            }
-            Ok(())
+            log.adopt_epochs(epochs, end)
         })
+    }
+
+    /// Joins the epochs of another log before `end` with this one's. A log that was filled with compacted batches has
+    /// each epoch from the first batch that it got, so the earlier start counts.
+    fn adopt_epochs(&mut self, theirs: &[EpochStart], end: i64) -> Result<()> {
+        let theirs = epochs_within(theirs, self.kept_start()..end);
+        let Some(last) = theirs.last().map(|last| last.leader_epoch) else { return Ok(()) };
+        // An epoch that was announced while the log was shorter has no records there.
+        let is_real = |own: &&EpochStart| own.leader_epoch <= last || own.start_offset >= end;
+        let mut all: Vec<EpochStart> =
+            self.epochs.entries().iter().filter(is_real).copied().collect();
+        all.extend(theirs);
+        all.sort_by_key(|at| (at.leader_epoch, at.start_offset));
+        all.dedup_by_key(|at| at.leader_epoch);
+        let mut joined: Vec<EpochStart> = Vec::with_capacity(all.len());
+        for next in all {
+            joined.retain(|earlier| earlier.start_offset < next.start_offset);
+            joined.push(next);
+        }
+        if joined != self.epochs.entries() {
+            self.epochs.replace(joined)?;
+        }
+        Ok(())
     }
 }
 

@@ -49,7 +49,7 @@ impl Log {
                 self.sync_small_file(self.epochs.path())?;
                 self.sync_names()?;
             }
-            self.sync_small_file(&FileKind::ProducerSnapshot.path(&self.directory, next))?;
+            self.keep_producers_at(next, now_ms)?;
             self.remote.start = Some(self.log_start_offset());
             self.log_start = next;
             self.retire_segment(base_offset, now_ms)?;
@@ -62,6 +62,21 @@ impl Log {
             );
         }
         Ok(deleted)
+    }
+
+    /// Makes the producer snapshot at a segment's base durable. A loss of power may have taken it, and the batches before
+    /// it are about to go, with the beginnings of open transactions.
+    fn keep_producers_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        if !self.producers.beginning_at(offset).read_snapshot_at(offset)? {
+            let snapshot = self.producers_at(offset, None)?.read(now_ms)?;
+            match self.producers.add_snapshot(offset, &snapshot) {
+                Ok(_) => self.sync_names()?,
+                // Deleting segments is the way to get room.
+                Err(error) if error.is_out_of_room() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        self.sync_small_file(&FileKind::ProducerSnapshot.path(&self.directory, offset))
     }
 
     /// Syncs a file that can't be rebuilt once the records before it are gone.
