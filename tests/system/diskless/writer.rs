@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use tokio::runtime::Runtime;
+use tokio::time::{MissedTickBehavior, interval};
 
 use super::stage::STRAY;
 use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
 use crate::tiered::stage::value;
 
-/// Pause between two records, and the records that are on their way together.
+/// Time between two records, and the records that are on their way together.
 const PACE: Duration = Duration::from_millis(5);
 const RECORDS_PER_ROUND: i64 = 6;
 
@@ -48,6 +49,8 @@ impl Writer {
             let config = PATIENT.into_iter().chain([("bootstrap.servers", servers.as_str())]);
             let producer = Producer::new(ProducerConfig::from_pairs(config).expect("valid"));
             let (producer, mut numbers) = (producer.expect("a producer"), Numbers::new());
+            let mut pace = interval(PACE);
+            pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while !stops.load(SeqCst) {
                 let (first, mut deliveries) = (next.load(SeqCst), Vec::new());
                 for (number, index) in
@@ -55,7 +58,7 @@ impl Writer {
                 {
                     let record = ProducerRecord::new(topic, value(number)).with_partition(index);
                     deliveries.push((number, index, producer.send(record).await.expect("room")));
-                    tokio::time::sleep(PACE).await;
+                    pace.tick().await;
                 }
                 for (number, index, delivery) in deliveries {
                     let offset = delivery.await.expect("written").offset;

@@ -28,7 +28,7 @@ const HARMLESS: [&str; 2] = ["lost+found", ".lock"];
 
 /// The directories of the node, locked.
 pub(super) struct Directories {
-    /// Those of `log.dirs`, then the metadata directory if it is another.
+    /// The directories of `log.dirs`, then the metadata directory if it is another.
     all: Vec<Directory>,
     for_logs: usize,
     metadata: usize,
@@ -100,7 +100,7 @@ impl Directories {
         Ok(Self { all, for_logs, metadata })
     }
 
-    /// Those of `log.dirs` in turn.
+    /// Takes the directories of `log.dirs` in turn.
     pub(super) fn for_log(&self, number: usize) -> &Directory {
         &self.all[number % self.for_logs]
     }

@@ -16,7 +16,7 @@ pub struct RestoreReport {
     pub snapshots: usize,
     /// Times of the oldest and the newest of these.
     pub snapshots_ms: Option<(i64, i64)>,
-    /// Those of them whose later records are in a journal.
+    /// Snapshots whose later records are in a journal.
     pub journaled: usize,
     pub remote_segments: usize,
     /// SCRAM credentials.
