@@ -42,6 +42,18 @@ impl Lineage {
         Self { epochs: epochs.iter().copied().filter(|at| at.start_offset < end).collect(), end }
     }
 
+    /// The stored log. All records after a snapshot are its claiming leader's, in the journal or not.
+    pub(crate) fn with_journal(manifest: &Manifest) -> Self {
+        let (mut stored, leader_epoch) = (manifest.lineage(), manifest.rank.leader_epoch);
+        if manifest.claim.is_some() {
+            if stored.epochs.last().is_none_or(|last| last.leader_epoch < leader_epoch) {
+                stored.epochs.push(EpochStart { leader_epoch, start_offset: manifest.end });
+            }
+            stored.end = i64::MAX;
+        }
+        stored
+    }
+
     /// End of the records that both logs have; `None` when they share no epoch.
     pub(crate) fn shared_end(&self, other: &Lineage) -> Option<i64> {
         self.epochs.iter().rev().find_map(|epoch| {
@@ -69,15 +81,7 @@ impl Lineage {
         if last.leader_epoch > leader_epoch {
             return Repair::Leave;
         }
-        let mut stored = manifest.lineage();
-        if manifest.claim.is_some() {
-            // All records after the snapshot are the claiming leader's, in the journal or not.
-            if stored.epochs.last().is_none_or(|last| last.leader_epoch < leader_epoch) {
-                stored.epochs.push(EpochStart { leader_epoch, start_offset: manifest.end });
-            }
-            stored.end = i64::MAX;
-        }
-        let shared = match self.shared_end(&stored) {
+        let shared = match self.shared_end(&Self::with_journal(manifest)) {
             Some(shared) if manifest.claim.is_some() || shared == self.end => shared,
             None if manifest.claim.is_some() || self.end <= manifest.start => {
                 return Repair::StartOver;

@@ -149,8 +149,9 @@ impl LogStore {
         *building_from = Some(manifest.number);
         let pieces = manifest.pieces.iter().filter(|piece| piece.bytes > 0);
         self.append_all(pieces.map(|piece| Source::piece(key, piece)).collect(), log, true).await?;
+        let epochs = Lineage::with_journal(manifest).epochs;
         locked(log, |log| {
-            Ok(log.adopt_history(manifest.end, &manifest.epochs, &manifest.producers, now_ms)?)
+            Ok(log.adopt_history(manifest.end, &epochs, &manifest.producers, now_ms)?)
         })?;
         self.append_all(tail.sources, log, false).await?;
         locked(log, |log| {

@@ -58,7 +58,7 @@ impl Log {
 
     /// Completes a log that was given all batches of another up to `end`. Batches do not tell of the epochs and
     /// producers whose records retention or the cleaner has taken. A log that goes on after `end` only learns the
-    /// producers that it lacks.
+    /// producers that it lacks, and `epochs` have to reach to its end.
     ///
     /// # Errors
     /// [`Error::Corrupt`] for a damaged snapshot, which changes nothing; faults of the disk.
@@ -73,7 +73,7 @@ impl Log {
         producers.expire(now_ms);
         if self.log_end > end {
             self.producers.add_unknown(producers);
-            return self.change(Needs::Names, |log| log.adopt_epochs(epochs, end));
+            return self.change(Needs::Names, |log| log.adopt_epochs(epochs));
         }
         self.change(Needs::Records, |log| {
             if !log.producers.agrees_with(&producers) {
@@ -87,13 +87,14 @@ impl Log {
                 log.keep_cut()?;
             }
             log.log_end = end;
-            log.adopt_epochs(epochs, end)
+            log.adopt_epochs(epochs)
         })
     }
 
-    /// Joins the epochs of another log before `end` with this one's. A log that was filled with compacted batches has
+    /// Joins the epochs of another log with this one's. A log that was filled with compacted batches has
     /// each epoch from the first batch that it got, so the earlier start counts.
-    fn adopt_epochs(&mut self, theirs: &[EpochStart], end: i64) -> Result<()> {
+    fn adopt_epochs(&mut self, theirs: &[EpochStart]) -> Result<()> {
+        let end = self.log_end;
         let theirs = epochs_within(theirs, self.kept_start()..end);
         let Some(last) = theirs.last().map(|last| last.leader_epoch) else { return Ok(()) };
         // An epoch that was announced while the log was shorter has no records there.
