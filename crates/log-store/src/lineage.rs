@@ -72,6 +72,8 @@ impl Lineage {
         let leader_epoch = manifest.rank.leader_epoch;
         let Some(last) = self.epochs.last() else {
             return match self.end {
+                // A loss of power may leave a compacted log with its last segment alone, and without epochs.
+                _ if hole.is_some() => Repair::StartOver,
                 end if end > stored_end => Repair::Leave,
                 end if end == manifest.start && manifest.remote.is_none() => Repair::KeepUpTo(end),
                 _ => Repair::StartOver,
