@@ -29,8 +29,7 @@ impl PartitionId {
 
 impl Keys {
     pub(crate) fn of(partition: &PartitionId, segment: &RemoteSegment) -> Self {
-        let stem =
-            format!("{}{:020}-{}", partition.folder(), segment.start_offset, segment.id);
+        let stem = format!("{}{:020}-{}", partition.folder(), segment.start_offset, segment.id);
         Self {
             records: format!("{stem}.log"),
             indexes: format!("{stem}.indexes"),
