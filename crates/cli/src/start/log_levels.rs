@@ -15,7 +15,7 @@ use super::output::Output;
 
 /// The parts of the server that log, by the targets of their log lines. Modules below are targets too. `ottla_audit`
 /// has the decisions on what clients may do.
-const PARTS: [&str; 24] = [
+const PARTS: [&str; 25] = [
     "ottla",
     "ottla_audit",
     "ottla_broker",
@@ -27,6 +27,7 @@ const PARTS: [&str; 24] = [
     "ottla_http_server",
     "ottla_journal",
     "ottla_log",
+    "ottla_log_store",
     "ottla_node",
     "ottla_object_store",
     "ottla_registry_client",
