@@ -140,6 +140,8 @@ impl Log {
                 self.doubt.has_started_over()?;
             }
         }
+        // A checkpoint may get this recovery point before any flush.
+        self.doubt.told(self.recovery_point());
         // Without room nothing was synced, and the mark has to stay.
         if !self.is_out_of_room() && (was_cut || doubts.is_unkept || options.clean) {
             let recovery_point = self.recovery_point();

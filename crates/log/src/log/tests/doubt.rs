@@ -1,5 +1,6 @@
 //! Starts after a process was killed and the disk may lack what it wrote.
 use ottla_wire::Uuid;
+use ottla_world::OpenMode;
 use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::simulated::disk;
@@ -160,6 +161,31 @@ fn checkpoint_from_before_a_truncation_is_ignored() {
         assert!(!is_doubted(&disk), "seed {seed}");
     }
     assert!(found_torn > 20, "{found_torn}");
+}
+
+#[test]
+fn checkpoint_from_a_recovery_is_ignored_after_a_truncation() {
+    for seed in 0..60 {
+        let disk = disk(seed);
+        let mut log = small_segments(&disk, 0);
+        (0..12).for_each(|_| append_in(&mut log, 0));
+        drop(log);
+        disk.kill();
+        // A torn end makes the recovery sync the log, so that no flush comes before the checkpoint.
+        let last = names(&disk).into_iter().filter(|name| name.ends_with(".log")).max().unwrap();
+        let file = disk.open(&Path::new(DIRECTORY).join(last), OpenMode::Write).unwrap();
+        file.set_len(file.len().unwrap() - 1).unwrap();
+        let mut log = small_segments(&disk, 0);
+        let checkpoint = log.recovery_point();
+        assert_eq!(checkpoint, 11);
+        log.truncate_to(1, NOW).unwrap();
+        (0..11).for_each(|_| append_in(&mut log, 7));
+        let expected = batches(&log);
+        drop(log);
+        disk.crash();
+        let found = batches(&small_segments(&disk, checkpoint));
+        assert!(expected.starts_with(&found), "seed {seed}: {found:?} of {expected:?}");
+    }
 }
 
 #[test]
