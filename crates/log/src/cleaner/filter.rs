@@ -5,7 +5,7 @@ use bytes::Bytes;
 use ottla_wire::records::{BatchError, BatchView, RecordView, with_records};
 
 use super::offset_map::OffsetMap;
-use super::rewrite::LastOnDisk;
+use super::rewrite::LastSafe;
 use super::transactions::CleanedTransactions;
 use crate::producers::{LastBatch, Marker};
 use crate::segment::records_of;
@@ -15,8 +15,8 @@ pub(super) struct Filter<'a> {
     pub(super) map: &'a OffsetMap,
     pub(super) transactions: CleanedTransactions,
     pub(super) last_batches: &'a HashMap<i64, LastBatch>,
-    /// Last synced batches of producers whose last batch a crash may take.
-    pub(super) last_on_disk: HashMap<i64, LastOnDisk>,
+    /// Last batches in the compacted part, of producers whose very last one a crash or a truncation may take.
+    pub(super) last_safe: HashMap<i64, LastSafe>,
     /// End of the compacted part.
     pub(super) end_offset: i64,
     /// The batch that ends here is kept, empty if need be, so that the log does not end before it.
@@ -62,7 +62,7 @@ impl Filter<'_> {
     }
 
     /// A producer's last batch stays, if empty: from it sequences are known after a restart. So does the one
-    /// that will be the last after a crash.
+    /// that will be the last after a crash or a truncation.
     fn is_last_of_producer(&self, batch: &BatchView<'_>) -> bool {
         if !batch.has_producer_id() {
             return false;
@@ -71,8 +71,8 @@ impl Filter<'_> {
             Some(offset) => batch.last_offset() == offset,
             None => batch.is_control() && batch.producer_epoch == last.producer_epoch,
         };
-        let on_disk = self.last_on_disk.get(&batch.producer_id);
-        on_disk.is_some_and(|last| last.last_offset == batch.last_offset())
+        let safe = self.last_safe.get(&batch.producer_id);
+        safe.is_some_and(|last| last.last_offset == batch.last_offset())
             || self.last_batches.get(&batch.producer_id).is_some_and(is_last)
     }
 

@@ -48,9 +48,9 @@ pub struct Compaction {
     pub(crate) truncations: u64,
 }
 
-/// The last batch of a producer that a crash leaves.
+/// The last batch of a producer that a crash or a truncation leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LastOnDisk {
+pub(super) struct LastSafe {
     epoch: i16,
     pub(super) last_offset: i64,
 }
@@ -115,7 +115,7 @@ impl Compaction {
             map: &map,
             transactions: CleanedTransactions::new(self.aborted.clone()),
             last_batches: &self.last_batches,
-            last_on_disk: self.last_on_disk()?,
+            last_safe: self.last_safe()?,
             end_offset: cleaned_to,
             high_watermark: self.high_watermark,
             record_bytes_max: self.config.record_bytes_max(),
@@ -158,24 +158,24 @@ impl Compaction {
         Err(Error::Stopped { path: self.directory.clone() })
     }
 
-    /// Finds the last synced batch of each producer whose last batch a crash may take.
-    fn last_on_disk(&self) -> Result<HashMap<i64, LastOnDisk>> {
-        let mut last: HashMap<i64, LastOnDisk> = HashMap::new();
-        if self.last_batches.values().all(|last| last.is_on_disk) {
+    /// Finds the last batch in the sources, of each producer whose very last one is not safe.
+    fn last_safe(&self) -> Result<HashMap<i64, LastSafe>> {
+        let mut last: HashMap<i64, LastSafe> = HashMap::new();
+        if self.last_batches.values().all(|last| last.is_safe) {
             return Ok(last);
         }
         for source in &self.sources {
             let mut scan = Scan::headers(&source.records, 0, source.bytes);
             while let Some(Located { header, .. }) = scan.next()? {
                 let known = self.last_batches.get(&header.producer_id);
-                if !header.has_producer_id() || known.is_none_or(|known| known.is_on_disk) {
+                if !header.has_producer_id() || known.is_none_or(|known| known.is_safe) {
                     continue;
                 }
                 let epoch = header.producer_epoch;
                 let before = last.get(&header.producer_id);
                 // A marker counts only for an epoch without data.
                 if !header.is_control() || before.is_none_or(|before| before.epoch != epoch) {
-                    let batch = LastOnDisk { epoch, last_offset: header.last_offset() };
+                    let batch = LastSafe { epoch, last_offset: header.last_offset() };
                     last.insert(header.producer_id, batch);
                 }
             }

@@ -62,7 +62,7 @@ impl Log {
             first_dirty: self.first_dirty(cleaned_to, bound),
             high_watermark: self.high_watermark,
             aborted,
-            last_batches: self.producers.last_batches(self.recovery_point),
+            last_batches: self.producers.last_batches(self.recovery_point.min(self.high_watermark)),
             truncations: self.truncations,
         }))
     }

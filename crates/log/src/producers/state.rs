@@ -303,12 +303,12 @@ impl Producers {
         active
     }
 
-    /// The last data batch of every producer, which compaction keeps.
-    pub(crate) fn last_batches(&self, recovery_point: i64) -> HashMap<i64, LastBatch> {
+    /// The last data batch of every producer, which compaction keeps. Those from `safe_end` on may still be lost.
+    pub(crate) fn last_batches(&self, safe_end: i64) -> HashMap<i64, LastBatch> {
         let last = |producer: &Producer| LastBatch {
             producer_epoch: producer.epoch,
             last_offset: producer.last().map(|batch| batch.last_offset),
-            is_on_disk: producer.newest_offset < recovery_point,
+            is_safe: producer.newest_offset < safe_end,
         };
         self.producers
             .iter()
@@ -323,6 +323,6 @@ pub(crate) struct LastBatch {
     pub(crate) producer_epoch: i16,
     /// Last offset of its last data batch, if one is remembered.
     pub(crate) last_offset: Option<i64>,
-    /// True when the batch is on disk.
-    pub(crate) is_on_disk: bool,
+    /// True when the batch is on disk and committed, so that no crash or truncation takes it.
+    pub(crate) is_safe: bool,
 }

@@ -157,6 +157,19 @@ fn last_synced_batch_stays_while_a_later_one_is_unsynced() {
 }
 
 #[test]
+fn last_committed_batch_stays_while_a_later_one_is_above_the_high_watermark() {
+    let mut log = open(&disk(1), false, 0);
+    append(&mut log, AppendOrigin::Client, produced(0, 0, false, &[pair("a", Some("1"))]));
+    put(&mut log, &[pair("a", Some("2"))]);
+    log.roll(NOW).unwrap();
+    let later = produced(0, 1, false, &[pair("b", Some("y"))]);
+    log.append(later, AppendOrigin::Client, leader(0)).unwrap();
+    log.flush(NOW).unwrap();
+    assert_eq!(compact_flushed(&mut log, NOW), Some(2));
+    assert_eq!(counts(&log), [(0, 0), (1, 1)], "emptied, and not gone");
+}
+
+#[test]
 fn compacted_files_do_not_outlive_their_segments() {
     type Change = fn(&mut Log);
     let deleted: Change = |log| {
