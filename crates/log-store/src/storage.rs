@@ -29,6 +29,8 @@ const MEMORY_BYTES_MAX: usize = 64 << 20;
 const PINNED_OBJECTS_MAX: u64 = 4096;
 /// Requests of one call that are under way at once.
 pub(crate) const REQUESTS_MAX: usize = 32;
+/// Objects to delete for each request that is under way.
+const BACKLOG_PER_DELETION: usize = 2048;
 /// Tries of one call while other brokers write.
 pub(crate) const TRIES_MAX: usize = 5;
 
@@ -127,12 +129,14 @@ impl LogStore {
         }
     }
 
-    /// Deletes objects in any order, and returns their number.
+    /// Deletes objects in any order, and returns their number. Few requests are under way unless there is a backlog: a
+    /// burst of them delays the uploads for which producers wait.
     pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<u64> {
         let count = keys.len() as u64;
         let delete =
             |key: String| async move { self.request(&key, 0, self.parts.store.delete(&key)).await };
-        stream::iter(keys).map(delete).buffer_unordered(REQUESTS_MAX).try_collect::<()>().await?;
+        let requests = (keys.len() / BACKLOG_PER_DELETION).clamp(2, REQUESTS_MAX);
+        stream::iter(keys).map(delete).buffer_unordered(requests).try_collect::<()>().await?;
         Ok(count)
     }
 
