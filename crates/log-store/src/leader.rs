@@ -197,6 +197,10 @@ impl<L: LeaderLog> Leader<L> {
 
     /// Writes the manifest after `newest`, and its pieces.
     async fn write_after(&mut self, newest: &Newest, is_take_over: bool) -> Result<Snapshotted> {
+        if self.is_claiming && self.own.is_none() {
+            // A take-over after a loss of power only adds what follows the end of the log.
+            locked(self.log.as_ref(), |log| Ok(log.make_whole()?))?;
+        }
         // Every record that the plan will not have goes into this object or a later one.
         let seat = match self.is_claiming {
             true => Some(self.journal.seat(self.key, self.ticket, self.rank, &self.log).await?),

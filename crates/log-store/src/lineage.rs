@@ -17,8 +17,6 @@ pub(crate) struct Lineage {
 pub(crate) struct Local {
     /// End of snapshot and journal.
     pub(crate) stored_end: i64,
-    /// The first offset whose records it may have lost.
-    pub(crate) hole: Option<i64>,
     /// It was already being built from this manifest.
     pub(crate) is_resumed: bool,
 }
@@ -68,12 +66,10 @@ impl Lineage {
 
     /// Decides about this local log.
     pub(crate) fn repair(&self, manifest: &Manifest, local: Local) -> Repair {
-        let Local { stored_end, hole, is_resumed } = local;
+        let Local { stored_end, is_resumed } = local;
         let leader_epoch = manifest.rank.leader_epoch;
         let Some(last) = self.epochs.last() else {
             return match self.end {
-                // A loss of power may leave a compacted log with its last segment alone, and without epochs.
-                _ if hole.is_some() => Repair::StartOver,
                 end if end > stored_end => Repair::Leave,
                 end if end == manifest.start && manifest.remote.is_none() => Repair::KeepUpTo(end),
                 _ => Repair::StartOver,
@@ -91,7 +87,6 @@ impl Lineage {
             // Without a claim the disk may have acknowledged records that the store lacks.
             _ => return Repair::Leave,
         };
-        let shared = hole.map_or(shared, |hole| hole.min(shared));
         // The cleaner may have taken the tombstone or the marker of a record that the local log still has.
         let lacks_removals = manifest.start < shared && shared < manifest.thinned_to();
         if shared < manifest.start || (lacks_removals && !is_resumed) {

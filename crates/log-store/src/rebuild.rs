@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_log::{Log, RemotePart};
 use ottla_remote_log::{LockedLog, PartitionId};
-use ottla_wire::records::{BatchHeader, crc32c};
+use ottla_wire::records::crc32c;
 use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 
@@ -137,12 +137,7 @@ impl LogStore {
     ) -> Result<()> {
         let (stored, now_ms) = (tail.after(manifest), self.now_ms());
         let is_resumed = *building_from == Some(manifest.number);
-        let hole = if is_resumed {
-            None
-        } else {
-            self.first_hole(key, manifest, stored.log_end, log).await?
-        };
-        let local = Local { stored_end: stored.log_end, hole, is_resumed };
+        let local = Local { stored_end: stored.log_end, is_resumed };
         if !locked(log, |log| prepare(log, manifest, local, now_ms))? {
             return Ok(());
         }
@@ -159,36 +154,6 @@ impl LogStore {
             log.update_high_watermark(log.high_watermark().max(log_start))?;
             Ok(log.increment_log_start_offset(log_start).map(drop)?)
         })
-    }
-
-    /// The first hole of a compacted log that has records in the store, or lies after them. A power failure may have
-    /// made it, and the next snapshot must not take it over.
-    async fn first_hole(
-        &self,
-        key: PartitionKey,
-        manifest: &Manifest,
-        stored_end: i64,
-        log: &impl LockedLog,
-    ) -> Result<Option<i64>> {
-        // Otherwise the disk may have acknowledged records that the store lacks.
-        let is_cache = |log: &Log| manifest.claim.is_some() && log.high_watermark() <= stored_end;
-        let holes = locked(log, |log| Ok(if is_cache(log) { log.holes()? } else { Vec::new() }))?;
-        for hole in holes.into_iter().filter(|hole| hole.end > manifest.start) {
-            if hole.end > manifest.thinned_to() {
-                return Ok(Some(hole.start));
-            }
-            let overlaps =
-                |offsets: &Range<i64>| offsets.start < hole.end && hole.start < offsets.end;
-            for piece in manifest.pieces.iter().filter(|it| it.bytes > 0 && overlaps(&it.offsets)) {
-                let (_, bytes, _memory) =
-                    self.download_within_memory(Source::piece(key, piece)).await?;
-                let first = BatchHeader::read(&from_offset(&bytes, hole.start));
-                if first.is_ok_and(|first| first.base_offset < hole.end) {
-                    return Ok(Some(hole.start));
-                }
-            }
-        }
-        Ok(None)
     }
 
     async fn append_all(
@@ -213,6 +178,9 @@ impl LogStore {
                     // before it along when that goes on.
                     log.truncate_to(end, self.now_ms())?;
                     log.append_as_follower(lacking, i32::MAX, self.now_ms())?;
+                }
+                if log.needs_flush_before_roll() {
+                    log.flush(self.now_ms())?;
                 }
                 Ok(())
             })?;
@@ -295,5 +263,6 @@ fn prepare(log: &mut Log, manifest: &Manifest, local: Local, now_ms: i64) -> Res
             log.start_after_remote(&part, now_ms)?;
         }
     }
+    log.make_whole()?;
     Ok(true)
 }

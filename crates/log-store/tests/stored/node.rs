@@ -267,8 +267,7 @@ impl Node {
             let replica = &mut *replica.lock();
             (replica.epoch, replica.is_diskless, replica.journaled) =
                 (Some(epoch), is_diskless, None);
-            let _ =
-                replica.log.flush(BEGUN_MS).and_then(|()| replica.log.assign_epoch_start(epoch));
+            let _ = replica.log.assign_epoch_start(epoch);
         }
         let history = Arc::clone(&self.world.histories[index]);
         let (wants_snapshot, is_fenced) = (Notify::new(), Mutex::new(false));

@@ -373,6 +373,7 @@ impl Log {
             let place = LogPosition { position, bytes: batch.header.size() as u64 };
             self.recent.push(batch.header.base_offset, batch.header.last_offset(), place);
             position += place.bytes;
+            self.unsynced.bytes += place.bytes;
             if let Some(aborted) = self.producers.apply(&batch.header, batch.marker) {
                 self.active_mut().append_aborted(aborted)?;
             }

@@ -1,6 +1,4 @@
 //! Producers and leader epochs at an offset: taken from one log, and given to another that is built from its batches.
-use std::ops::Range;
-
 use bytes::Bytes;
 use ottla_wire::records::BatchView;
 
@@ -26,19 +24,6 @@ impl Log {
     /// Number of compactions that were installed since the log was opened.
     pub fn compactions(&self) -> u64 {
         self.compactions
-    }
-
-    /// The offsets between the last record of a segment and the next segment, in a compacted log. The cleaner leaves
-    /// such holes, and so may a power failure that takes the end of a segment: recovery cannot tell them apart.
-    pub fn holes(&self) -> Result<Vec<Range<i64>>> {
-        let mut holes = Vec::new();
-        if self.config.cleanup_policy.compact {
-            for (segment, next_base) in self.segments.values().zip(self.segments.keys().skip(1)) {
-                holes.push(segment.next_offset()?.max(self.log_start)..*next_base);
-            }
-        }
-        holes.retain(|hole| !hole.is_empty());
-        Ok(holes)
     }
 
     /// Finds the producers after the batches before `offset`. `known` is an earlier result with its offset: it spares

@@ -54,6 +54,9 @@ impl Log {
             let detail = format!("a segment at {base_offset} would overlap others");
             return Err(Error::corrupt(&self.directory, detail));
         }
+        if self.is_kept_whole {
+            self.sync_to_stay_whole()?;
+        }
         // With a gap after the records the recovery point may lie beyond them; the closed segment has to be
         // synced.
         self.recovery_point = self.recovery_point.min(base_offset);

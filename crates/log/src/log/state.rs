@@ -52,6 +52,8 @@ pub struct Log {
     pub(super) retired: Vec<Retired>,
     /// True when the names of the log's files and directory are on disk.
     pub(super) is_settled: bool,
+    /// Set by [`Log::keep_whole`].
+    pub(super) is_kept_whole: bool,
     pub(super) journaling: Option<Journaling>,
     pub(super) doubt: Doubt,
     /// Held while the small files have to be written again, since a sync that covered them may have failed: the mark stays.

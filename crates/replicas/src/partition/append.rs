@@ -335,6 +335,7 @@ impl State {
         self.log.as_ref().is_some_and(|log| {
             // A closed segment goes to disk soon, so that a crash leaves little to recover.
             log.has_closed_unflushed()
+                || log.needs_flush_before_roll()
                 || log.waits_for_flush()
                 || (flush_messages < i64::MAX
                     && log.log_end_offset() - log.recovery_point() >= flush_messages)

@@ -64,7 +64,11 @@ impl Partition {
 
     /// Applies the topic's settings for snapshots and the journal.
     pub(crate) fn set_store_keys(&self, keys: StoreKeys) {
-        self.state.lock().stored.keys = keys;
+        let mut state = self.state.lock();
+        // The last process may have ended between a take-over and the cleaner's next look.
+        state.stored.is_rebuilt |= keys.is_diskless && !state.stored.keys.is_diskless;
+        state.stored.keys = keys;
+        state.keep_whole_if_diskless();
     }
 
     /// Notes that the log was created just now.
@@ -79,7 +83,7 @@ impl Partition {
         state.stored.duty().filter(|_| state.log.is_some() && !is_fenced)
     }
 
-    /// True once after a take-over has replaced committed records by those of the store, which may be less compacted.
+    /// True once after a take-over may have replaced committed records by those of the store, which may be less compacted.
     pub(crate) fn take_rebuilt(&self) -> bool {
         std::mem::take(&mut self.state.lock().stored.is_rebuilt)
     }
@@ -96,6 +100,14 @@ impl Partition {
 }
 
 impl State {
+    /// Keeps the log of a diskless partition whole. A follower's too: it may take the partition over.
+    pub(super) fn keep_whole_if_diskless(&mut self) {
+        let is_diskless = self.stored.keys.is_diskless || self.stored.lacks_records;
+        if let Some(log) = self.log.as_mut().filter(|_| is_diskless) {
+            log.keep_whole();
+        }
+    }
+
     /// Commits what the store has, where too few replicas are in sync for the high watermark to get there by itself.
     fn show_stored(&mut self) -> Result<(), ottla_log::Error> {
         if self.isr_len() < self.min_isr()

@@ -184,6 +184,7 @@ impl Partition {
         }
         self.policy.store(Arc::new(promoted.append_policy()));
         let old = state.log.replace(promoted);
+        state.keep_whole_if_diskless();
         let old_slot = self.slot.swap(Arc::new(slot));
         old_slot.give_up();
         drop(state);

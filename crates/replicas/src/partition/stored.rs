@@ -37,7 +37,7 @@ pub(super) struct Stored {
     pub is_new: bool,
     /// True while the store may have acknowledged records that the log lacks.
     pub lacks_records: bool,
-    /// True after a take-over has replaced committed records, until the cleaner has heard of it.
+    /// True after a take-over may have replaced committed records, until the cleaner has heard of it.
     pub is_rebuilt: bool,
     /// The last epoch in which this broker has led, as long as no other has led since. It outlasts the leadership, because an
     /// orderly stop gives that up before the last snapshot.

@@ -1,13 +1,12 @@
 //! Fences, local logs of every kind, and damaged journals.
-use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_log_store::{Error, JournalId};
 use ottla_object_store::{Faults, ObjectStore};
-use ottla_world::Disk;
 
 use super::{PRODUCER, acknowledged, broker, damage, journal_one, lead, produce, take_over};
+use crate::history::batches_of;
 use crate::node::{Kind, Node, World, partition};
 use crate::topic::pass;
 
@@ -130,20 +129,34 @@ async fn a_stale_replica_loses_the_keys_whose_tombstones_are_cleaned() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_segment_of_a_compacted_log_that_a_power_failure_emptied_is_filled_again() {
+async fn a_compacted_log_has_all_records_after_a_loss_of_power() {
+    for seed in 0..30 {
+        let world = World::new(seed, &[Kind::Compacted], 10_000);
+        let node = broker(&world, 1);
+        let _former = take_over(&node, 0, 0).await;
+        (0..30).for_each(|key| produce(&node, 0, key, 1));
+        node.journal.upload().await.unwrap();
+        node.disk.crash();
+        let node = node.restart(5);
+        take_over(&node, 0, 1).await;
+        assert_eq!(node.log(0, |log| batches_of(log, 0..30)).unwrap().len(), 30, "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_that_the_disk_alone_has_acknowledged_outlast_a_take_over_of_a_cleaned_log() {
     let world = World::new(1, &[Kind::Compacted], 10_000);
     let node = broker(&world, 1);
-    let _former = take_over(&node, 0, 0).await;
-    (0..30).for_each(|key| produce(&node, 0, key, 1));
+    let former = take_over(&node, 0, 0).await;
+    produce(&node, 0, 0, 30);
     node.journal.upload().await.unwrap();
-    let second = node.log(0, |log| log.closed_segments(0).nth(1).unwrap().base_offset);
+    produce(&node, 0, 1, 3);
+    // Switched off, the topic acknowledges records of the claimed epoch. It is switched on again before a snapshot.
+    drop((former, lead(&node, 1)));
+    node.maintain(0);
     node.disk.kill();
-    let path = format!("/data/topic0-0/{second:020}.log");
-    ottla_world::disk::replace_file_unsynced(&node.disk, Path::new(&path), &[]).unwrap();
-    node.disk.sync_dir(Path::new("/data/topic0-0")).unwrap();
-    let node = node.restart(5);
-    assert_eq!(node.log(0, |log| (log.log_end_offset(), log.holes().unwrap().len())), (30, 1));
-    take_over(&node, 0, 1).await;
+    take_over(&node.restart(5), 0, 2).await;
+    assert_eq!(acknowledged(&world, 0), 33);
 }
 
 #[tokio::test(start_paused = true)]

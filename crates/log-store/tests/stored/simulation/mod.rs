@@ -12,10 +12,8 @@ use ottla_sim::{Seed, seeds};
 
 use cluster::Cluster;
 
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 60;
 const STEPS: usize = 150;
-/// Seeds with rare cases: losses of power that take a compacted log's records, a producer snapshot, or a log start.
-const RARE: [u64; 4] = [962, 1860, 1946, 2352];
 
 /// Numbers of the cases that a run has met.
 #[derive(Debug, Default)]
@@ -33,8 +31,7 @@ struct Seen {
 #[test]
 fn no_acknowledged_record_is_lost_doubled_or_reordered_and_no_object_is_left() {
     let mut seen = Seen::default();
-    let is_usual = seeds(SEEDS) == (0..SEEDS);
-    for seed in seeds(SEEDS).chain(RARE.into_iter().filter(|_| is_usual)) {
+    for seed in seeds(SEEDS) {
         let _seed = Seed(seed);
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();

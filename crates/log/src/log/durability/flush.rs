@@ -14,9 +14,11 @@ use crate::log::Log;
 use crate::log::condition::Needs;
 use crate::segment::{FileName, LazyFile};
 
-/// Changes that may not be on disk, besides records.
+/// Changes that may not be on disk.
 #[derive(Clone, Debug, Default)]
 pub(in crate::log) struct Unsynced {
+    /// Bytes of records since the last flush began.
+    pub(in crate::log) bytes: u64,
     /// Names in the log's directory.
     pub(in crate::log) names: bool,
     /// Names of removed files, which a crash may bring back: a clean shutdown syncs them.
@@ -50,8 +52,14 @@ impl Unsynced {
             taken.ended_from = first_of([taken.ended_from, before.ended_from]);
         }
         self.under_way = Some(Box::new(taken.clone()));
+        self.bytes = 0;
         self.flushes += 1;
         taken
+    }
+
+    /// True until a flush that has the names in the log's directory has succeeded.
+    pub(super) fn has_names(&self) -> bool {
+        self.names || self.under_way.as_ref().is_some_and(|taken| taken.names)
     }
 
     /// Notes that the flush of this number has succeeded.
@@ -141,7 +149,8 @@ impl Log {
         unflushed > 0
             && (unflushed >= self.config.flush_messages
                 || now_ms.saturating_sub(self.last_flush_ms) >= self.config.flush_ms
-                || self.has_closed_unflushed())
+                || self.has_closed_unflushed()
+                || self.needs_flush_before_roll())
     }
 
     /// True when a segment was closed since the last flush, or a transaction that a closed segment holds was

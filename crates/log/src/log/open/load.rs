@@ -71,6 +71,7 @@ impl UnopenedLog {
             recent: RecentBatches::default(),
             retired: Vec::new(),
             is_settled: options.clean,
+            is_kept_whole: false,
             journaling: None,
             doubt,
             doubted_files: None,

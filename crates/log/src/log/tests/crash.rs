@@ -6,6 +6,14 @@ use super::*;
 
 const SEEDS: u64 = 300;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Plain,
+    /// With [`Log::make_whole`].
+    Whole,
+    WholeCompacted,
+}
+
 struct Model {
     /// Ranges of the batches that were appended.
     appended: Vec<(i64, i64)>,
@@ -14,9 +22,12 @@ struct Model {
 }
 
 /// Appends, rolls, flushes, restarts and crashes at random, from the seed.
-fn run(seed: u64) {
+fn run(seed: u64, kind: Kind) {
     let random = SeededRandom::new(seed);
-    let disk = crate::fixture::disk(seed).with_names_in_order();
+    let mut disk = crate::fixture::disk(seed);
+    if kind == Kind::Plain {
+        disk = disk.with_names_in_order();
+    }
     let mut model = Model { appended: Vec::new(), flushed: 0, checkpointed: 0 };
     let mut sequence = 0;
     for life in 0..4 {
@@ -24,7 +35,11 @@ fn run(seed: u64) {
         let mut log = open_with(&disk, |options, config| {
             options.recovery_point = recovery_point;
             config.segment_bytes = 700;
+            config.cleanup_policy.compact = kind == Kind::WholeCompacted;
         });
+        if kind != Kind::Plain {
+            log.make_whole().unwrap();
+        }
         check(&log, &mut model, seed, life);
         sequence = restored_sequence(&log, sequence);
         live(&mut log, &mut model, &mut sequence, &random, &disk);
@@ -40,6 +55,7 @@ fn live(
     random: &SeededRandom,
     disk: &MemoryDisk,
 ) {
+    let may_fail_at_roll = log.is_kept_whole;
     for _ in 0..random.below(40) {
         match random.below(10) {
             0 => {
@@ -55,12 +71,18 @@ fn live(
                     model.checkpointed = log.recovery_point();
                 }
             }
-            1 => log.roll(NOW).unwrap(),
+            1 => {
+                if log.roll(NOW).is_err() {
+                    return assert!(may_fail_at_roll);
+                }
+            }
             _ => {
                 let count = 1 + random.below(5) as usize;
                 let epoch = (log.log_end_offset() / 50) as i32;
                 let records = produced(1, 0, *sequence, count);
-                let appended = log.append(records, AppendOrigin::Client, leader(epoch)).unwrap();
+                let Ok(appended) = log.append(records, AppendOrigin::Client, leader(epoch)) else {
+                    return assert!(may_fail_at_roll && log.is_offline());
+                };
                 *sequence += count as i32;
                 model.appended.push((appended.base_offset, appended.last_offset));
             }
@@ -95,6 +117,32 @@ fn restored_sequence(log: &Log, sequence: i32) -> i32 {
 #[test]
 fn flushed_records_survive_and_survivors_are_a_prefix() {
     for seed in 0..SEEDS {
-        run(seed);
+        run(seed, Kind::Plain);
     }
+}
+
+#[test]
+fn survivors_of_a_log_that_is_kept_whole_are_a_prefix_whatever_the_order_of_names() {
+    for seed in 0..SEEDS {
+        run(seed, Kind::Whole);
+        run(seed, Kind::WholeCompacted);
+    }
+}
+
+#[test]
+fn a_compacted_log_that_is_kept_whole_leaves_little_for_its_roll_to_sync() {
+    let mut log = log_with(|config| {
+        (config.segment_bytes, config.segment_index_bytes) = (1 << 30, 1 << 16);
+        config.cleanup_policy.compact = true;
+    });
+    let records = batch(&[NOW; 10_000]);
+    while log.size() < 20 << 20 {
+        append(&mut log, records.clone());
+    }
+    assert!(!log.flush_is_due(NOW));
+    log.keep_whole();
+    assert!(log.flush_is_due(NOW));
+    log.flush(NOW).unwrap();
+    append(&mut log, records);
+    assert!(!log.flush_is_due(NOW));
 }

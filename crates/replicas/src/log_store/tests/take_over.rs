@@ -92,7 +92,8 @@ async fn cleaner_hears_of_a_log_that_begins_anew() {
     host.produce(3).await;
     let host = host.restart().await;
     host.served().await;
-    assert!(!host.partition.take_rebuilt(), "the log has stayed");
+    assert!(host.partition.take_rebuilt(), "the last process may have replaced the log");
+    assert!(!host.partition.take_rebuilt(), "the log has stayed since");
     let log = LedLog::in_epoch(&host.partition, host.partition.leader().1);
     log.with_log(|log| log.truncate_fully_and_start_at(0, START_MS).expect("a disk that works"));
     assert!(host.partition.take_rebuilt() && !host.partition.take_rebuilt());
