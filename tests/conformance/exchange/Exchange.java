@@ -20,6 +20,7 @@ public final class Exchange {
             Journey.formattedByOttla(judge);
             LiveGroups.tests(judge);
             Hanging.tests(judge);
+            Tiered.tests(judge);
         }
         int failed = judge.run(arguments.length > 0 ? arguments[0] : "");
         System.exit(failed == 0 ? 0 : 1);

@@ -6,6 +6,7 @@ import java.net.ServerSocket;
 import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -19,7 +20,10 @@ final class Node {
     final Path folder;
     final Path data;
     final String bootstrap;
+    /** The jars of Apache Kafka. */
+    String classpath = System.getenv("OTTLA_KAFKA_CLASSPATH");
     private final Path properties;
+    private final int controller = freePort();
     private Process process;
     private int turns;
 
@@ -29,7 +33,6 @@ final class Node {
         data = folder.resolve("data");
         properties = folder.resolve("server.properties");
         int port = freePort();
-        int controller = freePort();
         bootstrap = "127.0.0.1:" + port;
         List<String> lines = new ArrayList<>(List.of(
             "process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=127.0.0.1:" + controller,
@@ -56,12 +59,19 @@ final class Node {
         Judge.expect(status == 0, "to be formatted: " + said);
     }
 
+    /** Makes it a broker with this id in the cluster of `first`, and formats it. */
+    void join(Node first, int id) throws IOException {
+        Files.write(properties, List.of("process.roles=broker", "node.id=" + id, "listeners=PLAINTEXT://" + bootstrap,
+            "controller.quorum.bootstrap.servers=127.0.0.1:" + first.controller), StandardOpenOption.APPEND);
+        format();
+    }
+
     /** Starts one of the two, with overrides as `key=value`, and waits until it answers. */
     void start(Kind kind, String... overrides) throws Exception {
         List<String> command = new ArrayList<>();
         if (kind == Kind.KAFKA) {
             command.addAll(List.of("java", "-Xmx400m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-                "-cp", System.getenv("OTTLA_KAFKA_CLASSPATH"), "kafka.Kafka"));
+                "-cp", classpath, "kafka.Kafka"));
         } else {
             command.addAll(List.of(System.getenv("OTTLA_BINARY"), "start"));
         }

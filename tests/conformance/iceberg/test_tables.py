@@ -161,6 +161,27 @@ def test_upserts_leave_the_newest_row_of_each_key(node, duck):
     expect_of_duckdb(duck, f"iceberg_scan('{load().metadata_location}')", rows)
 
 
+def test_changes_from_debezium_leave_the_rows_of_the_database(node, duck):
+    node.create("shop.orders", "schema", write_mode="debezium")
+    images = [{"name": "before", "type": ["null", SCHEMAS[0]]}, {"name": "after", "type": ["null", "Order"]}]
+    envelope = {"type": "record", "name": "Envelope", "fields": [*images, {"name": "op", "type": "string"}]}
+    load, write = loader(node, "shop.orders"), node.register("shop.orders", envelope)
+
+    def change(number):
+        if number % 5 == 0:
+            return write({"before": order(number, 0), "after": None, "op": "d"})
+        return write({"before": None, "after": order(number, 0), "op": random.choice("cru")})
+
+    with Feed(node, "shop.orders", change, keys=60):
+        more_commits(load, 3)
+        crash(node)
+        more_commits(load, 3)
+    newest = {record.key(): record for record in node.records("shop.orders")}
+    rows = [row(record, after) for record in newest.values() if (after := node.decode(record.value())["after"])]
+    expect(load, rows)
+    expect_of_duckdb(duck, f"iceberg_scan('{load().metadata_location}')", rows)
+
+
 def test_records_are_added_that_take_the_offsets_of_a_lost_end(node):
     node.create("short", "raw", partitions=1)
     load, data, backup = loader(node, "short"), node.folder / "data", node.folder / "backup"

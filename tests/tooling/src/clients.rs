@@ -65,6 +65,11 @@ impl Clients {
         self.jars_for("iceberg", "iceberg")
     }
 
+    /// A class path with Aiven's plug-in for tiered storage.
+    pub fn plug_in_jars(&self) -> Result<String> {
+        self.jars_for("exchange", "plug-in")
+    }
+
     /// A folder with the clients of schema registries for node, and a copy of their suite.
     pub fn registry_js(&self) -> Result<PathBuf> {
         self.node_project("registry", &["registry.test.mjs"])

@@ -94,7 +94,7 @@ pub fn short() -> Vec<Lane> {
 pub fn long(root: &Path) -> Result<Vec<Lane>> {
     let mut lanes = vec![
         Lane::new("groups-long", 3.0, &["conformance", "groups", "--part", "long"]),
-        Lane::new("exchange-long", 3.0, &["conformance", "exchange", "--part", "long"]),
+        Lane::new("exchange-long", 4.5, &["conformance", "exchange", "--part", "long"]),
         Lane::new("connect-group", 4.5, &["conformance", "connect"]),
         Lane::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
         Lane::new("iceberg", 2.0, &["conformance", "iceberg"]),
@@ -127,6 +127,7 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
             &["sim", "--seeds", "3000", "--durability", "fsync"],
         ),
         Lane::seeds("client-seeds", 2.0, &["--test", "simulation"], ("CLIENT_SEEDS", "1000..5000")),
+        Lane::seeds("journal-seeds", 2.0, &["--test", "stored"], ("OTTLA_TEST_ROUNDS", "800")),
         Lane::seeds(
             "coordinator-seeds",
             3.0,

@@ -284,6 +284,9 @@ fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     command.env("OTTLA_JUDGED", against.to_string());
+    if !matches!(choice, Choice::Part(Part::Short)) {
+        command.env("OTTLA_PLUG_IN_CLASSPATH", clients.plug_in_jars()?);
+    }
     match choice {
         Choice::Part(Part::Short) => drop(command.env("OTTLA_PART", "short")),
         Choice::Part(Part::Long) => drop(command.env("OTTLA_PART", "long")),
