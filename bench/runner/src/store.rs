@@ -97,6 +97,8 @@ pub fn old_records(suite: &mut Suite) -> Result<()> {
 
 /// O2.
 pub fn diskless(suite: &mut Suite) -> Result<()> {
+    // MinIO syncs each object, and would wait for the gigabytes of earlier workloads.
+    rustix::fs::sync();
     let stage = Stage::start(suite)?;
     for (case, rate, batch_records, connections) in [
         ("20 requests of 1 KB a second", 20, 1, 1),
