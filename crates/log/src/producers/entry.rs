@@ -107,6 +107,11 @@ impl Producer {
         }
     }
 
+    /// The remembered batches but for the last, oldest first.
+    pub(super) fn earlier(&self) -> impl Iterator<Item = &RememberedBatch> {
+        self.batches.range(..self.batches.len().saturating_sub(1))
+    }
+
     pub(super) fn last(&self) -> Option<&RememberedBatch> {
         self.batches.back()
     }

@@ -1,12 +1,15 @@
 //! The `.snapshot` files: the producers of a log, with a CRC32C that shows a torn file.
+//!
+//! Kafka writes the last batch of each producer. A tiered log writes entries for the earlier remembered ones before it,
+//! because their records may have left the disk when the producer repeats them. Kafka reads that as the last entry alone.
 use std::path::Path;
 
 use bytes::Bytes;
 use ottla_wire::codec::{decode_numbered, encode_numbered};
 use ottla_wire::messages::producer_snapshot::{ProducerEntry, ProducerSnapshot};
-use ottla_wire::records::crc32c;
+use ottla_wire::records::{NO_SEQUENCE, crc32c};
 use ottla_world::Disk;
-use ottla_world::disk::{read_file, replace_file_unsynced};
+use ottla_world::disk::read_file;
 
 use super::entry::{Producer, RememberedBatch};
 use crate::error::{Error, Result};
@@ -17,22 +20,20 @@ const CRC: std::ops::Range<usize> = 2..6;
 /// Twenty million producers: more than a broker can hold.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// Writes a snapshot without a sync.
-pub(super) fn write<'a>(
-    disk: &dyn Disk,
-    path: &Path,
-    producers: impl Iterator<Item = &'a Producer>,
-) -> Result<()> {
-    replace_file_unsynced(disk, path, &encode(path, producers)?).map_err(Error::io("write", path))
-}
-
 /// The bytes of the snapshot at `path`.
 pub(super) fn encode<'a>(
     path: &Path,
     producers: impl Iterator<Item = &'a Producer>,
+    with_earlier: bool,
 ) -> Result<Vec<u8>> {
-    let mut producer_entries: Vec<ProducerEntry> = producers.map(entry_of).collect();
-    producer_entries.sort_unstable_by_key(|entry| entry.producer_id);
+    let mut producer_entries = Vec::new();
+    for producer in producers {
+        let earlier = producer.earlier().filter(|_| with_earlier);
+        producer_entries
+            .extend(earlier.map(|batch| entry_of(producer, Some(batch), batch.timestamp)));
+        producer_entries.push(entry_of(producer, producer.last(), producer.last_timestamp));
+    }
+    producer_entries.sort_unstable_by_key(|entry| (entry.producer_id, entry.last_offset));
     let snapshot = ProducerSnapshot { crc: 0, producer_entries };
     let bytes = encode_numbered(VERSION, VERSION, &snapshot);
     let mut bytes = Vec::from(bytes.map_err(|error| Error::corrupt(path, error.to_string()))?);
@@ -41,15 +42,14 @@ pub(super) fn encode<'a>(
     Ok(bytes)
 }
 
-fn entry_of(producer: &Producer) -> ProducerEntry {
-    let last = producer.last();
+fn entry_of(producer: &Producer, batch: Option<&RememberedBatch>, timestamp: i64) -> ProducerEntry {
     ProducerEntry {
         producer_id: producer.producer_id,
         epoch: producer.epoch,
-        last_sequence: producer.last_sequence(),
-        last_offset: last.map_or(-1, |batch| batch.last_offset),
-        offset_delta: last.map_or(0, |batch| batch.offset_delta),
-        timestamp: producer.last_timestamp,
+        last_sequence: batch.map_or(NO_SEQUENCE, |batch| batch.last_sequence),
+        last_offset: batch.map_or(-1, |batch| batch.last_offset),
+        offset_delta: batch.map_or(0, |batch| batch.offset_delta),
+        timestamp,
         coordinator_epoch: producer.coordinator_epoch,
         current_txn_first_offset: producer.transaction_start.unwrap_or(-1),
     }
@@ -68,7 +68,14 @@ pub(super) fn decode(path: &Path, bytes: &Bytes) -> Result<Vec<Producer>> {
     if snapshot.crc != crc32c(&bytes[CRC.end..]) {
         return Err(Error::corrupt(path, "the CRC does not match"));
     }
-    Ok(snapshot.producer_entries.into_iter().map(producer_of).collect())
+    let mut producers: Vec<Producer> = Vec::new();
+    for mut producer in snapshot.producer_entries.into_iter().map(producer_of) {
+        if let Some(earlier) = producers.pop_if(|last| last.producer_id == producer.producer_id) {
+            producer.remember_earlier(&earlier);
+        }
+        producers.push(producer);
+    }
+    Ok(producers)
 }
 
 fn producer_of(entry: ProducerEntry) -> Producer {

@@ -50,6 +50,8 @@ impl Producers {
         self.begin_unread_at(offset);
         self.unread_before = (!producers.is_empty()).then_some(offset);
         for producer in producers {
+            // Recovery writes snapshots before the log knows that it is tiered.
+            self.saves_earlier |= producer.earlier().next().is_some();
             if let Some(first) = producer.transaction_start {
                 self.ongoing.insert(first, producer.producer_id);
             }
@@ -97,8 +99,13 @@ impl Producers {
 
     /// This state as the bytes of a snapshot.
     pub(crate) fn snapshot_bytes(&self) -> Result<Bytes> {
-        snapshot::encode(&self.snapshot_path(self.end_offset), self.producers.values())
-            .map(Bytes::from)
+        let path = self.snapshot_path(self.end_offset);
+        snapshot::encode(&path, self.producers.values(), self.saves_earlier).map(Bytes::from)
+    }
+
+    /// Has snapshots keep all remembered batches of each producer from now on.
+    pub(crate) fn save_earlier_batches(&mut self) {
+        self.saves_earlier = true;
     }
 
     /// Checks that the bytes for the snapshot at `offset` are whole.
@@ -106,7 +113,7 @@ impl Producers {
         snapshot::decode(&self.snapshot_path(offset), bytes).map(drop)
     }
 
-    /// Writes the snapshot of another replica. Returns its path, to be synced.
+    /// Writes a snapshot, also that of another replica. Returns its path, to be synced.
     pub(crate) fn add_snapshot(&mut self, offset: i64, bytes: &[u8]) -> Result<PathBuf> {
         let path = self.snapshot_path(offset);
         replace_file_unsynced(self.disk.as_ref(), &path, bytes)
@@ -119,7 +126,7 @@ impl Producers {
         FileKind::ProducerSnapshot.path(&self.directory, offset)
     }
 
-    /// Offset of the loaded snapshot, if this may be a repeated batch from before it: a snapshot has only the
+    /// Offset of the loaded snapshot, if this may be a repeated batch from before it: a snapshot may have only the
     /// last batch of each producer, and five may be in flight.
     pub(crate) fn unread_before(&self, header: &BatchHeader) -> Option<i64> {
         let producer = self.producers.get(&header.producer_id)?;
@@ -131,7 +138,7 @@ impl Producers {
     pub(crate) fn beginning_at(&self, offset: i64) -> Producers {
         let (disk, snapshots) = (Arc::clone(&self.disk), BTreeSet::new());
         let mut beginning = Producers::open(disk, &self.directory, self.expiration_ms, snapshots);
-        beginning.end_offset = offset;
+        (beginning.end_offset, beginning.saves_earlier) = (offset, self.saves_earlier);
         beginning
     }
 
@@ -159,10 +166,7 @@ impl Producers {
         if self.end_offset <= self.snapshots.last().copied().unwrap_or(self.log_start) {
             return Ok(None);
         }
-        let path = self.snapshot_path(self.end_offset);
-        snapshot::write(self.disk.as_ref(), &path, self.producers.values())?;
-        self.snapshots.insert(self.end_offset);
-        Ok(Some(path))
+        self.add_snapshot(self.end_offset, &self.snapshot_bytes()?).map(Some)
     }
 
     /// Removes snapshots that belong to no segment, but for one after all of them, which a clean

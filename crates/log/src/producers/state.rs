@@ -62,6 +62,8 @@ pub(crate) struct Producers {
     /// Transactions that ended before this offset are unknown, except for those still open.
     pub(super) ends_unread_before: i64,
     pub(super) expiration_ms: i64,
+    /// True when snapshots have all remembered batches of a producer, and not its last one alone.
+    pub(super) saves_earlier: bool,
 }
 
 impl Producers {
@@ -87,6 +89,7 @@ impl Producers {
             unread_before: None,
             ends_unread_before: 0,
             expiration_ms,
+            saves_earlier: false,
         }
     }
 

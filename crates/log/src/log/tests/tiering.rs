@@ -4,7 +4,7 @@ use std::path::Path;
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
 
-use super::{DIRECTORY, NOW, batch, everything, leader, names, open, open_with, produced};
+use super::{DIRECTORY, NOW, append, batch, everything, leader, names, open, open_with, produced};
 use crate::fixture::disk;
 use crate::{AppendOrigin, EpochEnd, EpochStart, Log, ReadError, Tiering};
 
@@ -136,6 +136,31 @@ fn closed_segment_has_the_same_producers_without_its_snapshots() {
         assert_eq!(closed.read_indexes().unwrap(), indexes, "without the one at {offset}");
     }
     assert!(log.closed_segment(6).unwrap().is_none());
+}
+
+#[test]
+fn repeated_batches_are_known_when_only_remote_segments_have_them() {
+    let disk = disk(1);
+    let mut log = open(&disk);
+    log.set_tiering(tiering()).unwrap();
+    (0..7).for_each(|sequence| _ = append(&mut log, produced(1, 0, sequence, 1)));
+    log.roll(NOW).unwrap();
+    log.update_high_watermark(7).unwrap();
+    log.set_highest_remote_offset(6);
+    assert_eq!(log.delete_old_segments(NOW + 2000).unwrap(), 1);
+    log.flush(NOW).unwrap();
+    drop(log);
+    disk.kill();
+    let mut restarted = open_with(&disk, |options, _| options.log_start_offset = 0);
+    restarted.set_tiering(tiering()).unwrap();
+    let mut follower = open(&MemoryDisk::new(2));
+    follower.start_after_remote(&restarted.remote_part().unwrap().unwrap(), NOW).unwrap();
+    for log in [&mut restarted, &mut follower] {
+        for sequence in 2..7 {
+            let repeated = append(log, produced(1, 0, sequence, 1));
+            assert_eq!((repeated.duplicate, repeated.base_offset), (true, sequence.into()));
+        }
+    }
 }
 
 #[test]

@@ -38,6 +38,7 @@ impl Log {
             return Ok(());
         }
         self.epochs.set_irreplaceable(true);
+        self.producers.save_earlier_batches();
         if was_tiered { Ok(()) } else { self.complete_local_epochs() }
     }
 
