@@ -95,6 +95,8 @@ fn unfit() -> Case {
     }
     case.topic("streamed-late", 1, &[]);
     goes_on(&mut case, "finds the topic", later("early", "a", 0));
+    // Kafka's coordinator hears of a topic after its partitions serve.
+    case.steps.last_mut().expect("the heartbeat").until("memberEpoch", "3");
     described(&mut case, "with the topic", "early");
     case
 }
