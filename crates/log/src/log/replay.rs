@@ -13,7 +13,7 @@ const READ_BACK_BYTES: u64 = 64 << 20;
 
 impl Log {
     /// Loads the newest snapshot and replays the batches after it up to the log end. Producers that are
-    /// complete up to the log end are kept: a snapshot has only the last batch of each, and a producer may
+    /// complete up to the log end are kept: a snapshot may have only the last batch of each, and a producer may
     /// repeat several after a crash.
     pub(super) fn reload_producers(&mut self, now_ms: i64) -> Result<()> {
         let start = self.kept_start();
