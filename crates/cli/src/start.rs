@@ -30,7 +30,6 @@ use ottla_metadata::config::{Notice, ServerConfig};
 use ottla_node::{Environment, Node};
 use ottla_registry_server::RegistryServer;
 use ottla_sql_server::SqlServer;
-use ottla_world::{OsRandom, RealDisk, SystemClock};
 
 use self::beside::Surroundings;
 use self::output::Output;
@@ -191,12 +190,7 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let outcome = runtime.block_on(async {
-        let environment = Environment {
-            disk: Arc::new(RealDisk),
-            clock: Arc::new(SystemClock::default()),
-            random: Arc::new(OsRandom),
-            log_levels,
-        };
+        let environment = Environment::real(log_levels);
         let mut signals = Signals::listen()?;
         let stopped = async {
             let signal = signals.stop().await;

@@ -14,7 +14,8 @@ use ottla_broker::log_levels::LogLevels;
 use ottla_http_server::{HttpListener, tls_settings};
 use ottla_metadata::config::ServerConfig;
 use ottla_replicas::BrokerListener;
-use ottla_world::{Clock, Disk, Random};
+use ottla_supervision::JobMonitor;
+use ottla_world::{Clock, Disk, OsRandom, Random, RealDisk, SystemClock};
 use tokio::sync::mpsc;
 
 use crate::authentication::{NodeAuthentication, SecurityProtocol};
@@ -41,13 +42,29 @@ const ABANDON_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Disk, clock, randomness and log levels of a node.
+/// Disk, clock, randomness, log levels and job monitor of a node.
 #[derive(Clone)]
 pub struct Environment {
     pub disk: Arc<dyn Disk>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     pub log_levels: Arc<dyn LogLevels>,
+    pub jobs: JobMonitor,
+}
+
+impl Environment {
+    /// The disk, clock and randomness of this machine.
+    #[must_use]
+    pub fn real(log_levels: Arc<dyn LogLevels>) -> Self {
+        let clock = Arc::new(SystemClock::default());
+        Self {
+            disk: Arc::new(RealDisk),
+            jobs: JobMonitor::new(clock.clone()),
+            clock,
+            random: Arc::new(OsRandom),
+            log_levels,
+        }
+    }
 }
 
 /// The node that a part is started for.

@@ -366,6 +366,7 @@ fn build_broker(
         disk: Arc::clone(&environment.disk),
         clock: Arc::clone(&environment.clock),
         random: Arc::clone(&environment.random),
+        jobs: environment.jobs.clone(),
     };
     let partitions =
         ReplicaManager::new(parts, for_replicas).map_err(|error| cannot_load(&error))?;

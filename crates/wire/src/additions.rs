@@ -4,10 +4,12 @@
 //! unknown tag (KIP-482), and a client that does not ask is told nothing.
 
 mod activity;
+mod jobs;
 mod traffic;
 
 pub use activity::{Event, EventKind, NodeActivity};
 use bytes::Bytes;
+pub use jobs::{JobFailure, JobFailures};
 pub use traffic::{Certificate, NodeReport, Point, Rates, ThrottledClient};
 
 use crate::codec::{DecodeError, EncodeError, RawTaggedField, Reader, Writer};
@@ -107,6 +109,23 @@ mod tests {
         check(&NodeReport { history: vec![Point::default(); 9], ..empty() });
         check(&NodeReport { certificates: vec![Certificate::default(); 9], ..empty() });
         check(&NodeReport { throttled: vec![ThrottledClient::default(); 9], ..empty() });
+    }
+
+    #[test]
+    fn job_failures_round_trip() {
+        let job = JobFailure {
+            node_id: 1,
+            name: "n".to_owned(),
+            summary: "s".to_owned(),
+            hint: "h".to_owned(),
+            subjects: vec!["t-0".to_owned()],
+            subject_count: 2,
+            failing_for_ms: 3,
+            attempts: 4,
+            last_error: "e".to_owned(),
+        };
+        check(&JobFailures { jobs: vec![job] });
+        check(&JobFailures { jobs: vec![JobFailure::default(); 9] });
     }
 
     #[test]

@@ -12,6 +12,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("text-files", &[]),
     ("config-providers", &["text-files"]),
     ("world", &[]),
+    ("supervision", &["world"]),
     ("machine", &[]),
     ("security", &["wire", "java"]),
     ("tls", &["security"]),
@@ -31,7 +32,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("registry", &["java", "machine"]),
     ("raft", &["wire"]),
     ("share-partition", &[]),
-    ("http-server", &["settings", "text-files", "security", "tls"]),
+    ("http-server", &["settings", "text-files", "security", "tls", "supervision"]),
     (
         "replicas",
         &[
@@ -44,6 +45,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "object-store",
             "remote-log",
             "log-store",
+            "supervision",
         ],
     ),
     (
@@ -60,6 +62,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "transaction-coordinator",
             "share-coordinator",
             "replicas",
+            "supervision",
         ],
     ),
     (
@@ -78,6 +81,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "security",
             "share-partition",
             "remote-log",
+            "supervision",
         ],
     ),
     (
@@ -104,6 +108,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "tls",
             "http-client",
             "http-server",
+            "supervision",
         ],
     ),
     ("client-core", &["wire", "java", "settings", "world", "connection", "security", "tls"]),
@@ -144,7 +149,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["wire", "java", "world", "client", "serializers", "command-line", "cluster-view"],
     ),
     ("streams-core", &["java", "settings"]),
-    ("streams", &["java", "settings", "client", "streams-core"]),
+    ("streams", &["java", "settings", "client", "streams-core", "supervision"]),
     ("sql", &["java", "registry", "streams-core"]),
     (
         "sql-server",
@@ -178,6 +183,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "tls",
             "http-client",
             "http-server",
+            "supervision",
         ],
     ),
     ("connector-program", &["connect-api"]),
@@ -212,6 +218,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-server",
             "object-store",
             "tables",
+            "supervision",
         ],
     ),
     ("sim", &["world", "machine"]),

@@ -111,9 +111,11 @@ mod tests {
         disk.create_dir_all(&log).expect("a directory");
         replace_file(&disk, Path::new("/data/meta.properties"), PROPERTIES).expect("written");
         replace_file(&disk, &log.join(FIRST_SNAPSHOT), checkpoint).expect("written");
+        let clock = Arc::new(ManualClock::new(1_700_000_000_000));
         Environment {
             disk: Arc::new(disk),
-            clock: Arc::new(ManualClock::new(1_700_000_000_000)),
+            jobs: ottla_supervision::JobMonitor::new(clock.clone()),
+            clock,
             random: Arc::new(SeededRandom::new(1)),
             log_levels: Arc::new(NoLevels),
         }

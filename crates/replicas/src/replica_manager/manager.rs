@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ottla_log::{JournalStats, Listing, LogConfig, LogDirectory, TopicPartition};
 use ottla_metadata::MetadataImage;
+use ottla_supervision::JobMonitor;
 use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::{Clock, Disk, Random};
 use parking_lot::Mutex;
@@ -92,12 +93,13 @@ pub struct ReplicaManager {
     pub(crate) environment: Environment,
 }
 
-/// Disk, clock and randomness of a broker's partitions.
+/// Disk, clock, randomness and job monitor of a broker's partitions.
 #[derive(Clone)]
 pub struct Environment {
     pub disk: Arc<dyn Disk>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
+    pub jobs: JobMonitor,
 }
 
 impl std::fmt::Debug for Environment {
@@ -107,6 +109,12 @@ impl std::fmt::Debug for Environment {
 }
 
 impl ReplicaManager {
+    /// The monitor to which the background jobs of this node report their failures.
+    #[must_use]
+    pub fn jobs(&self) -> &JobMonitor {
+        &self.environment.jobs
+    }
+
     /// Lists the logs on disk; [`ReplicaManager::start_loading`] opens them.
     ///
     /// # Errors

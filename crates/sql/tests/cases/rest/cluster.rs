@@ -14,7 +14,6 @@ use ottla_node::{Environment, LogLevels, Node};
 use ottla_registry_client::http::exchange;
 use ottla_registry_server::{RegistryConfig, RegistryServer};
 use ottla_sql_server::{SqlConfig, SqlServer};
-use ottla_world::{OsRandom, RealDisk, SystemClock};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -74,12 +73,7 @@ impl Cluster {
         let settings =
             settings.map(|(key, value)| Property { line: 0, key: key.to_owned(), value });
         let (config, _) = ServerConfig::new(settings).expect("valid settings");
-        let environment = Environment {
-            disk: Arc::new(RealDisk),
-            clock: Arc::new(SystemClock::default()),
-            random: Arc::new(OsRandom),
-            log_levels: Arc::new(NoLevels),
-        };
+        let environment = Environment::real(Arc::new(NoLevels));
         let node = runtime.block_on(Node::start(config, environment)).expect("a node");
         let broker = node.listening[0].trim_start_matches("PLAINTEXT://").to_owned();
         let (admin, producer) = runtime.block_on(async {
