@@ -53,13 +53,19 @@ pub fn durability() -> String {
     std::env::var("OTTLA_TEST_DURABILITY").unwrap_or_else(|_| "os".to_owned())
 }
 
+/// The program under test: `OTTLA_TEST_PROGRAM`, otherwise the binary of this build.
+pub fn program() -> PathBuf {
+    let chosen = std::env::var_os("OTTLA_TEST_PROGRAM");
+    chosen.map_or_else(|| env!("CARGO_BIN_EXE_ottla").into(), PathBuf::from)
+}
+
 impl Setup {
     /// A node with defaults, but for its listener and its data.
     pub fn new() -> Setup {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let data = folder.path().join("data");
         let address = SocketAddrV4::new(own_host(), 9092);
-        let program = env!("CARGO_BIN_EXE_ottla").into();
+        let program = program();
         Setup { folder, data, settings: Vec::new(), file: None, shell: None, program, address }
     }
 

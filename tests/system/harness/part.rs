@@ -49,7 +49,7 @@ impl Part {
         address: SocketAddrV4,
         settings: &str,
     ) -> Part {
-        let mut process = Process::new(verb, folder, env!("CARGO_BIN_EXE_ottla").into());
+        let mut process = Process::new(verb, folder, super::node::program());
         process.arguments = vec![verb.to_owned(), format!("{verb}.properties")];
         Part { process, ready, address, settings: settings.to_owned() }
     }
@@ -83,7 +83,7 @@ impl Part {
     /// # Errors
     /// The server refuses one, or does not answer.
     pub fn run(&self, statements: &str) -> Result<String, String> {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        let mut command = Command::new(super::node::program());
         command.args(["sql", &format!("http://{}", self.address), "-o", "csv", "-e", statements]);
         let output = command.output().expect("the prompt starts");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
