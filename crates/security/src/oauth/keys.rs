@@ -1,5 +1,6 @@
 //! Key sets (RFC 7517) and the signatures that they verify.
 
+use p521::ecdsa::signature::Verifier as _;
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
     RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256,
@@ -9,6 +10,9 @@ use ring::signature::{
 use serde_json::{Map, Value};
 
 use super::jwt::{Jwt, TokenError, decode};
+
+/// The curves on which signatures can be verified.
+const CURVES: [&str; 4] = ["P-256", "P-384", "P-521", "Ed25519"];
 
 /// The public keys of an issuer.
 #[derive(Clone, Debug, Default)]
@@ -67,6 +71,14 @@ impl KeySet {
         self.keys.is_empty()
     }
 
+    /// The curves of the keys with which no signature can be verified.
+    pub fn unsupported_curves(&self) -> impl Iterator<Item = &str> {
+        self.keys.iter().filter_map(|key| match &key.material {
+            Material::Curve { name, .. } if !CURVES.contains(&name.as_str()) => Some(name.as_str()),
+            _ => None,
+        })
+    }
+
     /// Checks the signature of a token by the key that its header names, or by each that fits.
     pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), TokenError> {
         let algorithm = jwt.header("alg").unwrap_or_default();
@@ -106,8 +118,10 @@ impl Key {
                 exponent: without_zeros(bytes("e")?),
             },
             "EC" => {
-                let point = [vec![4], bytes("x")?, bytes("y")?].concat();
-                Material::Curve { name: text("crv")?.to_owned(), point }
+                let name = text("crv")?.to_owned();
+                let x = coordinate(&name, bytes("x")?);
+                let y = coordinate(&name, bytes("y")?);
+                Material::Curve { name, point: [vec![4], x, y].concat() }
             }
             "OKP" => Material::Curve { name: text("crv")?.to_owned(), point: bytes("x")? },
             _ => return None,
@@ -120,6 +134,18 @@ impl Key {
     }
 }
 
+/// Gives a coordinate the size of its curve. Some issuers omit leading zeros, which half of all P-521 coordinates have.
+fn coordinate(curve: &str, number: Vec<u8>) -> Vec<u8> {
+    let size: usize = match curve {
+        "P-256" => 32,
+        "P-384" => 48,
+        "P-521" => 66,
+        _ => return number,
+    };
+    let digits = without_zeros(number);
+    [vec![0; size.saturating_sub(digits.len())], digits].concat()
+}
+
 /// Some issuers write numbers with a sign byte.
 fn without_zeros(number: Vec<u8>) -> Vec<u8> {
     let start = number.iter().position(|byte| *byte != 0).unwrap_or(number.len());
@@ -130,6 +156,8 @@ fn without_zeros(number: Vec<u8>) -> Vec<u8> {
 enum Verifier {
     Rsa(&'static RsaParameters),
     Curve(&'static str, &'static dyn VerificationAlgorithm),
+    /// ECDSA on P-521 with SHA-512, which `ring` does not have.
+    P521,
 }
 
 impl Verifier {
@@ -143,6 +171,7 @@ impl Verifier {
             "PS512" => Self::Rsa(&RSA_PSS_2048_8192_SHA512),
             "ES256" => Self::Curve("P-256", &ECDSA_P256_SHA256_FIXED),
             "ES384" => Self::Curve("P-384", &ECDSA_P384_SHA384_FIXED),
+            "ES512" => Self::P521,
             "EdDSA" => Self::Curve("Ed25519", &ED25519),
             _ => return None,
         })
@@ -159,8 +188,16 @@ impl Verifier {
             (Self::Curve(wanted, algorithm), Material::Curve { name, point }) if name == wanted => {
                 UnparsedPublicKey::new(*algorithm, point).verify(signed, &jwt.signature)
             }
+            (Self::P521, Material::Curve { name, point }) if name == "P-521" => {
+                return Some(verify_p521(point, signed, &jwt.signature).is_ok());
+            }
             _ => return None,
         };
         Some(verified.is_ok())
     }
+}
+
+fn verify_p521(point: &[u8], message: &[u8], signature: &[u8]) -> Result<(), p521::ecdsa::Error> {
+    let signature = p521::ecdsa::Signature::from_slice(signature)?;
+    p521::ecdsa::VerifyingKey::from_sec1_bytes(point)?.verify(message, &signature)
 }

@@ -42,8 +42,8 @@ fn read(values: &[(&str, &str)]) -> Result<TokenSettings, crate::jaas::JaasError
 
 #[test]
 fn tokens_of_each_algorithm_are_accepted() {
-    assert_eq!(keys().len(), 2, "those for encryption and with secrets are left out");
-    for name in ["RS256", "RS512", "PS256", "ES256"] {
+    assert_eq!(keys().len(), 3, "those for encryption and with secrets are left out");
+    for name in ["RS256", "RS512", "PS256", "ES256", "ES512"] {
         let accepted = settings().validate(&token(name), &keys(), NOW).expect(name);
         assert_eq!(
             (accepted.subject.as_str(), accepted.expires_at_ms),
@@ -51,6 +51,24 @@ fn tokens_of_each_algorithm_are_accepted() {
         );
         assert_eq!(accepted.scopes.into_iter().collect::<Vec<_>>(), ["read", "write"]);
     }
+}
+
+#[test]
+fn es512_signature_of_other_content_is_rejected() {
+    let valid = token("ES512");
+    let parts: Vec<&str> = valid.split('.').collect();
+    let other_claims = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(r#"{"sub":"eve"}"#);
+    let forged = [parts[0], &other_claims, parts[2]].join(".");
+    let error = settings().validate(&forged, &keys(), NOW).expect_err("forged");
+    assert!(error.to_string().contains("signature is wrong"), "{error}");
+}
+
+#[test]
+fn keys_on_unsupported_curves_are_named() {
+    let set = r#"{"keys": [{"kty": "OKP", "crv": "Ed448", "x": "AAAA"}]}"#;
+    let set = KeySet::parse(set).expect("a key set");
+    assert_eq!(set.unsupported_curves().collect::<Vec<_>>(), ["Ed448"]);
+    assert_eq!(keys().unsupported_curves().count(), 0);
 }
 
 #[test]
