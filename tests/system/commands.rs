@@ -93,9 +93,8 @@ fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
         text(&stopped.stdout).contains(&format!("stopping node {id}, process ")),
         "{stopped:?}"
     );
-    until_true("the node has ended", || {
-        !run(OTTLA, &format!("stop --node-id {id}")).status.success()
-    });
+    assert!(setup.data.join(".kafka_cleanshutdown").exists(), "the command has not waited");
+    assert!(!run(OTTLA, &format!("stop --node-id {id}")).status.success());
 
     // A busy machine may take longer than the command waits.
     let is_late = |output: &Output| text(&output.stdout).contains("is still starting");

@@ -2,9 +2,12 @@
 //!
 //! Finds the running nodes of this user and sends each SIGTERM, or the signal in `SIGNAL`. A node is
 //! recognized by its command line; role and id come from the configuration that it names.
+//!
+//! `ottla stop` waits until the nodes have exited. `kafka-server-stop.sh` returns at once, as Apache's script does.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use ottla_command_line::mode::Mode;
 use ottla_command_line::options::{Argument, Command, Stop, end};
@@ -14,6 +17,11 @@ use ottla_node::{has_role, node_id};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{configuration, start, verbs};
+
+/// Longest wait for the nodes. A controlled shutdown gives up after five minutes, and then the logs are flushed.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the verb.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
@@ -59,17 +67,43 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
         return Err(Stop { out: String::new(), err: String::new(), code: 1 });
     }
     let described: Vec<String> = wanted.iter().map(|node| node.description()).collect();
-    for node in wanted {
+    for node in &wanted {
         kill_process(node.process, signal).map_err(|error| {
             let process = node.process.as_raw_nonzero();
             Stop::refused(format!("error: cannot stop process {process}\n  {error}"))
         })?;
     }
     if is_apache {
-        Ok(())
-    } else {
-        output::line(format!("stopping {}", described.join("\nstopping ")))
+        return Ok(());
     }
+    output::line(format!("stopping {}", described.join("\nstopping ")))?;
+    wait_for_exit(&wanted)
+}
+
+fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), Stop> {
+    let deadline = Instant::now() + EXIT_TIMEOUT;
+    for node in nodes {
+        while !has_exited(node.process) {
+            if Instant::now() >= deadline {
+                return Err(Stop::refused(format!(
+                    "error: process {} is still running after {} minutes\n  \
+                     hint: its log says what it waits for; SIGNAL=KILL ottla stop ends it at once",
+                    node.process.as_raw_nonzero(),
+                    EXIT_TIMEOUT.as_secs() / 60
+                )));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+    Ok(())
+}
+
+/// Returns true once a process has released its ports and locks: it is gone, or all that remains is a zombie.
+fn has_exited(process: Pid) -> bool {
+    let path = format!("/proc/{}/status", process.as_raw_nonzero());
+    let Ok(status) = std::fs::read_to_string(path) else { return true };
+    let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+    field("State:").is_some_and(|state| state.starts_with('Z')) && field("Threads:") == Some("1")
 }
 
 /// Ids of the processes of this user that run a node with this configuration file.
