@@ -82,6 +82,21 @@ groups:
           summary: "Logs of {{ $labels.instance }} are not compacted"
           description: They grow until the disk is full. The node's log says why.
 
+      # The node waits before it lists a job, and the label `error` may change between scrapes, so this rule has no `for`.
+      - alert: OttlaBackgroundJobFailing
+        expr: ottla_background_job_failing_seconds{job=~"ottla.*"} >= 60
+        labels: {severity: critical}
+        annotations:
+          summary: "The background job {{ $labels.job_name }} keeps failing on {{ $labels.instance }}"
+          description: "Last error: {{ $labels.error }}. `ottla status` shows what is affected and what to do."
+
+      - alert: OttlaTaskPanicked
+        expr: increase(ottla_panics_total{job=~"ottla.*"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A {{ $labels.scope }} task panicked on {{ $labels.instance }}"
+          description: This is a bug in Ottla. Report it with the backtrace from the node's log.
+
       - alert: OttlaProduceSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(kafka_network_request_total_time_seconds_bucket{job=~"ottla.*", request="Produce"}[5m]))) > 0.5
         for: 15m

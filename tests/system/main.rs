@@ -29,11 +29,13 @@
 //! - `schemas`: registries that end, hang and lose their brokers
 //! - `permissions`: ACLs
 //! - `quotas`: rates of clients, partitions and connections; `credentials`: users and tokens of a cluster
+//! - `background_jobs`: failures that only the node sees, in `ottla status`
 //! - `client_metrics`: metrics of clients, on the page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and a log on a full disk
 //! - `commands`, `errors`, `completion`: the command line as people type it
 //! - `windowed_keys`: counts of Kafka Streams on the console
 
+mod background_jobs;
 mod beside;
 mod blocked_output;
 #[path = "../../crates/cli/tests/clients/bucket.rs"]

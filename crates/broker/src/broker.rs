@@ -34,6 +34,7 @@ use crate::log_levels::Logging;
 use crate::metrics;
 use crate::metrics::clients::ClientMetrics;
 use crate::metrics::history::{CertificateSource, History};
+use crate::metrics::jobs::ControllerJobs;
 use crate::metrics::requests::RequestMetrics;
 use crate::quotas::Quotas;
 use crate::settings::Settings;
@@ -98,6 +99,8 @@ pub struct Broker {
     pub(crate) history: Mutex<History>,
     /// Set by a process that has listeners.
     pub certificates: OnceLock<CertificateSource>,
+    /// Set once the broker is registered.
+    pub controller_jobs: OnceLock<ControllerJobs>,
     /// The last changes and refusals.
     pub activity: Arc<Activity>,
     pub(crate) quotas: Quotas,
@@ -175,6 +178,7 @@ impl Broker {
             client_metrics,
             history,
             certificates: OnceLock::new(),
+            controller_jobs: OnceLock::new(),
             activity,
             quotas,
             permissions,

@@ -11,31 +11,27 @@ mod log_bounds;
 pub(crate) mod log_levels;
 pub(crate) mod output;
 mod own_client;
+mod panics;
+mod parts;
 pub(crate) mod registry;
 pub(crate) mod signals;
 pub(crate) mod sql;
 mod tables;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use ottla_cluster_view::services::ServiceKind;
 use ottla_command_line::options::{Stop, end, most_similar};
-use ottla_console::ConsoleServer;
 use ottla_metadata::config::{Notice, ServerConfig};
 use ottla_node::{Environment, Node};
-use ottla_registry_server::RegistryServer;
-use ottla_sql_server::SqlServer;
 
-use self::beside::Surroundings;
 use self::output::Output;
 use self::own_client::reachable;
+use self::parts::{Parts, PartsRuntime};
 use self::signals::{BACKGROUND, Signals};
-use self::tables::Tables;
 use crate::configuration::{self, ConfigurationError};
 
 const USAGE: &str = "\
@@ -68,6 +64,9 @@ const EMBEDDED_PARTS: [(&str, &str); 3] = [
     (console::LISTENER, console::USUAL_ADDRESS),
 ];
 
+/// Time for the last tasks of a runtime after the node has stopped.
+const TASKS_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Parsed command line of `ottla start`.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Options {
@@ -97,12 +96,8 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 
 /// Runs a node until it is stopped. All that it prints goes through `output`.
 fn run_node(options: &Options, output: &Output) -> ExitCode {
-    let panics = output.clone();
-    std::panic::set_hook(Box::new(move |panic| {
-        tracing::error!("{panic}");
-        panics.flush();
-    }));
-    let outcome = serve(options, output);
+    let environment = Environment::real(Arc::new(log_levels::begin(output)));
+    let outcome = serve(options, environment, output);
     if let Err(error) = &outcome {
         output.print_error(&format!("error: {error:#}\n"));
     }
@@ -177,9 +172,9 @@ pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Noti
     Ok((config, notices))
 }
 
-fn serve(options: &Options, output: &Output) -> Result<()> {
+fn serve(options: &Options, environment: Environment, output: &Output) -> Result<()> {
     let begun = std::time::Instant::now();
-    let log_levels = Arc::new(log_levels::begin(output));
+    panics::install_hook(output, &environment.jobs);
     let (config, notices) = configuration(options)?;
     let parts_config = config.clone();
     for notice in notices {
@@ -189,8 +184,8 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
         }
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let parts_runtime = PartsRuntime::new(&config)?;
     let outcome = runtime.block_on(async {
-        let environment = Environment::real(log_levels);
         let mut signals = Signals::listen()?;
         let stopped = async {
             let signal = signals.stop().await;
@@ -201,14 +196,9 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
             tracing::info!("stopped");
             return Ok(());
         };
-        let surroundings = Surroundings { config: &parts_config, listening: &node.listening };
         let mut parts = Parts::default();
         let is_tried_out = options.file.is_none();
-        let beside = async {
-            parts.start(surroundings, is_tried_out).await;
-            parts.tables = Tables::beside_node(&node, surroundings, parts.registry.as_ref()).await;
-            sql::start_queries(parts.sql.as_ref(), &parts_config, node.topics());
-        };
+        let beside = parts_runtime.enter(parts.start(&node, &parts_config, is_tried_out));
         let mut failure = None;
         if signals.unless_stopped(beside).await.is_some() {
             output.print(&greeting(&node, &parts, begun.elapsed()));
@@ -220,7 +210,7 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
                 }
             }
         }
-        parts.stop().await;
+        parts_runtime.enter(parts.stop()).await;
         node.stop().await;
         tracing::info!("stopped");
         match failure {
@@ -228,57 +218,9 @@ fn serve(options: &Options, output: &Output) -> Result<()> {
             Some(error) => bail!("the node had to stop\n  {error}\n  hint: {}", error.hint()),
         }
     });
-    runtime.shutdown_timeout(Duration::from_secs(1));
+    parts_runtime.shut_down(TASKS_TIMEOUT);
+    runtime.shutdown_timeout(TASKS_TIMEOUT);
     outcome
-}
-
-/// Servers beside a node.
-#[derive(Default)]
-struct Parts {
-    registry: Option<RegistryServer>,
-    sql: Option<SqlServer>,
-    console: Option<ConsoleServer>,
-    tables: Tables,
-}
-
-impl Parts {
-    /// Starts those that the configuration asks for; each is told the addresses of the earlier ones.
-    async fn start(&mut self, node: Surroundings<'_>, is_tried_out: bool) {
-        self.registry = beside::start(node, BTreeMap::new()).await;
-        self.sql = sql::beside_node(node, self.registry.as_ref(), is_tried_out).await;
-        let servers = [
-            (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
-            (ServiceKind::Sql, self.sql.as_ref().map(SqlServer::urls)),
-        ];
-        self.console = console::beside_node(node, servers).await;
-    }
-
-    /// Their addresses, for the greeting.
-    fn addresses(&self) -> String {
-        let parts = [
-            ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
-            ("SQL", self.sql.as_ref().map(SqlServer::urls)),
-            ("tables", self.tables.catalog.as_ref().map(|catalog| vec![catalog.url()])),
-            ("console", self.console.as_ref().map(|console| vec![console.url()])),
-        ];
-        let told = |(name, urls): (&str, Option<Vec<String>>)| {
-            Some(format!(", {name} on {}", urls?.join(", ")))
-        };
-        parts.into_iter().filter_map(told).collect()
-    }
-
-    async fn stop(self) {
-        self.tables.stop().await;
-        if let Some(console) = self.console {
-            console.stop().await;
-        }
-        if let Some(sql) = self.sql {
-            sql.stop().await;
-        }
-        if let Some(registry) = self.registry {
-            registry.stop().await;
-        }
-    }
 }
 
 /// Addresses, data directories and a first command to try.

@@ -1,6 +1,7 @@
 //! Places to listen on.
 
 use std::fmt;
+use std::net::{Ipv6Addr, SocketAddr};
 
 /// An address of `listeners`: `http://host:port`, `https://host:port`, or `host:port` for HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,12 +37,13 @@ impl Address {
         }
     }
 
-    /// The address in the form that sockets are bound to.
-    pub(crate) fn to_bind(&self) -> String {
-        match self.authority.strip_prefix(':') {
-            Some(port) => format!("[::]:{port}"),
-            None => self.authority.clone(),
-        }
+    /// The socket address, if it stands for all interfaces.
+    pub(crate) fn wildcard(&self) -> Option<SocketAddr> {
+        let address: SocketAddr = match self.authority.strip_prefix(':') {
+            Some(port) => (Ipv6Addr::UNSPECIFIED, port.parse().ok()?).into(),
+            None => self.authority.parse().ok()?,
+        };
+        address.ip().is_unspecified().then_some(address)
     }
 }
 
@@ -77,7 +79,7 @@ mod tests {
             assert_eq!(address.as_deref(), expected, "{text}");
         }
         let all = Address::parse(":8083").expect("valid");
-        assert_eq!(all.to_bind(), "[::]:8083");
+        assert_eq!(all.wildcard(), "[::]:8083".parse().ok());
         assert_eq!(all.host(), machine_name());
     }
 }

@@ -10,10 +10,12 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use hyper::body::Incoming;
+use hyper::rt::Executor;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use ottla_security::Principal;
+use ottla_supervision::panics::Scope;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -28,6 +30,17 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+/// Spawns the task of a connection, and those of its HTTP/2 streams. A panic ends only its own task.
+#[derive(Clone, Copy)]
+pub(crate) struct ConnectionTasks;
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for ConnectionTasks {
+    fn execute(&self, future: F) {
+        let mut future = Box::pin(future);
+        tokio::spawn(async move { Scope::Connection.contain(future.as_mut()).await });
+    }
+}
 
 /// Waits until the server stops, or is gone.
 pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
@@ -73,7 +86,7 @@ async fn answer(
             routes.clone().oneshot(request)
         })
     };
-    let mut http = Builder::new(TokioExecutor::new());
+    let mut http = Builder::new(ConnectionTasks);
     http.http1().timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT);
     // A client that is gone without a word is noticed by its silence.
     http.http2().timer(TokioTimer::new()).keep_alive_interval(REQUEST_TIMEOUT);

@@ -1,11 +1,14 @@
 //! Bound addresses.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use crate::{Address, Https};
+
+/// Connections that may wait to be accepted.
+const BACKLOG: u32 = 1024;
 
 /// A bound address.
 #[derive(Debug)]
@@ -17,7 +20,7 @@ pub struct HttpListener {
 }
 
 impl HttpListener {
-    /// Binds an address. One with `https://` needs certificates.
+    /// Binds an address. One with `https://` needs certificates. As in Java, `0.0.0.0` accepts IPv6 connections too.
     ///
     /// # Errors
     /// The address is taken, or none of this machine; or there are no certificates.
@@ -31,9 +34,23 @@ impl HttpListener {
                 ));
             }
         };
-        let socket = TcpListener::bind(address.to_bind()).await?;
-        let address = socket.local_addr()?;
-        Ok(Self { socket, address, https })
+        let Some(mut wildcard) = address.wildcard() else {
+            let socket = TcpListener::bind(&address.authority).await?;
+            return Ok(Self { address: socket.local_addr()?, socket, https });
+        };
+        let socket = match bind_both_families(wildcard.port()) {
+            Ok(socket) => socket,
+            Err(error) if wildcard.is_ipv6() && error.kind() == io::ErrorKind::AddrInUse => {
+                return Err(error);
+            }
+            // The machine has no IPv6, or another socket has the port on an IPv6 address.
+            Err(_) => {
+                wildcard.set_ip(Ipv4Addr::UNSPECIFIED.into());
+                TcpListener::bind(wildcard).await?
+            }
+        };
+        wildcard.set_port(socket.local_addr()?.port());
+        Ok(Self { socket, address: wildcard, https })
     }
 
     /// The bound address.
@@ -50,6 +67,33 @@ impl HttpListener {
 
     /// The next connection. Waits while this process can open no more files.
     pub(crate) async fn accept(&mut self) -> (TcpStream, SocketAddr) {
-        axum::serve::Listener::accept(&mut self.socket).await
+        let (stream, peer) = axum::serve::Listener::accept(&mut self.socket).await;
+        (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port()))
+    }
+}
+
+fn bind_both_families(port: u16) -> io::Result<TcpListener> {
+    let socket = TcpSocket::new_v6()?;
+    rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
+    socket.listen(BACKLOG)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn wildcard_address_accepts_every_family_that_the_machine_has() {
+        let address = Address::parse("http://0.0.0.0:0").expect("valid");
+        let mut listener = HttpListener::bind(&address, None).await.expect("a free port");
+        assert_eq!(listener.address().ip(), Ipv4Addr::UNSPECIFIED);
+        let port = listener.address().port();
+
+        let _client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.expect("IPv4");
+        assert_eq!(listener.accept().await.1.ip(), Ipv4Addr::LOCALHOST);
+        let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).await.is_ok();
+        assert_eq!(TcpStream::connect((Ipv6Addr::LOCALHOST, port)).await.is_ok(), has_ipv6);
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use hyper::rt::Executor as _;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
@@ -93,7 +94,7 @@ async fn serve(
         let place = Arc::clone(&places).acquire_owned().await;
         let https = listener.https.clone();
         let serving = connection::serve(accepted, https, Router::clone(&routes), stop.clone());
-        tokio::spawn(async move {
+        connection::ConnectionTasks.execute(async move {
             serving.await;
             drop(place);
         });

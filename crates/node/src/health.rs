@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_broker::{Broker, CoordinatorSnapshots, Gate};
 use ottla_coordinator_runtime::metrics::{Families, page};
+use ottla_supervision::JobMonitor;
+use ottla_supervision::panics::Scope;
 
 use crate::authentication::{ListenerAuthentication, LoginCounts};
 use crate::http::{HealthSource, Metrics};
@@ -25,6 +27,7 @@ pub(crate) struct NodeHealth {
     pub limits: NodeLimits,
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub ready: Arc<AtomicBool>,
+    pub jobs: JobMonitor,
 }
 
 impl HealthSource for NodeHealth {
@@ -65,7 +68,25 @@ impl NodeHealth {
         self.quorum.write_metrics(metrics)?;
         self.limits.write_metrics(metrics)?;
         LoginCounts::write(metrics, &self.listeners)?;
+        self.write_failures(metrics)?;
         self.write_refusals(metrics)
+    }
+
+    /// Writes the background jobs that keep failing, and the panics that did not end the process.
+    fn write_failures(&self, metrics: &mut Families<'_>) -> fmt::Result {
+        let failing = self.jobs.failing();
+        let help = "Kinds of background jobs that keep failing";
+        metrics.gauge("ottla_background_jobs_failing", help, failing.len())?;
+
+        let series = failing.iter().map(|job| {
+            let labels = [("job_name", job.kind.name), ("error", job.last_error.as_str())];
+            (labels, job.failing_for.as_secs())
+        });
+        let help = "Time for which a background job has been failing, with its last error";
+        metrics.gauges("ottla_background_job_failing_seconds", help, series)?;
+
+        let series = Scope::ALL.map(|scope| ([("scope", scope.name())], scope.panics()));
+        metrics.counters("ottla_panics", "Panics that ended one task and not the node", series)
     }
 
     /// Writes how many requests were refused; nothing without an authorizer.

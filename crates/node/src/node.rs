@@ -232,6 +232,7 @@ impl Node {
             limits,
             listeners: authentication.listeners(),
             ready: Arc::clone(&ready),
+            jobs: environment.jobs.clone(),
         };
         let http_server = http_bound.map(|bound| MetricsServer::serve(bound, Arc::new(health)));
         Ok(Some(Self {

@@ -11,11 +11,19 @@ use bytes::Bytes;
 use ottla_broker::metrics::clients::ExportQueue;
 use ottla_http_client::{HttpClient, Request, StatusCode, header};
 use ottla_metadata::config::ServerConfig;
+use ottla_supervision::{Job, JobKind, JobMonitor};
 use tokio::task::JoinSet;
 
 use crate::error::StartError;
 
 const ENDPOINT: &str = "ottla.client.metrics.otlp.endpoint";
+
+const EXPORT: JobKind = JobKind {
+    name: "client-metrics-export",
+    summary: "Client metrics cannot be sent to the OpenTelemetry collector",
+    hint: "Check the collector and ottla.client.metrics.otlp.endpoint. Metrics are dropped once the queue is full.",
+    grace: JobKind::GRACE,
+};
 
 /// Size up to which pushes share a request.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -81,12 +89,13 @@ impl Collector {
     }
 
     /// Begins to forward the pushes of a queue.
-    pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>) -> Forwarding {
+    pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>, jobs: &JobMonitor) -> Forwarding {
+        let job = jobs.job(&EXPORT);
         let (mut task, queue) = (JoinSet::new(), Arc::clone(queue));
         task.spawn(async move {
             loop {
                 let pushes = queue.take(REQUEST_BYTES_MAX).await;
-                let accepted = self.deliver(&pushes).await;
+                let accepted = self.deliver(&pushes, &job).await;
                 queue.count_forwarded(accepted);
                 queue.count_dropped(pushes.len() - accepted);
             }
@@ -95,14 +104,14 @@ impl Collector {
     }
 
     /// Sends pushes together, and returns how many the collector has accepted.
-    async fn deliver(&mut self, pushes: &[Bytes]) -> usize {
-        match self.send(pushes.concat().into()).await {
+    async fn deliver(&mut self, pushes: &[Bytes], job: &Job) -> usize {
+        match self.send(pushes.concat().into(), job).await {
             Some(status) if status.is_success() => pushes.len(),
             // One client must not cost the others their metrics.
             Some(status) if OF_CONTENT.contains(&status) && pushes.len() > 1 => {
                 let mut accepted = 0;
                 for push in pushes {
-                    let status = self.send(push.clone()).await;
+                    let status = self.send(push.clone(), job).await;
                     accepted += usize::from(status.is_some_and(|status| status.is_success()));
                 }
                 accepted
@@ -112,7 +121,7 @@ impl Collector {
     }
 
     /// Sends a request until the collector accepts or refuses it; `None` if it does neither in time.
-    async fn send(&mut self, body: Bytes) -> Option<StatusCode> {
+    async fn send(&mut self, body: Bytes, job: &Job) -> Option<StatusCode> {
         let mut pause = PAUSE_FIRST;
         for _ in 0..ATTEMPTS_MAX {
             let request = Request::post(&self.url)
@@ -122,11 +131,14 @@ impl Collector {
             let answer = self.client.exchange(request, REQUEST_TIMEOUT).await;
             match answer.map(|response| response.status()) {
                 Ok(status) if !PASSING.contains(&status) => {
-                    self.report((!status.is_success()).then(|| format!("it answers {status}")));
+                    self.report(
+                        job,
+                        (!status.is_success()).then(|| format!("it answers {status}")),
+                    );
                     return Some(status);
                 }
-                Ok(status) => self.report(Some(format!("it answers {status}"))),
-                Err(error) => self.report(Some(error.to_string())),
+                Ok(status) => self.report(job, Some(format!("it answers {status}"))),
+                Err(error) => self.report(job, Some(error.to_string())),
             }
             tokio::time::sleep(pause).await;
             pause = PAUSE_MAX.min(pause * 2);
@@ -134,8 +146,12 @@ impl Collector {
         None
     }
 
-    /// Logs the first failure in a row, and their end.
-    fn report(&mut self, failure: Option<String>) {
+    /// Reports an attempt to the job monitor. Logs the first failure in a row, and their end.
+    fn report(&mut self, job: &Job, failure: Option<String>) {
+        match &failure {
+            Some(reason) => job.failed("", reason),
+            None => job.succeeded(""),
+        }
         match (std::mem::replace(&mut self.is_failing, failure.is_some()), failure) {
             (false, Some(reason)) => {
                 tracing::warn!(reason, "the collector at {ENDPOINT} does not take client metrics");
@@ -188,7 +204,8 @@ mod tests {
 
         let queue = Arc::new(ExportQueue::default());
         ["a", "b", "c"].into_iter().for_each(|push| queue.add(push.into()));
-        let _forwarding = Collector::at(&url).expect("valid").forward(&queue);
+        let jobs = JobMonitor::new(Arc::new(ottla_world::SystemClock::default()));
+        let _forwarding = Collector::at(&url).expect("valid").forward(&queue, &jobs);
         for expected in ["abc", "abc", "a", "b", "c"] {
             assert_eq!(received.recv().await.expect("a request"), expected);
         }

@@ -164,6 +164,8 @@ impl RunningBroker {
         let registration = BrokerRegistration::register(channel, replicas, request, patience);
         let registration = Arc::new(registration.await?);
         logs.epoch = registration.epoch();
+        let registered = Arc::clone(&registration);
+        let _ = broker.controller_jobs.set(Box::new(move || registered.controller_jobs()));
         if membership.may_have_peers {
             let config = FetcherConfig::of(&broker.values());
             partitions.follow_leaders(config, inter_broker, Arc::new(Tcp));
@@ -221,7 +223,8 @@ impl RunningBroker {
             tiering,
             controlled_shutdown: config.flag("controlled.shutdown.enable"),
             is_by_itself: membership.is_by_itself,
-            _forwarding: forwarding.map(|(collector, queue)| collector.forward(queue)),
+            _forwarding: forwarding
+                .map(|(collector, queue)| collector.forward(queue, &environment.jobs)),
             logs: RunningLogs { broker, partitions, registration, scheduler, watch, clock },
         })
     }

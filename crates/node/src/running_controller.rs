@@ -41,6 +41,8 @@ impl RunningController {
         let liveness = Liveness::start(node_id, Arc::clone(quorum), config);
         let apis = Arc::new(ControllerApis {
             cluster_id: source.storage.cluster_id.clone(),
+            node_id,
+            jobs: environment.jobs.clone(),
             quorum: Arc::clone(quorum),
             gate: Arc::clone(&metadata.gate),
             has_unstable_versions: config.flag("unstable.api.versions.enable"),

@@ -4,19 +4,21 @@
 //! panicking code runs in a [`Scope`]. A scope is work whose state nothing else depends on, such as one connection.
 //!
 //! Such work also changes shared state, for example when a connection appends to a log. The locks that Ottla uses are
-//! not poisoned, so other tasks would continue with a half-finished change. Code that holds such a lock therefore also
-//! holds a [`CriticalSection`], in which every panic is fatal again.
+//! not poisoned, so other tasks would continue with a half-finished change. Such state is therefore behind a
+//! [`CriticalMutex`]: while a thread holds one, every panic on that thread is fatal again.
 //!
 //! Panic hooks belong to the process, so the state of this module does too.
 
 use std::cell::Cell;
 use std::future::poll_fn;
-use std::marker::PhantomData;
+use std::ops::{Deref, DerefMut};
 use std::panic::AssertUnwindSafe;
-use std::pin::pin;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use futures_util::FutureExt as _;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Work that may panic without ending the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,11 +54,13 @@ impl Scope {
     }
 
     /// Runs a future in this scope. Returns `None` if it panicked. Tasks that it spawns are not in the scope.
-    pub async fn contain<T>(self, future: impl Future<Output = T>) -> Option<T> {
-        let mut future = pin!(AssertUnwindSafe(future).catch_unwind());
+    ///
+    /// The caller pins the future, so that it is not stored twice in the task.
+    pub async fn contain<F: Future>(self, future: Pin<&mut F>) -> Option<F::Output> {
+        let mut future = AssertUnwindSafe(future).catch_unwind();
         poll_fn(|context| {
             let outer = SCOPE.replace(Some(self));
-            let poll = future.as_mut().poll(context);
+            let poll = future.poll_unpin(context);
             SCOPE.set(outer);
             poll.map(Result::ok)
         })
@@ -68,27 +72,59 @@ static COUNTS: [AtomicU64; Scope::ALL.len()] = [const { AtomicU64::new(0) }; Sco
 
 thread_local! {
     static SCOPE: Cell<Option<Scope>> = const { Cell::new(None) };
-    static CRITICAL_SECTIONS: Cell<u32> = const { Cell::new(0) };
+    static CRITICAL_LOCKS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Makes every panic on this thread fatal while it exists. It cannot be held across an `await` of a spawned task.
-#[derive(Debug)]
-#[must_use]
-pub struct CriticalSection(PhantomData<*const ()>);
+/// A mutex for state that must never be used after a panic interrupted a change to it.
+#[derive(Debug, Default)]
+pub struct CriticalMutex<T>(Mutex<T>);
 
-impl CriticalSection {
-    /// Enters a critical section. Sections may nest, and may end in any order.
-    #[inline]
-    pub fn enter() -> Self {
-        CRITICAL_SECTIONS.set(CRITICAL_SECTIONS.get() + 1);
-        Self(PhantomData)
+impl<T> CriticalMutex<T> {
+    /// Creates an unlocked mutex.
+    pub fn new(value: T) -> Self {
+        Self(Mutex::new(value))
+    }
+
+    /// Waits for the lock.
+    pub fn lock(&self) -> CriticalGuard<'_, T> {
+        CriticalGuard::new(self.0.lock())
+    }
+
+    /// Waits for the lock until a deadline.
+    pub fn try_lock_until(&self, deadline: Instant) -> Option<CriticalGuard<'_, T>> {
+        self.0.try_lock_until(deadline).map(CriticalGuard::new)
     }
 }
 
-impl Drop for CriticalSection {
-    #[inline]
+/// The lock of a [`CriticalMutex`]. It cannot move to another thread.
+#[derive(Debug)]
+#[must_use]
+pub struct CriticalGuard<'a, T>(MutexGuard<'a, T>);
+
+impl<'a, T> CriticalGuard<'a, T> {
+    fn new(guard: MutexGuard<'a, T>) -> Self {
+        CRITICAL_LOCKS.set(CRITICAL_LOCKS.get() + 1);
+        Self(guard)
+    }
+}
+
+impl<T> Drop for CriticalGuard<'_, T> {
     fn drop(&mut self) {
-        CRITICAL_SECTIONS.set(CRITICAL_SECTIONS.get() - 1);
+        CRITICAL_LOCKS.set(CRITICAL_LOCKS.get() - 1);
+    }
+}
+
+impl<T> Deref for CriticalGuard<'_, T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for CriticalGuard<'_, T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.0
     }
 }
 
@@ -96,21 +132,24 @@ impl Drop for CriticalSection {
 /// The panic hook calls this function.
 #[must_use]
 pub fn record_panic() -> Option<Scope> {
-    let scope = SCOPE.get().filter(|_| CRITICAL_SECTIONS.get() == 0)?;
+    let scope = SCOPE.get().filter(|_| CRITICAL_LOCKS.get() == 0)?;
     COUNTS[scope as usize].fetch_add(1, Ordering::Relaxed);
     Some(scope)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+
     use super::*;
 
     #[tokio::test]
     async fn scope_applies_only_while_its_future_is_polled() {
-        let inside = Scope::Connection.contain(async {
+        let inside = pin!(async {
             tokio::task::yield_now().await;
             record_panic()
         });
+        let inside = Scope::Connection.contain(inside);
         let outside = async { record_panic() };
         assert_eq!(tokio::join!(inside, outside), (Some(Some(Scope::Connection)), None));
         assert!(Scope::Connection.panics() > 0);
@@ -118,16 +157,17 @@ mod tests {
 
     #[tokio::test]
     async fn contained_panic_ends_the_future_and_its_scope() {
-        let outcome: Option<()> = Scope::Connection.contain(async { panic!("a bug") }).await;
+        let outcome: Option<()> = Scope::Connection.contain(pin!(async { panic!("a bug") })).await;
         assert_eq!(outcome, None);
         assert_eq!(record_panic(), None);
     }
 
     #[test]
-    fn panic_is_fatal_until_the_last_critical_section_ends() {
+    fn panic_is_fatal_until_the_last_critical_lock_is_released() {
         Scope::Service.adopt_thread();
-        let first = CriticalSection::enter();
-        let second = CriticalSection::enter();
+        let mutexes = [CriticalMutex::new(()), CriticalMutex::new(())];
+        let first = mutexes[0].lock();
+        let second = mutexes[1].lock();
         drop(first);
         assert_eq!(record_panic(), None);
         drop(second);

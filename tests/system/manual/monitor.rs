@@ -7,7 +7,9 @@ use serde_json::Value;
 
 use super::pages::read;
 use super::shell;
+use crate::background_jobs::listener_without_keys;
 use crate::harness::node::Setup;
+use crate::harness::wait::until;
 
 /// Labels that Prometheus adds to all that it scrapes.
 const OF_PROMETHEUS: [&str; 2] = ["job", "instance"];
@@ -72,16 +74,23 @@ fn of_dashboard() -> Vec<String> {
     queries.chain(variables.iter().map(|variable| text(&variable["query"]))).collect()
 }
 
-/// The page of a node with logins and a store that has had a producer, a group and a refusal.
+/// The page of a node with logins and a store that has had a producer, a group, a refusal and a failing job.
 fn scrape() -> Scraped {
     let setup = Setup::new();
     let host = *setup.address().ip();
     let store = format!("file://{}", setup.folder().join("store").display());
-    let setup = setup
+    let mut setup = setup
         .set("remote.log.storage.system.enable", true)
         .set("ottla.remote.storage.url", store)
         .set("rlmm.config.remote.log.metadata.topic.num.partitions", 1)
-        .set("listeners", format!("PLAINTEXT://{host}:9092,SASL_PLAINTEXT://{host}:9094"))
+        .set(
+            "listeners",
+            format!("PLAINTEXT://{host}:9092,SASL_PLAINTEXT://{host}:9094,TOKENS://{host}:9095"),
+        )
+        .set(
+            "listener.security.protocol.map",
+            "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,TOKENS:SASL_PLAINTEXT",
+        )
         .set("sasl.enabled.mechanisms", "SCRAM-SHA-512")
         .set(
             "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config",
@@ -94,6 +103,9 @@ fn scrape() -> Scraped {
         .set("transaction.state.log.num.partitions", 1)
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("allow.everyone.if.no.acl.found", true);
+    for (key, value) in listener_without_keys(&setup) {
+        setup.change(&key, value);
+    }
     let _node = setup.start();
     let script = format!(
         "at='--bootstrap-server {host}:9092'
@@ -105,10 +117,10 @@ fn scrape() -> Scraped {
          curl --silent --fail http://{host}:9464/readyz http://{host}:9464/healthz"
     );
     shell::run(setup.folder(), &script);
-    Scraped::parse(&shell::run(
-        setup.folder(),
-        &format!("curl --silent http://{host}:9464/metrics"),
-    ))
+    until("the job has failed for long enough", || {
+        let page = shell::run(setup.folder(), &format!("curl --silent http://{host}:9464/metrics"));
+        page.contains("ottla_background_jobs_failing 1\n").then(|| Scraped::parse(&page))
+    })
 }
 
 #[test]

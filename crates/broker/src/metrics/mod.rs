@@ -11,10 +11,12 @@
 //! - `coordinators`: groups and transactions; `shares`: share groups; `quotas`: clients that have one
 //! - [`clients`]: metrics that clients push
 //! - [`history`]: a point a minute, and notes for a person
+//! - [`jobs`]: background jobs that keep failing
 //! - `text`: metrics that are gathered for a scrape; `per_thread`: counters that all requests share
 pub mod clients;
 pub(crate) mod coordinators;
 pub mod history;
+pub mod jobs;
 pub(crate) mod log_store;
 pub(crate) mod partitions;
 pub(crate) mod per_thread;

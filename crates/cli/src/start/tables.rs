@@ -15,8 +15,8 @@ use super::beside::{self, Surroundings};
 use super::http_part::{Part, Values};
 use super::{own_client, registry};
 
-const LISTENER: &str = "ottla.iceberg.listener";
-const FILE: &str = "ottla.iceberg.config";
+pub(super) const LISTENER: &str = "ottla.iceberg.listener";
+pub(super) const FILE: &str = "ottla.iceberg.config";
 
 /// The parts that run.
 #[derive(Default)]

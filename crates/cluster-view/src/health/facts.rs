@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ottla_client::admin::{LogDirDescription, QuorumInfo};
 use ottla_client::cluster::{MetadataImage, PartitionMetadata, TopicMetadata};
+use ottla_client::wire::additions::JobFailure;
 use ottla_client::{Error, ErrorCode, ErrorKind, PerItem, TopicPartition};
 
 use crate::activity::Event;
@@ -33,6 +34,8 @@ pub struct Facts {
     pub(super) moving: HashSet<TopicPartition>,
     /// `min.insync.replicas` of the topics that have a replica out of sync.
     pub(super) min_in_sync: HashMap<String, usize>,
+    /// Diskless topics among those that have one replica.
+    pub(super) diskless: HashSet<String>,
     pub groups: Vec<Group>,
     /// Deletions that are near, in the partitions in which groups lag.
     pub(super) deletions: HashMap<TopicPartition, Deletion>,
@@ -43,6 +46,8 @@ pub struct Facts {
     /// Records that queries have passed over lately, by the id of the query.
     pub(super) passed_over: BTreeMap<String, PassedRecords>,
     pub(super) events: Vec<Event>,
+    /// Background jobs that keep failing, by node and name.
+    pub(super) failing_jobs: BTreeMap<(i32, String), JobFailure>,
     pub gaps: Vec<Gap>,
 }
 

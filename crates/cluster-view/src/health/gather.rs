@@ -1,6 +1,6 @@
 //! Asks all sources at once, each with a time limit.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, DescribeClusterOptions, DescribeConfigsOptions, QuorumInfo,
 };
 use ottla_client::cluster::{MetadataImage, Node, Topics};
+use ottla_client::wire::additions::JobFailures;
 use ottla_client::{Admin, Cluster, Error, TopicPartition};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -26,6 +27,7 @@ const CONTACT: Duration = Duration::from_secs(4);
 const CONTACT_PAUSE: Duration = Duration::from_millis(250);
 /// Retention counts as near in its last quarter, and a day before at most.
 const RETENTION_SHARE: i64 = 4;
+const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 
 /// Facts of a cluster and of its servers.
 pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts, Error> {
@@ -50,6 +52,7 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
     .await;
     (facts.quorum, facts.moving, facts.min_in_sync) =
         (of_replicas.quorum, of_replicas.moving, of_replicas.min_in_sync);
+    facts.diskless = of_replicas.diskless;
     (facts.groups, facts.deletions) = (of_groups.groups, of_groups.deletions);
     (facts.connectors, facts.queries) = (of_servers.connectors, of_servers.queries);
     facts.passed_over = of_servers.passed_over;
@@ -90,9 +93,10 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
     let image = Arc::clone(&facts.image);
     let brokers: Vec<i32> = image.nodes.keys().copied().collect();
     let options = DescribeClusterOptions { include_fenced_brokers: true };
-    let (registered, reports, directories) = join3(
+    let (registered, reports, failures, directories) = join4(
         within("DescribeCluster", admin.describe_cluster(options)),
         traffic::reports(admin, &image),
+        traffic::ask_brokers::<JobFailures>(admin, &image),
         // Without partitions: their sizes are not needed.
         join_all(
             brokers
@@ -122,6 +126,18 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
             Err(error) => facts.gaps.push(Gap::of("disks", &error)),
         }
         facts.nodes.insert(id, node);
+    }
+    for (id, failures) in failures {
+        // A broker without a report has left a gap or a finding already.
+        let has_report = facts.nodes.get(&id).is_some_and(|node| node.report.is_some());
+        match failures {
+            Ok(failures) => {
+                let jobs = failures.jobs.into_iter();
+                facts.failing_jobs.extend(jobs.map(|job| ((job.node_id, job.name.clone()), job)));
+            }
+            Err(untold) if has_report => facts.gaps.push(Gap::limit("background jobs", untold)),
+            Err(_) => {}
+        }
     }
     facts.gaps.sort_by(|left, right| left.part.cmp(&right.part));
     match registered {
@@ -158,6 +174,7 @@ async fn add_replication(admin: &Admin, facts: &mut Facts) {
         Some((topic, values.into_values().next()?.parse().ok()?))
     };
     facts.min_in_sync = settings.into_iter().filter_map(least).collect();
+    facts.diskless = diskless_topics(admin, facts).await;
     facts.quorum = match ask_controllers(admin, asks_moves).await {
         Ok((quorum, moving)) => {
             facts.moving = moving.into_iter().collect();
@@ -171,6 +188,21 @@ async fn add_replication(admin: &Admin, facts: &mut Facts) {
             }
         },
     };
+}
+
+/// The diskless topics among those that have one replica in a cluster of several brokers.
+async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
+    let single = facts.partitions().filter(|(_, partition)| partition.replicas.len() == 1);
+    let single: BTreeSet<String> = single.map(|(topic, _)| topic.name.to_string()).collect();
+    if single.is_empty() || facts.image.nodes.len() < 2 {
+        return HashSet::new();
+    }
+    // Without an answer the topics are reported for their single replica, which is no gap.
+    let settings = settings(admin, single, &[DISKLESS_ENABLE], &mut Vec::new()).await;
+    let is_diskless = |values: &BTreeMap<String, String>| {
+        values.get(DISKLESS_ENABLE).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    };
+    settings.into_iter().filter(|(_, values)| is_diskless(values)).map(|(topic, _)| topic).collect()
 }
 
 /// The quorum, and the partitions that are being reassigned.

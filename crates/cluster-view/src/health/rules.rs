@@ -2,6 +2,7 @@
 
 mod clients;
 mod groups;
+mod jobs;
 mod nodes;
 mod partitions;
 mod servers;
@@ -15,7 +16,7 @@ use crate::figures::first_of;
 /// Names that a text lists at most.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 21] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 23] = [
     nodes::controllers,
     nodes::offline_directories,
     nodes::disks,
@@ -30,12 +31,14 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 21] = [
     groups::unstable,
     groups::overtaken_by_retention,
     groups::expiring,
+    jobs::failing,
     nodes::certificates,
     groups::stopped,
     servers::passed_records,
     clients::throttled,
     clients::refused,
     partitions::single_replicas,
+    nodes::cordoned,
     nodes::idle_keys,
 ];
 

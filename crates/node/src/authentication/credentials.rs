@@ -108,16 +108,10 @@ impl PeerStores {
     }
 
     /// Reads the stores again if their settings or files have changed. Connections that are open go on.
-    pub(crate) fn follow(&self, values: &ListenerValues<'_>) {
+    pub(crate) fn follow(&self, values: &ListenerValues<'_>) -> Option<String> {
         let reload = || self.tls.reload(&|key| values.text(key));
         let purpose = "connections to other nodes";
-        self.stores.follow(
-            &self.listener,
-            purpose,
-            values,
-            || self.tls.has_changed_files(),
-            reload,
-        );
+        self.stores.follow(&self.listener, purpose, values, || self.tls.has_changed_files(), reload)
     }
 }
 

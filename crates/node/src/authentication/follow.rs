@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_metadata::config::BrokerValues;
+use ottla_supervision::{JobKind, JobMonitor};
 use tokio::sync::Notify;
 
 use super::credentials::PeerStores;
@@ -12,6 +13,13 @@ use super::listener::ListenerAuthentication;
 /// Interval at which the files of stores are checked for changes.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
+const RELOAD: JobKind = JobKind {
+    name: "certificate-reload",
+    summary: "Changed certificates cannot be loaded",
+    hint: "Correct the key store or the trust store. The previous certificates stay in use, but the node cannot restart with these files.",
+    grace: JobKind::GRACE,
+};
+
 /// Everything that has stores.
 pub(crate) struct Followers {
     pub listeners: Vec<Arc<ListenerAuthentication>>,
@@ -19,9 +27,17 @@ pub(crate) struct Followers {
 }
 
 impl Followers {
-    fn follow(&self, values: &BrokerValues) {
-        self.listeners.iter().for_each(|each| each.follow(&values.listener(&each.name)));
-        self.peers.iter().for_each(|each| each.follow(&values.listener(&each.listener)));
+    /// Reloads the stores that have changed. Returns the listeners whose stores cannot be loaded, with the errors.
+    fn follow(&self, values: &BrokerValues) -> Vec<(String, String)> {
+        let listeners = self.listeners.iter().filter_map(|listener| {
+            let error = listener.follow(&values.listener(&listener.name))?;
+            Some((listener.name.clone(), error))
+        });
+        let peers = self.peers.iter().filter_map(|peer| {
+            let error = peer.follow(&values.listener(&peer.listener))?;
+            Some((peer.listener.clone(), error))
+        });
+        listeners.chain(peers).collect()
     }
 }
 
@@ -31,12 +47,14 @@ pub(crate) fn follow_changes(
     mut followers: Followers,
     values: impl Fn() -> BrokerValues + Send + Sync + 'static,
     changed: Arc<Notify>,
+    jobs: &JobMonitor,
 ) {
     followers.listeners.retain(|listener| listener.tls.is_some());
     if followers.listeners.is_empty() && followers.peers.is_empty() {
         return;
     }
     let (followers, values) = (Arc::new(followers), Arc::new(values));
+    let job = jobs.job(&RELOAD);
     tokio::spawn(async move {
         loop {
             // Either is a reason to look.
@@ -44,9 +62,9 @@ pub(crate) fn follow_changes(
             let (followers, values) = (Arc::clone(&followers), Arc::clone(&values));
             // Stores are read from disk, and their passwords take processor time.
             let looking = tokio::task::spawn_blocking(move || followers.follow(&values()));
-            if let Err(error) = looking.await {
-                tracing::error!(%error, "reading changed certificates panicked");
-            }
+            // Joining fails only while the runtime shuts down.
+            let Ok(errors) = looking.await else { return };
+            job.finish_round(errors);
         }
     });
 }

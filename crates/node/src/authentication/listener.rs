@@ -62,8 +62,8 @@ impl ListenerAuthentication {
     }
 
     /// Reads the stores again if their settings or files have changed. Connections that are open go on.
-    pub(crate) fn follow(&self, values: &ListenerValues<'_>) {
-        let Some(tls) = &self.tls else { return };
+    pub(crate) fn follow(&self, values: &ListenerValues<'_>) -> Option<String> {
+        let tls = self.tls.as_ref()?;
         let reload = || tls.reload(&|key| setting(values, self.protocol, key));
         self.stores.follow(
             &self.name,
@@ -71,7 +71,7 @@ impl ListenerAuthentication {
             values,
             || tls.has_changed_files(),
             reload,
-        );
+        )
     }
 
     /// Checks the values that this node would have, and changes nothing.

@@ -11,6 +11,7 @@ use ottla_security::sasl::accounts::plain_password;
 use ottla_security::sasl::{Accounts, Mechanism, SessionSettings};
 use ottla_security::scram::server::Account;
 use ottla_security::scram::{ScramCredential, ScramMechanism};
+use ottla_supervision::JobMonitor;
 use ottla_world::{Clock, Disk, Random};
 
 use super::login_counts::LoginCounts;
@@ -31,6 +32,7 @@ pub(crate) struct LoginParts {
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     pub disk: Arc<dyn Disk>,
+    pub jobs: JobMonitor,
     pub stored: StoredAccountsSource,
     /// The file that `java.security.auth.login.config` names.
     pub file: Option<Arc<LoginFile>>,
@@ -101,7 +103,7 @@ impl Logins {
             match mechanism {
                 Mechanism::Plain => logins.users = modules,
                 Mechanism::OAuthBearer => {
-                    let check = TokenCheck::load(values, &modules, &parts.disk).map_err(module)?;
+                    let check = TokenCheck::load(values, &modules, parts).map_err(module)?;
                     if matches!(check, TokenCheck::Unsecured(_)) {
                         let listener = listener.to_lowercase();
                         tracing::warn!(

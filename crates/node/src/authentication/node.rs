@@ -9,6 +9,7 @@ use ottla_connection::Security;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, ServerConfig, Values};
 use ottla_security::jaas::LoginFile;
+use ottla_supervision::JobMonitor;
 use ottla_wire::additions::Certificate;
 use tokio::sync::Notify;
 
@@ -50,6 +51,7 @@ pub(crate) struct NodeAuthentication {
     image: Arc<OnceLock<ImageSource>>,
     /// Notified when this node's values have changed.
     changed: Arc<Notify>,
+    jobs: JobMonitor,
 }
 
 impl NodeAuthentication {
@@ -75,6 +77,7 @@ impl NodeAuthentication {
             clock: Arc::clone(&environment.clock),
             random: Arc::clone(&environment.random),
             disk: Arc::clone(&environment.disk),
+            jobs: environment.jobs.clone(),
             stored: Arc::new(stored),
             file: login_file.clone(),
         };
@@ -87,7 +90,15 @@ impl NodeAuthentication {
         if listeners.iter().any(|listener| listener.protocol != SecurityProtocol::Plaintext) {
             core_files::forbid();
         }
-        Ok(Self { node_id, login_file, file, listeners, image, changed: Arc::default() })
+        Ok(Self {
+            node_id,
+            login_file,
+            file,
+            listeners,
+            image,
+            changed: Arc::default(),
+            jobs: parts.jobs,
+        })
     }
 
     /// Reads this node's own credentials for other nodes. A node by itself starts without them, too.
@@ -145,7 +156,7 @@ impl NodeAuthentication {
         let (file, node_id) = (Arc::clone(&self.file), self.node_id);
         let values = move || BrokerValues::new(Arc::clone(&file), node_id, &image());
         let followers = Followers { listeners: self.listeners.clone(), peers };
-        follow_changes(followers, values, Arc::clone(&self.changed));
+        follow_changes(followers, values, Arc::clone(&self.changed), &self.jobs);
     }
 
     /// The protection of each listener.
@@ -168,7 +179,10 @@ impl NodeAuthentication {
     /// Applies values that were set at run time, before clients come.
     pub(crate) fn apply(&self, image: &MetadataImage) {
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, image);
-        self.listeners.iter().for_each(|each| each.follow(&values.listener(&each.name)));
+        for listener in &self.listeners {
+            // The task that follows changes reports a failure.
+            listener.follow(&values.listener(&listener.name));
+        }
     }
 
     /// The check of changes that an administrator wants to make to this node's values.

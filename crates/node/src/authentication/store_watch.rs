@@ -24,13 +24,13 @@ pub(super) struct StoreWatch(Mutex<Seen>);
 struct Seen {
     /// The values that the stores were last read with, or that were refused.
     values: Vec<Option<String>>,
-    refusal: String,
+    refusal: Option<String>,
 }
 
 impl StoreWatch {
     /// Stores that were read with these values.
     pub(super) fn new(values: &ListenerValues<'_>) -> Self {
-        Self(Mutex::new(Seen { values: at_run_time(values), refusal: String::new() }))
+        Self(Mutex::new(Seen { values: at_run_time(values), refusal: None }))
     }
 
     /// True if these are the values that the stores were last read with.
@@ -39,6 +39,7 @@ impl StoreWatch {
     }
 
     /// Reads the stores again if their settings or files have changed. `purpose` is their use, for the log.
+    /// Returns the error of the last reload, for as long as the previous certificates stay in use.
     pub(super) fn follow(
         &self,
         listener: &str,
@@ -46,22 +47,22 @@ impl StoreWatch {
         values: &ListenerValues<'_>,
         has_changed_files: impl FnOnce() -> bool,
         reload: impl FnOnce() -> Result<(), TlsError>,
-    ) {
+    ) -> Option<String> {
         let mut seen = self.0.lock();
         let wanted = at_run_time(values);
         let has_new_values = wanted != seen.values;
         if !has_new_values && !has_changed_files() {
-            return;
+            return seen.refusal.clone();
         }
         match reload() {
             Ok(()) => {
-                seen.refusal.clear();
+                seen.refusal = None;
                 tracing::info!(listener, purpose, "certificates reloaded");
             }
             Err(error) => {
                 // A file may be half written: it is read again, and each error is logged once.
                 let refusal = error.to_string();
-                if has_new_values || refusal != seen.refusal {
+                if has_new_values || seen.refusal.as_ref() != Some(&refusal) {
                     tracing::warn!(
                         listener,
                         purpose,
@@ -69,10 +70,11 @@ impl StoreWatch {
                         "cannot reload certificates, the previous ones stay in use"
                     );
                 }
-                seen.refusal = refusal;
+                seen.refusal = Some(refusal);
             }
         }
         seen.values = wanted;
+        seen.refusal.clone()
     }
 }
 

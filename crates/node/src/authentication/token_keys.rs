@@ -12,12 +12,22 @@ use ottla_metadata::config::{ListenerValues, without_logins};
 use ottla_security::jaas::{JaasError, LoginModule};
 use ottla_security::oauth::{KeySet, Token, TokenError, TokenSettings, UnsecuredSettings};
 use ottla_security::sasl::Mechanism;
+use ottla_supervision::{Job, JobKind};
 use ottla_tls::ClientTls;
 use ottla_world::Disk;
 use ottla_world::disk::read_file;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
+
+use super::logins::LoginParts;
+
+const FETCH: JobKind = JobKind {
+    name: "token-keys",
+    summary: "The signing keys of OAuth tokens cannot be fetched",
+    hint: "Check sasl.oauthbearer.jwks.endpoint.url and the issuer. Tokens that are signed with a new key are rejected meanwhile.",
+    grace: JobKind::GRACE,
+};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
@@ -59,7 +69,7 @@ impl TokenCheck {
     pub(super) fn load(
         values: &ListenerValues<'_>,
         modules: &[LoginModule],
-        disk: &Arc<dyn Disk>,
+        parts: &LoginParts,
     ) -> Result<Self, JaasError> {
         let mechanism = Mechanism::OAuthBearer;
         let value = |key: &str| values.of_mechanism(mechanism.name(), key);
@@ -72,8 +82,8 @@ impl TokenCheck {
             return UnsecuredSettings::new(module).map(Self::Unsecured);
         }
         let settings = TokenSettings::new(value)?;
-        let source = KeySource::new(value, disk)?;
-        Ok(Self::Signed(settings, Keys::follow(source)))
+        let source = KeySource::new(value, &parts.disk)?;
+        Ok(Self::Signed(settings, Keys::follow(source, parts.jobs.job(&FETCH))))
     }
 
     /// Checks a token.
@@ -92,7 +102,7 @@ impl TokenCheck {
 }
 
 impl Keys {
-    fn follow(source: KeySource) -> Arc<Self> {
+    fn follow(source: KeySource, job: Job) -> Arc<Self> {
         let keys = Arc::new(Self {
             current: ArcSwap::from_pointee(KeySet::default()),
             wanted: Arc::default(),
@@ -104,8 +114,16 @@ impl Keys {
             loop {
                 let fetched = source.fetch().await;
                 let Some(keys) = weak.upgrade() else { return };
+                job.report(&source.url, &fetched);
                 match fetched {
                     Ok(set) => {
+                        for curve in set.unsupported_curves() {
+                            tracing::warn!(
+                                url = source.url,
+                                curve,
+                                "the key set has a key on an unsupported curve; tokens that it signs are rejected"
+                            );
+                        }
                         tracing::debug!(
                             url = source.url,
                             keys = set.len(),

@@ -7,11 +7,14 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::{Bytes, BytesMut};
+use ottla_broker::metrics::jobs::job_failures;
 use ottla_broker::{
     Answer, Broker, Connection, ControllerChannel as _, Gate, Outcome, Piece,
     controller_api_versions, node_error,
 };
 use ottla_raft::SERVED_APIS;
+use ottla_supervision::JobMonitor;
+use ottla_wire::additions::{Addition as _, JobFailures};
 use ottla_wire::codec::Reader;
 use ottla_wire::frame::write_frame;
 use ottla_wire::header::{decode_request_header, encode_response_header};
@@ -35,6 +38,8 @@ const CONTROLLERS: i8 = 2;
 /// Answers the requests on a controller's listeners.
 pub(crate) struct ControllerApis {
     pub cluster_id: String,
+    pub node_id: i32,
+    pub jobs: JobMonitor,
     pub quorum: Arc<QuorumHandle>,
     /// The permissions of those who send requests.
     pub gate: Arc<Gate>,
@@ -85,7 +90,9 @@ impl ControllerApis {
             return address.reply(&refusal).map(Some);
         }
         self.liveness.heard(connection.id, &body).await;
-        let response = match body {
+        let asks_for_jobs = matches!(&body, RequestBody::BrokerHeartbeat(request)
+            if JobFailures::is_asked_for(&request.unknown_tagged_fields));
+        let mut response = match body {
             RequestBody::ApiVersions(request) => self.api_versions(&request, version).into(),
             RequestBody::DescribeCluster(request) => {
                 let mut described = self.describe_cluster(&request, connection);
@@ -116,6 +123,11 @@ impl ControllerApis {
                 }
             }
         };
+        if asks_for_jobs && let ResponseBody::BrokerHeartbeat(heartbeat) = &mut response {
+            let failures = job_failures(&self.jobs, self.node_id);
+            // Its texts are short, so it can be encoded.
+            heartbeat.unknown_tagged_fields.extend(failures.field().ok());
+        }
         address.reply(&response).map(Some)
     }
 

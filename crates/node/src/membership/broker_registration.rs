@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use ottla_broker::{ControllerChannel, Requester};
 use ottla_replicas::{ReplicaManager, assignment_request};
 use ottla_wire::ErrorCode;
+use ottla_wire::additions::{Addition as _, JobFailure, JobFailures};
 use ottla_wire::messages::alter_partition_request::TopicData;
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 use ottla_wire::messages::{
@@ -66,6 +67,8 @@ pub struct BrokerRegistration {
     has_started: AtomicBool,
     /// The end of a handover for want of disk space.
     without_room_until: Mutex<Option<Instant>>,
+    /// The failing background jobs in the controller's last heartbeat response.
+    controller_jobs: Mutex<Vec<JobFailure>>,
 }
 
 impl std::fmt::Debug for BrokerRegistration {
@@ -138,6 +141,7 @@ impl BrokerRegistration {
             wait_max: patience.for_controller,
             has_started: AtomicBool::new(false),
             without_room_until: Mutex::default(),
+            controller_jobs: Mutex::default(),
         })
     }
 
@@ -269,6 +273,11 @@ impl BrokerRegistration {
         until.is_some()
     }
 
+    /// The background jobs that keep failing on the active controller.
+    pub fn controller_jobs(&self) -> Vec<JobFailure> {
+        self.controller_jobs.lock().clone()
+    }
+
     /// Sends one heartbeat.
     ///
     /// # Errors
@@ -285,11 +294,16 @@ impl BrokerRegistration {
             want_fence: !want_shut_down && self.is_fenced_for_room(),
             offline_log_dirs: self.partitions.offline_directory_ids(),
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
-            ..BrokerHeartbeatRequest::default()
+            unknown_tagged_fields: vec![JobFailures::question()],
         };
         let request = RequestBody::from(request);
         match self.controller.ask(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
-            ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => Ok(*response),
+            ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => {
+                // The report is informational, so a malformed one must not fail the heartbeat.
+                let failures = JobFailures::find(&response.unknown_tagged_fields).ok().flatten();
+                *self.controller_jobs.lock() = failures.unwrap_or_default().jobs;
+                Ok(*response)
+            }
             ResponseBody::BrokerHeartbeat(response) => {
                 Err(ErrorCode::from_code(response.error_code))
             }

@@ -4,8 +4,9 @@
 //! connection is closed at once. Without file descriptors accepting pauses and goes on.
 
 use std::future::Future;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::os::fd::AsRawFd;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,6 +16,7 @@ use ottla_broker::{Broker, Connection, Mute};
 use ottla_security::Principal;
 use ottla_security::quota::Decision;
 use ottla_security::sasl::Claim;
+use ottla_supervision::panics::Scope;
 use ottla_wire::ApiKey;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
@@ -74,7 +76,7 @@ impl Bound {
         let address = resolve(&endpoint).map_err(|error| {
             failed(&error).hint("write a host name or address of this machine, or none for all")
         })?;
-        let bound = open(address, options).and_then(|socket| {
+        let bound = listen(address, options).and_then(|socket| {
             let listener = TcpListener::from_std(socket.into())?;
             let port = listener.local_addr()?.port();
             Ok((listener, port))
@@ -106,7 +108,7 @@ fn remedy(endpoint: &Endpoint, error: &std::io::Error) -> String {
 
 fn resolve(endpoint: &Endpoint) -> std::io::Result<SocketAddr> {
     if endpoint.host.is_empty() {
-        return Ok(SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 0], endpoint.port)));
+        return Ok(SocketAddr::from((Ipv6Addr::UNSPECIFIED, endpoint.port)));
     }
     let mut all: Vec<_> = (endpoint.host.as_str(), endpoint.port).to_socket_addrs()?.collect();
     // IPv4 first: most clients resolve `localhost` to 127.0.0.1.
@@ -114,16 +116,22 @@ fn resolve(endpoint: &Endpoint) -> std::io::Result<SocketAddr> {
     all.into_iter().next().ok_or_else(|| std::io::Error::other("the name has no address"))
 }
 
-fn open(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> {
-    let socket = match Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))
-    {
-        Ok(socket) => socket,
-        // Without IPv6 the node listens on every IPv4 address.
-        Err(_) if address.is_ipv6() && address.ip().is_unspecified() => {
-            return open(SocketAddr::from(([0, 0, 0, 0], address.port())), options);
+/// Opens a listening socket. As in Java, both `0.0.0.0` and `::` accept IPv4 and IPv6 connections.
+fn listen(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> {
+    if !address.ip().is_unspecified() {
+        return open(address, options);
+    }
+    open(SocketAddr::from((Ipv6Addr::UNSPECIFIED, address.port())), options).or_else(|error| {
+        if address.is_ipv6() && error.kind() == std::io::ErrorKind::AddrInUse {
+            return Err(error);
         }
-        Err(error) => return Err(error),
-    };
+        // The machine has no IPv6, or another socket has the port on an IPv6 address.
+        open(SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port())), options)
+    })
+}
+
+fn open(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     if address.is_ipv6() {
         socket.set_only_v6(false)?;
     }
@@ -184,23 +192,30 @@ impl Service for Arc<Broker> {
         connection: Arc<Connection>,
         limits: ConnectionLimits,
     ) -> End {
-        let (broker, id) = (Arc::clone(&self), connection.id);
-        let end = connection::serve(stream, self, connection, limits).await;
-        broker.disconnected(id);
-        broker.client_metrics.disconnected(id);
-        end
+        let _connected = Connected { broker: Arc::clone(&self), id: connection.id };
+        connection::serve(stream, self, connection, limits).await
     }
 
     async fn serve_secured(self, opened: Opened, limits: ConnectionLimits) -> End {
-        let (broker, id) = (Arc::clone(&self), opened.connection.id);
-        let end = connection::serve_secured(opened, self, limits).await;
-        broker.disconnected(id);
-        broker.client_metrics.disconnected(id);
-        end
+        let _connected = Connected { broker: Arc::clone(&self), id: opened.connection.id };
+        connection::serve_secured(opened, self, limits).await
     }
 
     async fn answer(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
         ask_broker(self, connection, frame, ApiKey::ApiVersions).await
+    }
+}
+
+/// Tells the broker that a connection has ended, also after a panic.
+struct Connected {
+    broker: Arc<Broker>,
+    id: u64,
+}
+
+impl Drop for Connected {
+    fn drop(&mut self) {
+        self.broker.disconnected(self.id);
+        self.broker.client_metrics.disconnected(self.id);
     }
 }
 
@@ -376,15 +391,19 @@ async fn accept<S: Service>(
         if guard.security.protocol == SecurityProtocol::Plaintext {
             connections.spawn(async move {
                 let _permit = permit;
-                let end = service.serve(stream, Arc::clone(&connection), connection_limits).await;
-                report(&connection, end);
+                let serving =
+                    pin!(service.serve(stream, Arc::clone(&connection), connection_limits));
+                if let Some(end) = Scope::Connection.contain(serving).await {
+                    report(&connection, end);
+                }
             });
             continue;
         }
         let guard = guard.clone();
         connections.spawn(async move {
             let _permit = permit;
-            guard.serve(service, stream, connection, connection_limits).await;
+            let serving = pin!(guard.serve(service, stream, connection, connection_limits));
+            Scope::Connection.contain(serving).await;
         });
     }
     drop(listener);
@@ -504,6 +523,18 @@ fn canonical(address: IpAddr) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wildcard_address_accepts_every_family_that_the_machine_has() {
+        let options =
+            SocketOptions { send_buffer_bytes: None, receive_buffer_bytes: None, backlog: 2 };
+        let listener =
+            listen(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), options).expect("a port");
+        let port = listener.local_addr().expect("bound").as_socket().expect("an address").port();
+        let has_ipv6 = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
+        assert!(std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok());
+        assert_eq!(std::net::TcpStream::connect((Ipv6Addr::LOCALHOST, port)).is_ok(), has_ipv6);
+    }
 
     #[test]
     fn accepted_sockets_have_keepalive() {

@@ -32,6 +32,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use ottla_client::GroupMetadata;
 use ottla_streams_core::Result;
+use ottla_supervision::panics::Scope;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -88,6 +89,7 @@ impl ThreadHandle {
         threads.push(Arc::clone(&thread));
         let (application, running) = (Arc::clone(application), Arc::clone(&thread));
         let run = move || {
+            Scope::Service.adopt_thread();
             let work = || application.runtime.block_on(worker::run(&application, &running));
             let outcome = panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(panicked);
             *running.tasks.lock() = Tasks::default();

@@ -2,11 +2,12 @@
 //!
 //! v1: endpoint type (brokers or controllers).  v2: fenced brokers on request.
 //!
-//! A client that may describe the cluster can ask for this broker's [`NodeReport`] and [`NodeActivity`].
+//! A client that may describe the cluster can ask for this broker's [`NodeReport`], [`NodeActivity`] and
+//! [`JobFailures`].
 
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
-use ottla_wire::additions::{Addition as _, NodeActivity, NodeReport};
+use ottla_wire::additions::{Addition as _, JobFailures, NodeActivity, NodeReport};
 use ottla_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use ottla_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
@@ -60,6 +61,9 @@ pub(crate) fn describe_cluster(
         }
         if NodeActivity::is_asked_for(asked) {
             response.unknown_tagged_fields.extend(broker.activity.report().field().ok());
+        }
+        if JobFailures::is_asked_for(asked) {
+            response.unknown_tagged_fields.extend(broker.job_failures().field().ok());
         }
     }
     response

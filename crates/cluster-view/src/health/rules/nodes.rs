@@ -2,7 +2,7 @@
 
 use super::listed;
 use crate::figures::{bytes, counted, duration};
-use crate::health::{Facts, Finding, Subject, Urgency};
+use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
 use crate::traffic::{DAY_MS, full_in_ms};
 
 /// A volume is full with less room than this, and than a hundredth of its size.
@@ -160,6 +160,28 @@ pub(super) fn certificates(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
+pub(super) fn cordoned(facts: &Facts) -> Vec<Finding> {
+    let is_cordoned = |node: &NodeFacts| {
+        let online = node.directories.iter().filter_map(|(_, directory)| directory.as_ref().ok());
+        let mut online = online.peekable();
+        online.peek().is_some() && online.all(|directory| directory.is_cordoned)
+    };
+    let finding = |(id, _): (&i32, &NodeFacts)| Finding {
+        urgency: Urgency::Look,
+        rule: "cordoned",
+        subject: Subject::Broker(*id),
+        summary: "is cordoned".to_owned(),
+        cause: "cordoned.log.dirs covers all its log directories, as after a drain".to_owned(),
+        stake: "it receives no new replicas".to_owned(),
+        next_step: format!(
+            "decommission it, or run ottla configs --alter --entity-type brokers --entity-name {id} \
+             --delete-config cordoned.log.dirs"
+        ),
+        record: None,
+    };
+    facts.nodes.iter().filter(|(_, node)| is_cordoned(node)).map(finding).collect()
+}
+
 pub(super) fn idle_keys(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, node) in &facts.nodes {
@@ -261,6 +283,25 @@ mod tests {
             lines(&facts),
             ["now broker 1 has a log directory offline: /b has failed (KAFKA_STORAGE_ERROR)"]
         );
+    }
+
+    #[test]
+    fn broker_is_cordoned_once_all_its_directories_are() {
+        let directory = |is_cordoned| {
+            let description = LogDirDescription {
+                path: "/a".into(),
+                total_bytes: None,
+                usable_bytes: None,
+                is_cordoned,
+                replicas: Vec::new(),
+            };
+            ("/a".to_owned(), Ok(description))
+        };
+        let mut facts = cluster(1);
+        node(&mut facts, 1).directories = vec![directory(true), directory(false)];
+        assert!(lines(&facts).is_empty());
+        node(&mut facts, 1).directories = vec![directory(true), directory(true)];
+        assert!(lines(&facts)[0].starts_with("look broker 1 is cordoned"));
     }
 
     #[test]

@@ -109,6 +109,8 @@ pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
     };
     by_topic(facts, |_, partition| brokers > 1 && partition.replicas.len() == 1)
         .into_keys()
+        // The bucket holds the records of a diskless topic.
+        .filter(|topic| !facts.diskless.contains(*topic))
         .map(finding)
         .collect()
 }
@@ -160,6 +162,14 @@ mod tests {
         topic(&mut facts, "t", &[1, 2], &[1]);
         assert!(lines(&facts)[0].starts_with("behind broker 2 has 1 replica out of sync"));
         facts.moving.insert(TopicPartition::new("t", 0));
+        assert!(lines(&facts).is_empty());
+    }
+
+    #[test]
+    fn diskless_topic_is_not_reported_for_its_single_replica() {
+        let mut facts = cluster(3);
+        topic(&mut facts, "t", &[1], &[1]);
+        facts.diskless.insert("t".to_owned());
         assert!(lines(&facts).is_empty());
     }
 

@@ -1,0 +1,49 @@
+//! Background jobs that keep failing, in the form that clients and other nodes receive.
+
+use ottla_supervision::{FailingJob, JobMonitor};
+use ottla_wire::additions::{JobFailure, JobFailures};
+
+use crate::broker::Broker;
+
+/// Subjects of one job that are named in a response.
+const SUBJECTS_MAX: usize = 10;
+
+/// Longest name of a subject, in bytes. Clients choose the names of groups.
+const SUBJECT_BYTES_MAX: usize = 300;
+
+/// Looks up the failing jobs that the active controller reported in its last heartbeat response.
+pub type ControllerJobs = Box<dyn Fn() -> Vec<JobFailure> + Send + Sync>;
+
+/// The failing jobs of one node.
+#[must_use]
+pub fn job_failures(monitor: &JobMonitor, node_id: i32) -> JobFailures {
+    let jobs = monitor.failing().into_iter().map(|job| describe(job, node_id));
+    JobFailures { jobs: jobs.collect() }
+}
+
+fn describe(job: FailingJob, node_id: i32) -> JobFailure {
+    let shorten = |name: &String| name[..name.floor_char_boundary(SUBJECT_BYTES_MAX)].to_owned();
+    JobFailure {
+        node_id,
+        name: job.kind.name.to_owned(),
+        summary: job.kind.summary.to_owned(),
+        hint: job.kind.hint.to_owned(),
+        subjects: job.subjects.iter().take(SUBJECTS_MAX).map(shorten).collect(),
+        subject_count: i32::try_from(job.subjects.len()).unwrap_or(i32::MAX),
+        failing_for_ms: i64::try_from(job.failing_for.as_millis()).unwrap_or(i64::MAX),
+        attempts: i64::try_from(job.attempts).unwrap_or(i64::MAX),
+        last_error: job.last_error,
+    }
+}
+
+impl Broker {
+    /// The failing jobs of this node and of the active controller, which clients cannot ask themselves.
+    pub(crate) fn job_failures(&self) -> JobFailures {
+        let mut failures = job_failures(self.replicas.jobs(), self.node_id);
+        if let Some(of_controller) = self.controller_jobs.get() {
+            let of_others = of_controller().into_iter().filter(|job| job.node_id != self.node_id);
+            failures.jobs.extend(of_others);
+        }
+        failures
+    }
+}

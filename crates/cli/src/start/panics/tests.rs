@@ -1,0 +1,178 @@
+//! A real node whose clock or log levels panic. Each test runs itself again as the node's process.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ottla_node::{Environment, LogLevels};
+use ottla_world::{Clock, SystemClock};
+use tempfile::TempDir;
+
+use super::EXIT_STATUS;
+use crate::start::output::Output;
+use crate::start::{Options, log_levels, serve};
+
+/// Names the node's directory in the process that is the node.
+const NODE_DIRECTORY: &str = "OTTLA_TEST_PANICKING_NODE";
+
+/// Panics on the thread whose name is in the file `victim`.
+struct FaultyClock {
+    clock: SystemClock,
+    victim: PathBuf,
+}
+
+impl FaultyClock {
+    fn check(&self) {
+        let victim = fs::read_to_string(&self.victim).ok();
+        let is_victim = victim.is_some() && victim.as_deref() == std::thread::current().name();
+        assert!(!is_victim, "the clock has a bug");
+    }
+}
+
+impl Clock for FaultyClock {
+    fn now_ms(&self) -> i64 {
+        self.check();
+        self.clock.now_ms()
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.check();
+        self.clock.monotonic()
+    }
+}
+
+/// Panics when a client describes the loggers.
+struct FaultyLevels;
+
+impl LogLevels for FaultyLevels {
+    fn all(&self) -> BTreeMap<String, String> {
+        panic!("the log levels have a bug");
+    }
+
+    fn exists(&self, _: &str) -> bool {
+        false
+    }
+
+    fn set(&self, _: &str, _: Option<&str>) {}
+}
+
+fn run_node(directory: &Path) -> ! {
+    let output = Output::start().expect("an output thread");
+    let _levels = log_levels::begin(&output);
+    let clock = FaultyClock { clock: SystemClock::default(), victim: directory.join("victim") };
+    let environment =
+        Environment { clock: Arc::new(clock), ..Environment::real(Arc::new(FaultyLevels)) };
+    let data = directory.join("data").display().to_string();
+    let settings = [
+        ("listeners", "PLAINTEXT://127.0.0.1:0"),
+        ("ottla.http.listener", "127.0.0.1:0"),
+        ("log.dirs", data.as_str()),
+    ];
+    let overrides = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    serve(&Options { overrides, ..Options::default() }, environment, &output).expect("a node");
+    std::process::exit(0);
+}
+
+fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        if let Some(found) = look() {
+            return found;
+        }
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        std::thread::park_timeout(Duration::from_millis(10));
+    }
+}
+
+struct NodeProcess {
+    child: Child,
+    directory: TempDir,
+}
+
+impl NodeProcess {
+    /// Starts the current test again as a node, or becomes that node.
+    fn start() -> Self {
+        if let Some(directory) = std::env::var_os(NODE_DIRECTORY) {
+            run_node(Path::new(&directory));
+        }
+        let directory = tempfile::tempdir().expect("a directory");
+        let log = File::create(directory.path().join("log")).expect("a file");
+        let child = Command::new(std::env::current_exe().expect("the test binary"))
+            .args(["--exact", std::thread::current().name().expect("the test's name")])
+            .env(NODE_DIRECTORY, directory.path())
+            .stdout(log.try_clone().expect("a descriptor"))
+            .stderr(log)
+            .spawn()
+            .expect("a process");
+        let node = Self { child, directory };
+        until("the node serves", || node.log().contains("stop with").then_some(()));
+        node
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).expect("the log")
+    }
+
+    /// Connects to the address that follows `prefix` in the greeting.
+    fn connect(&self, prefix: &str) -> TcpStream {
+        let log = self.log();
+        let (_, rest) = log.split_once(prefix).expect("an address in the greeting");
+        TcpStream::connect(rest.split([',', '/', '\n']).next().expect("an address"))
+            .expect("a node")
+    }
+}
+
+impl Drop for NodeProcess {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn panic_ends_the_process(thread: &str) {
+    let mut node = NodeProcess::start();
+    fs::write(node.directory.path().join("victim"), thread).expect("written");
+    let status = until("the node exits", || node.child.try_wait().expect("a child"));
+
+    let log = node.log();
+    assert_eq!(status.code(), Some(EXIT_STATUS), "{log}");
+    assert!(log.contains(&format!("thread '{thread}' panicked at")), "{log}");
+    assert!(log.contains("FaultyClock::check"), "no backtrace in {log}");
+    let data = node.directory.path().join("data");
+    assert!(data.join("meta.properties").exists());
+    assert!(!data.join(".kafka_cleanshutdown").exists());
+}
+
+#[test]
+fn panic_in_the_scheduler_ends_the_process_without_a_clean_shutdown() {
+    panic_ends_the_process("scheduler");
+}
+
+#[test]
+fn panic_in_the_metadata_thread_ends_the_process_without_a_clean_shutdown() {
+    panic_ends_the_process("metadata");
+}
+
+#[test]
+fn panic_in_a_connection_ends_only_that_connection() {
+    let node = NodeProcess::start();
+    // DescribeConfigs v1 without a client id, for all loggers (resource type 8) of broker "1".
+    let request = b"\0\x20\0\x01\0\0\0\x01\xff\xff\0\0\0\x01\x08\0\x011\xff\xff\xff\xff\0";
+    let mut client = node.connect("listening on PLAINTEXT://");
+    client.write_all(&(request.len() as u32).to_be_bytes()).expect("sent");
+    client.write_all(request).expect("sent");
+    assert_eq!(client.read(&mut [0; 1]).expect("a closed connection"), 0);
+
+    let mut scraper = node.connect("metrics on http://");
+    let scrape = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    scraper.write_all(scrape).expect("sent");
+    let mut page = String::new();
+    scraper.read_to_string(&mut page).expect("a page");
+    assert!(page.contains("ottla_panics_total{scope=\"connection\"} 1\n"), "{page}");
+    until("the panic is logged", || node.log().contains("the log levels have a bug").then_some(()));
+}

@@ -1,0 +1,111 @@
+//! The servers that run in the process of a node, as its clients: schema registry, SQL, console and Iceberg tables.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use ottla_cluster_view::services::ServiceKind;
+use ottla_console::ConsoleServer;
+use ottla_metadata::config::ServerConfig;
+use ottla_node::Node;
+use ottla_registry_server::RegistryServer;
+use ottla_sql_server::SqlServer;
+use ottla_supervision::panics::Scope;
+use tokio::runtime::{Builder, Runtime};
+
+use super::beside::{self, Surroundings};
+use super::tables::{self, Tables};
+use super::{console, registry, sql};
+
+/// The settings that each turn a server on.
+const SWITCHES: [&str; 5] =
+    [registry::LISTENER, sql::LISTENER, console::LISTENER, tables::LISTENER, tables::FILE];
+
+/// The runtime of the servers, if any of them is turned on. It is separate from the node's runtime, so that a panic in
+/// one of their tasks, such as a SQL statement, does not end the node.
+pub(super) struct PartsRuntime(Option<Runtime>);
+
+impl PartsRuntime {
+    pub(super) fn new(config: &ServerConfig) -> io::Result<Self> {
+        let is_set = |key: &&str| config.text(key).is_some_and(|text| !text.trim().is_empty());
+        if !SWITCHES.iter().any(is_set) {
+            return Ok(Self(None));
+        }
+        let runtime = Builder::new_multi_thread()
+            .thread_name("services")
+            .on_thread_start(|| Scope::Service.adopt_thread())
+            .enable_all()
+            .build()?;
+        Ok(Self(Some(runtime)))
+    }
+
+    /// Polls a future on the calling thread. The tasks, sockets and timers that it creates belong to this runtime.
+    pub(super) async fn enter<T>(&self, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
+        poll_fn(|context| {
+            let _entered = self.0.as_ref().map(Runtime::enter);
+            future.as_mut().poll(context)
+        })
+        .await
+    }
+
+    pub(super) fn shut_down(self, timeout: Duration) {
+        if let Some(runtime) = self.0 {
+            runtime.shutdown_timeout(timeout);
+        }
+    }
+}
+
+/// Servers beside a node.
+#[derive(Default)]
+pub(super) struct Parts {
+    registry: Option<RegistryServer>,
+    sql: Option<SqlServer>,
+    console: Option<ConsoleServer>,
+    tables: Tables,
+}
+
+impl Parts {
+    /// Starts those that the configuration asks for; each is told the addresses of the earlier ones.
+    pub(super) async fn start(&mut self, node: &Node, config: &ServerConfig, is_tried_out: bool) {
+        let around = Surroundings { config, listening: &node.listening };
+        self.registry = beside::start(around, BTreeMap::new()).await;
+        self.sql = sql::beside_node(around, self.registry.as_ref(), is_tried_out).await;
+        let servers = [
+            (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
+            (ServiceKind::Sql, self.sql.as_ref().map(SqlServer::urls)),
+        ];
+        self.console = console::beside_node(around, servers).await;
+        self.tables = Tables::beside_node(node, around, self.registry.as_ref()).await;
+        sql::start_queries(self.sql.as_ref(), config, node.topics());
+    }
+
+    /// Their addresses, for the greeting.
+    pub(super) fn addresses(&self) -> String {
+        let parts = [
+            ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
+            ("SQL", self.sql.as_ref().map(SqlServer::urls)),
+            ("tables", self.tables.catalog.as_ref().map(|catalog| vec![catalog.url()])),
+            ("console", self.console.as_ref().map(|console| vec![console.url()])),
+        ];
+        let told = |(name, urls): (&str, Option<Vec<String>>)| {
+            Some(format!(", {name} on {}", urls?.join(", ")))
+        };
+        parts.into_iter().filter_map(told).collect()
+    }
+
+    pub(super) async fn stop(self) {
+        self.tables.stop().await;
+        if let Some(console) = self.console {
+            console.stop().await;
+        }
+        if let Some(sql) = self.sql {
+            sql.stop().await;
+        }
+        if let Some(registry) = self.registry {
+            registry.stop().await;
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The rule about background jobs that keep failing. Pure.
+
+use ottla_client::wire::additions::JobFailure;
+
+use super::NAMES_MAX;
+use crate::figures::{count, counted, duration};
+use crate::health::{Facts, Finding, Subject, Urgency};
+
+pub(super) fn failing(facts: &Facts) -> Vec<Finding> {
+    facts.failing_jobs.values().map(|job| finding(facts, job)).collect()
+}
+
+fn finding(facts: &Facts, job: &JobFailure) -> Finding {
+    let is_broker = facts.nodes.get(&job.node_id).is_some_and(|node| node.address.is_some());
+    let (subject, location) = if is_broker {
+        (Subject::Broker(job.node_id), String::new())
+    } else {
+        (Subject::Quorum, format!(" on controller {}", job.node_id))
+    };
+    Finding {
+        urgency: Urgency::Soon,
+        rule: "job-failing",
+        subject,
+        summary: format!(
+            "has a failing background job{location}, {} (for {}, {})",
+            job.name,
+            duration(job.failing_for_ms),
+            counted(job.attempts, "attempt")
+        ),
+        cause: job.last_error.split_whitespace().collect::<Vec<_>>().join(" "),
+        stake: format!("{}{}", clause(&job.summary), subjects(job)),
+        next_step: clause(&job.hint),
+        record: None,
+    }
+}
+
+/// The first few subjects in parentheses, or nothing for a job without subjects.
+fn subjects(job: &JobFailure) -> String {
+    let named = &job.subjects[..job.subjects.len().min(NAMES_MAX)];
+    match usize::try_from(job.subject_count).unwrap_or(0).saturating_sub(named.len()) {
+        _ if named.is_empty() => String::new(),
+        0 => format!(" ({})", named.join(", ")),
+        others => format!(" ({} and {} more)", named.join(", "), count(others)),
+    }
+}
+
+/// Turns sentences into the form of a finding's text: no final period, and no capital letter that only starts them.
+fn clause(sentences: &str) -> String {
+    let mut text = sentences.trim_end_matches('.').to_owned();
+    let starts_with_name = text.starts_with("Iceberg") || text.starts_with("Kafka");
+    let is_acronym = text.chars().nth(1).is_some_and(char::is_uppercase);
+    if !starts_with_name
+        && !is_acronym
+        && let Some(first) = text.get_mut(..1)
+    {
+        first.make_ascii_lowercase();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::Health;
+    use crate::health::facts::examples::cluster;
+
+    fn health(node_id: i32, subject_count: i32) -> Health {
+        let job = JobFailure {
+            node_id,
+            name: "remote-copy".to_owned(),
+            summary: "Segments cannot be copied".to_owned(),
+            hint: "Check the bucket. The disk fills up.".to_owned(),
+            subjects: vec!["t-0".to_owned(), "t-1".to_owned()],
+            subject_count,
+            failing_for_ms: 60_000,
+            attempts: 4,
+            last_error: "access\n  denied".to_owned(),
+        };
+        let mut facts = cluster(1);
+        facts.failing_jobs.insert((node_id, job.name.clone()), job);
+        Health::of(facts)
+    }
+
+    #[test]
+    fn failing_job_needs_attention_and_shows_its_last_error() {
+        let health = health(1, 30);
+        assert!(health.needs_person());
+        let finding = &health.findings[0];
+        assert_eq!(finding.subject, Subject::Broker(1));
+        assert_eq!(
+            finding.summary,
+            "has a failing background job, remote-copy (for 1 min, 4 attempts)"
+        );
+        assert_eq!(finding.cause, "access denied");
+        assert_eq!(finding.stake, "segments cannot be copied (t-0, t-1 and 28 more)");
+        assert_eq!(finding.next_step, "check the bucket. The disk fills up");
+    }
+
+    #[test]
+    fn job_of_a_separate_controller_is_not_attributed_to_a_broker() {
+        let finding = &health(3000, 2).findings[0];
+        assert_eq!(finding.subject, Subject::Quorum);
+        assert!(finding.summary.contains("on controller 3000"), "{finding:?}");
+    }
+}

@@ -1,0 +1,100 @@
+//! A background job that keeps failing appears in `ottla status` until it succeeds.
+
+use std::fs;
+use std::process::Output;
+
+use crate::harness::cluster::format;
+use crate::harness::node::Setup;
+use crate::harness::wait::until;
+
+const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
+
+/// The settings of a listener `TOKENS` whose key set is the file `keys.json`, which does not exist yet.
+pub fn listener_without_keys(setup: &Setup) -> Vec<(String, String)> {
+    let url = format!("file:{}", setup.folder().join("keys.json").display());
+    let settings = [
+        ("sasl.enabled.mechanisms", "OAUTHBEARER".to_owned()),
+        ("oauthbearer.sasl.jaas.config", format!("{OAUTH}.OAuthBearerLoginModule required;")),
+        (
+            "oauthbearer.sasl.server.callback.handler.class",
+            format!("{OAUTH}.OAuthBearerValidatorCallbackHandler"),
+        ),
+        ("oauthbearer.sasl.oauthbearer.jwks.endpoint.url", url),
+        ("oauthbearer.sasl.oauthbearer.expected.issuer", "issuer".to_owned()),
+        ("oauthbearer.sasl.oauthbearer.expected.audience", "kafka".to_owned()),
+    ];
+    settings.map(|(key, value)| (format!("listener.name.tokens.{key}"), value)).into()
+}
+
+fn status(broker: &Setup) -> Output {
+    let mut command = broker.command();
+    command.args(["status", "--bootstrap-server", &broker.address().to_string()]);
+    command.output().expect("the tool starts")
+}
+
+/// Waits until the status shows a failing job, and returns its text.
+fn failing_status(broker: &Setup) -> String {
+    until("the status shows the job", || {
+        let output = status(broker);
+        let text = String::from_utf8_lossy(&output.stdout);
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        (output.status.code() == Some(1) && text.contains("token-keys")).then_some(text)
+    })
+}
+
+fn repair(node: &Setup, broker: &Setup) {
+    fs::write(node.folder().join("keys.json"), r#"{"keys": []}"#).expect("written");
+    until("the status is clean again", || status(broker).status.success().then_some(()));
+}
+
+#[test]
+fn failing_job_of_a_broker_is_shown_until_it_succeeds() {
+    let mut setup = Setup::new();
+    let host = *setup.address().ip();
+    setup.change("listeners", format!("PLAINTEXT://{host}:9092,TOKENS://{host}:9094"));
+    setup.change("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,TOKENS:SASL_PLAINTEXT");
+    for (key, value) in listener_without_keys(&setup) {
+        setup.change(&key, value);
+    }
+    let _node = setup.start();
+
+    let text = failing_status(&setup);
+    assert!(text.contains("broker 1 has a failing background job"), "{text}");
+    assert!(text.contains("No such file"), "the last error is missing in {text}");
+    repair(&setup, &setup);
+}
+
+#[test]
+fn failing_job_of_a_separate_controller_is_shown_through_a_broker() {
+    let controller = Setup::new();
+    let broker = Setup::new();
+    let host = *controller.address().ip();
+    let shared = format!(
+        "controller.quorum.voters=7@{host}:9093\n\
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,TOKENS:SASL_PLAINTEXT\n"
+    );
+    let file = format!(
+        "{shared}process.roles=controller\nnode.id=7\ncontroller.listener.names=CONTROLLER,TOKENS\n\
+         listeners=CONTROLLER://{host}:9093,TOKENS://{host}:9094\nlog.dirs={}\n",
+        controller.data.display()
+    );
+    let mut controller = controller.file(&file);
+    for (key, value) in listener_without_keys(&controller) {
+        controller.change(&key, value);
+    }
+    let file = format!(
+        "{shared}process.roles=broker\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
+         listeners=PLAINTEXT://{}\nlog.dirs={}\n",
+        broker.address(),
+        broker.data.display()
+    );
+    let broker = broker.file(&file);
+    format(&controller, &[]);
+    format(&broker, &[]);
+    let _controller_node = controller.start();
+    let _broker_node = broker.start();
+
+    let text = failing_status(&broker);
+    assert!(text.contains("failing background job on controller 7"), "{text}");
+    repair(&controller, &broker);
+}
