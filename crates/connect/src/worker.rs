@@ -61,6 +61,7 @@ impl Base {
             protocol: self.protocol,
             worker_id: self.address,
             generation: AtomicI32::new(0),
+            task_panics: 0.into(),
             fencing: OnceLock::new(),
         })
     }

@@ -183,7 +183,6 @@ const ARROWS: &[(&str, &[&str])] = &[
             "tls",
             "http-client",
             "http-server",
-            "supervision",
         ],
     ),
     ("connector-program", &["connect-api"]),

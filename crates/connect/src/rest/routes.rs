@@ -1,6 +1,7 @@
 //! One arm for each request.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect_api::json::Json;
@@ -31,7 +32,7 @@ const IN_LINKS: &AsciiSet = &CONTROLS
 /// Methods of a path; none for an unknown one.
 pub fn methods(path: &[&str]) -> &'static [&'static str] {
     match path {
-        [] | ["health" | "connector-plugins"] | ["admin", "loggers"] => &["GET"],
+        [] | ["health" | "metrics" | "connector-plugins"] | ["admin", "loggers"] => &["GET"],
         ["connectors"] => &["GET", "POST"],
         ["connectors", _] => &["GET", "DELETE"],
         ["connectors", _, "config"] => &["GET", "PUT", "PATCH"],
@@ -123,6 +124,7 @@ impl Api {
                 "healthy",
                 "Worker has completed startup and is ready to handle requests.",
             )),
+            ("GET", ["metrics"]) => self.metrics(),
             ("GET", ["connectors"]) => Reply::ok(herder.list(&request.parameters("expand"))),
             ("POST", ["connectors"]) => {
                 let new = bodies::new_connector(body)?;
@@ -219,6 +221,17 @@ impl Api {
             ("PUT", ["admin", "loggers", logger]) => self.set_logger(logger, request).await?,
             _ => return Err(Refusal::not_found("HTTP 404 Not Found")),
         })
+    }
+
+    /// The worker's metrics in Prometheus' text format. Kafka's worker has no such route.
+    fn metrics(&self) -> Reply {
+        let panics = self.herder.context.task_panics.load(Ordering::Relaxed);
+        let text = format!(
+            "# HELP ottla_panics_total Panics that ended one task and not the worker.\n\
+             # TYPE ottla_panics_total counter\n\
+             ottla_panics_total{{scope=\"connector\"}} {panics}\n"
+        );
+        Reply { status: 200, text: Some(text), ..Reply::default() }
     }
 
     async fn root(&self) -> Answer<Reply> {

@@ -20,7 +20,7 @@ mod topics;
 mod transactions;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -71,6 +71,8 @@ pub struct Context {
     pub worker_id: String,
     /// Generation of the group; 0 in a standalone worker.
     pub generation: AtomicI32,
+    /// Number of tasks that have ended with a panic.
+    pub task_panics: AtomicU64,
     /// Set before the first task starts, in a worker of a group.
     pub fencing: OnceLock<Box<dyn Fencing>>,
 }
@@ -214,7 +216,10 @@ impl Tasks {
             let (state, trace) = match work.await {
                 Ok(Ok(())) => (State::Unassigned, None),
                 Ok(Err(error)) => (State::Failed, Some(error.trace())),
-                Err(error) if error.is_panic() => (State::Failed, Some(panic_trace(error))),
+                Err(error) if error.is_panic() => {
+                    context.task_panics.fetch_add(1, Ordering::Relaxed);
+                    (State::Failed, Some(panic_trace(error)))
+                }
                 Err(_) => (State::Unassigned, None),
             };
             if let Some(trace) = &trace {

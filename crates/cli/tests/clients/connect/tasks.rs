@@ -291,5 +291,7 @@ fn a_panic_fails_its_task_alone() {
         (states_in(&status) == "RUNNING,FAILED").then_some(status)
     });
     assert!(status.contains("the connector panicked: the seventh seal"), "{status}");
+    let metrics = send("GET", "/metrics", None).expect("an answer").body;
+    assert!(metrics.contains("ottla_panics_total{scope=\"connector\"} 1"), "{metrics}");
     runtime.block_on(worker.stop());
 }
