@@ -262,6 +262,7 @@ impl Quorum {
     }
 
     fn note_successful_fetch(&mut self) {
+        self.search.end();
         let fetch_until = self.now + self.config.timeouts.silent_leader_ms;
         if let State::Follower(follower) = &mut self.state {
             follower.fetch_until = fetch_until;

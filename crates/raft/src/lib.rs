@@ -29,7 +29,7 @@
 //! - `vote`, `epochs`: elections, and a leader's messages to the voters
 //! - `leading`, `leader`: records and high watermark of a leader; `fetch`: what it sends to followers
 //! - `follow`: a follower's copy; `peers`: requests under way
-//! - `voter_changes`, `voter_set`: voters of the log; `describe`: DescribeQuorum
+//! - `voter_changes`, `voter_set`: voters of the log; `voter_search`: voters that have moved; `describe`: DescribeQuorum
 //! - `log_index`: positions in the log; `quorum_state`: the file; `event`, `config`, `replica`: types
 
 mod config;
@@ -51,6 +51,7 @@ mod state;
 mod transitions;
 mod vote;
 mod voter_changes;
+mod voter_search;
 mod voter_set;
 
 pub use config::{QuorumConfig, Timeouts};

@@ -13,6 +13,7 @@ use crate::peers::Peers;
 use crate::quorum_state::Election;
 use crate::replica::Endpoints;
 use crate::state::{Prospective, State};
+use crate::voter_search::VoterSearch;
 
 /// APIs of requests that a driver passes to the quorum, on a controller's listeners.
 ///
@@ -42,6 +43,7 @@ pub struct Quorum {
     /// Offset before which all records are known to be committed.
     pub(crate) high_watermark: Option<i64>,
     pub(crate) peers: Peers,
+    pub(crate) search: VoterSearch,
     pub(crate) jitter: Jitter,
     pub(crate) now: Millis,
     pub(crate) effects: Vec<Effect>,
@@ -52,7 +54,7 @@ pub struct Quorum {
     /// Voters whose hosts have refused connections during the shutdown.
     gone: BTreeSet<i32>,
     /// The last refusal of each node that has not answered since.
-    refused_at: BTreeMap<i32, Millis>,
+    pub(crate) refused_at: BTreeMap<i32, Millis>,
 }
 
 /// Progress towards the end.
@@ -107,6 +109,7 @@ impl Quorum {
             state,
             high_watermark,
             peers: Peers::new(timeouts.request_ms, timeouts.retry_backoff_ms),
+            search: VoterSearch::default(),
             jitter: Jitter::new(seed),
             now,
             effects: Vec::new(),
@@ -337,6 +340,8 @@ impl Quorum {
     fn on_response(&mut self, correlation: u64, outcome: Result<ResponseBody, SendFailure>) {
         let Some((peer, api)) = self.peers.answered(correlation) else { return };
         match &outcome {
+            // The outcome may be that of another server.
+            _ if api == ApiKey::Vote && self.search.is_guessing(peer) => {}
             Err(SendFailure::Refused) => drop(self.refused_at.insert(peer, self.now)),
             Err(_) => {}
             Ok(_) => drop(self.refused_at.remove(&peer)),

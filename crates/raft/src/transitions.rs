@@ -134,6 +134,7 @@ impl Quorum {
             self.now,
         );
         self.enter(self.epoch, State::Leader(Box::new(leader)));
+        self.search.end();
         self.begin_epoch(&granting);
     }
 

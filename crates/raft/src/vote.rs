@@ -8,7 +8,7 @@ use ottla_wire::messages::vote_request::{PartitionData, TopicData};
 use ottla_wire::messages::vote_response::{self, NodeEndpoint};
 use ottla_wire::messages::{VoteRequest, VoteResponse};
 
-use crate::event::{Destination, Millis};
+use crate::event::Millis;
 use crate::log_index::LogPosition;
 use crate::messages::{PARTITION, TOPIC, only};
 use crate::quorum::Quorum;
@@ -23,19 +23,14 @@ impl Quorum {
     pub(crate) fn ask_for_votes(&mut self, voters: &[ReplicaKey], is_pre_vote: bool) -> Millis {
         let mut next = Millis::MAX;
         for voter in voters {
-            let Some(to) = self.voter_destination(voter.id) else { continue };
-            let voter = *voter;
-            self.try_send(to, |quorum| quorum.vote_request(voter, is_pre_vote).into());
+            if self.peers.busy_until(voter.id, self.now).is_none()
+                && let Some(to) = self.next_vote_destination(voter.id)
+            {
+                self.send(to, |quorum| quorum.vote_request(*voter, is_pre_vote).into());
+            }
             next = next.min(self.peers.busy_until(voter.id, self.now).unwrap_or(next));
         }
         next
-    }
-
-    /// The address of a voter on the listener between replicas.
-    pub(crate) fn voter_destination(&self, id: i32) -> Option<Destination> {
-        let voter = self.log.voters().get(id)?;
-        let address = voter.endpoints.get(&self.config.listener)?.clone();
-        Some(Destination { id, address })
     }
 
     fn vote_request(&self, voter: ReplicaKey, is_pre_vote: bool) -> VoteRequest {
@@ -189,6 +184,9 @@ impl Quorum {
     pub(crate) fn on_vote_response(&mut self, peer: i32, response: &VoteResponse) -> bool {
         let partition = only(&response.topics).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
+        if partition.error_code == ErrorCode::None.code() {
+            self.voter_has_responded(peer);
+        }
         let outcome = self.outcome(
             partition.error_code,
             partition.leader_id,

@@ -14,6 +14,7 @@ mod cluster;
 mod disk;
 mod faults;
 mod history;
+mod moved_voters;
 mod node;
 mod replica;
 mod rules;
