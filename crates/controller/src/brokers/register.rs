@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 
 use ottla_machine::Millis;
 use ottla_metadata::version::METADATA_VERSION;
-use ottla_metadata::{BrokerImage, directory};
+use ottla_metadata::{BrokerImage, ConfigResource, directory};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::broker_registration_request::Feature;
 use ottla_wire::messages::register_broker_record::{BrokerEndpoint, BrokerFeature};
 use ottla_wire::messages::{
-    BrokerRegistrationRequest, BrokerRegistrationResponse, MetadataRecord, RegisterBrokerRecord,
-    UnregisterBrokerRecord, UnregisterBrokerRequest, UnregisterBrokerResponse,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, ConfigRecord, MetadataRecord,
+    RegisterBrokerRecord, UnregisterBrokerRecord, UnregisterBrokerRequest,
+    UnregisterBrokerResponse,
 };
 
 use super::fence::PARTITIONS_PER_STEP_MAX;
@@ -20,6 +21,8 @@ use super::sessions::SessionTouch;
 use crate::controller::{Controller, Outcome};
 use crate::partitions::leaders::BrokerChange;
 use crate::refusal::Refusal;
+
+const CORDONED: &str = "cordoned.log.dirs";
 
 impl Controller {
     pub(crate) fn register_broker(
@@ -158,12 +161,26 @@ impl Controller {
         let changed = BrokerChange::leaving(id);
         let mut records = self.follow(changed, self.index.in_sync(id));
         records.extend(self.follow(changed, self.index.eligible(id)));
+        records.extend(self.uncordon(id));
         records.push(MetadataRecord::UnregisterBroker(UnregisterBrokerRecord {
             broker_id: id,
             broker_epoch: broker.epoch,
             ..Default::default()
         }));
         Outcome::new(records, UnregisterBrokerResponse::default())
+    }
+
+    /// Removes the cordon of a broker that leaves. The next broker with its id has other directories, and would get no replicas.
+    fn uncordon(&self, broker: i32) -> Option<MetadataRecord> {
+        let resource = ConfigResource::broker(broker);
+        self.image.configs.get(&resource)?.get(CORDONED)?;
+        Some(MetadataRecord::Config(ConfigRecord {
+            resource_type: resource.kind.code(),
+            resource_name: resource.name,
+            name: CORDONED.to_owned(),
+            value: None,
+            ..Default::default()
+        }))
     }
 
     /// Refuses a request with another epoch than the registered one.
