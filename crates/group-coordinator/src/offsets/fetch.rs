@@ -112,7 +112,7 @@ impl Offsets {
                 let fetch = |topic| self.fetch_topic(group_id, topic, metadata);
                 topics.into_iter().map(fetch).collect()
             }
-            None => self.fetch_all(group_id),
+            None => self.fetch_all(group_id, metadata),
         };
         if stable {
             self.hide_unstable(group_id, &mut topics);
@@ -162,18 +162,21 @@ impl Offsets {
         }
     }
 
-    fn fetch_all(&self, group_id: &str) -> Vec<OffsetFetchResponseTopics> {
+    fn fetch_all(&self, group_id: &str, metadata: &Metadata) -> Vec<OffsetFetchResponseTopics> {
         let topics = self.of_group(group_id).into_iter().flatten();
-        topics
-            .map(|(name, partitions)| OffsetFetchResponseTopics {
+        let topics = topics.map(|(name, partitions)| {
+            let current = metadata.id_of(name).unwrap_or_default();
+            OffsetFetchResponseTopics {
                 name: name.clone(),
                 partitions: partitions
                     .iter()
+                    .filter(|(_, committed)| is_same_topic(committed.topic_id, current))
                     .map(|(index, committed)| response_partition(*index, Some(committed)))
                     .collect(),
                 ..OffsetFetchResponseTopics::default()
-            })
-            .collect()
+            }
+        });
+        topics.filter(|topic| !topic.partitions.is_empty()).collect()
     }
 }
 

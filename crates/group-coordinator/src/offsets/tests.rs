@@ -284,12 +284,14 @@ fn offsets_of_missing_topics_are_deleted_after_loading() {
     }
     harness.set_topics(&[("kept", 1), ("recreated", 1)]);
     harness.reload();
+    let records = harness.log_bytes().len();
     assert_eq!(harness.call(0, Body::ForgetMissingTopics), Response::TopicsDeleted);
-    assert_eq!(harness.committed().len(), 3, "the metadata has not arrived");
+    assert_eq!(harness.log_bytes().len(), records, "the metadata has not arrived");
     harness.set_topics(&[("kept", 1), ("recreated", 1), ("__consumer_offsets", 1)]);
     harness.reload();
     assert_eq!(harness.call(0, Body::ForgetMissingTopics), Response::TopicsDeleted);
     assert_eq!(harness.committed(), [("kept".to_owned(), 0, 5)]);
+    assert_eq!(harness.log_bytes().len(), records + 2, "two tombstones");
 }
 
 /// Their tombstones take a moment, and longer while too few replicas are in sync.
@@ -318,6 +320,7 @@ fn offsets_of_a_former_topic_are_not_fetched_by_its_name() {
         };
         let fetched = &response.groups[0].topics[0].partitions[0];
         assert_eq!(fetched.committed_offset, expected, "{id}");
+        assert_eq!(harness.committed().len(), usize::from(id == own), "a fetch of all topics");
     }
 }
 

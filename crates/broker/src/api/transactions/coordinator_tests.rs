@@ -187,6 +187,9 @@ async fn offset(fixture: &Fixture, require_stable: bool) -> Result<i64, ErrorCod
     let request =
         OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
     let answer = api::groups::offset_fetch(&fixture.broker, &context(8), request).await;
+    if answer.groups[0].error_code != 0 {
+        return Err(code(answer.groups[0].error_code));
+    }
     let partition = &answer.groups[0].topics[0].partitions[0];
     match code(partition.error_code) {
         ErrorCode::None => Ok(partition.committed_offset),
@@ -253,6 +256,31 @@ async fn transactions_begin_while_the_previous_one_completes() {
     }
     assert_eq!(completed(&fixture).await, "CompleteCommit");
     assert_eq!(offset(&fixture, true).await, Ok(59));
+}
+
+#[tokio::test]
+async fn offsets_committed_by_topic_name_do_not_apply_to_a_recreated_topic() {
+    let fixture = fixture();
+    let mut client = init(&fixture).await;
+    assert_eq!(client.commit_offset(&fixture, 5, 7).await, ErrorCode::None);
+    assert_eq!(client.end(&fixture, 5, true).await, ErrorCode::None);
+    assert_eq!(completed(&fixture).await, "CompleteCommit");
+    fixture.broker.stop_coordinating();
+    fixture.partitions().shutdown(1, 0);
+
+    // The coordinator never sees the deletion.
+    let mut later = self::fixture();
+    later.delete(later.image.topics.id_of("data").expect("a topic"));
+    later.create("data", 2, &[]);
+    let Fixture { disk, clock, broker, .. } = fixture;
+    drop(broker);
+    disk.crash();
+    let fixture = Fixture::on(disk, clock, &["/data"], later.image.as_ref().clone());
+    let begun = std::time::Instant::now();
+    while offset(&fixture, true).await != Ok(-1) {
+        assert!(begun.elapsed().as_secs() < 20, "{:?}", offset(&fixture, true).await);
+        tokio::task::yield_now().await;
+    }
 }
 
 #[tokio::test]

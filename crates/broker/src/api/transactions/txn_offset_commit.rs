@@ -91,6 +91,8 @@ fn sort(
         return answered.add(refused(&topic, code));
     };
     topic.name = found.name.to_string();
+    // The offsets are stored with the id, so that they do not apply to a later topic of this name.
+    topic.topic_id = found.id;
     let (known, unknown) = std::mem::take(&mut topic.partitions)
         .into_iter()
         .partition(|partition| found.partition(partition.partition_index).is_some());
