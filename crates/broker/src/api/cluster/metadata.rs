@@ -75,7 +75,7 @@ pub(crate) async fn metadata(
     };
     let image = broker.image();
     let mut response = MetadataResponse {
-        brokers: brokers(&image, context),
+        brokers: brokers(broker.node_id, &image, context),
         cluster_id: Some(broker.cluster_id.clone()),
         controller_id: any_active(broker, &image),
         topics,
@@ -264,9 +264,19 @@ pub(crate) fn listener<'a>(
     broker.endpoint(&context.connection.listener)
 }
 
-fn brokers(image: &MetadataImage, context: &RequestContext) -> Vec<MetadataResponseBroker> {
-    let active = image.brokers.values().filter(|broker| broker.is_active());
-    active
+/// The active brokers. While the last of them shuts down, this broker lists itself: librdkafka forgets all its brokers when it
+/// gets an empty list.
+fn brokers(
+    own_id: i32,
+    image: &MetadataImage,
+    context: &RequestContext,
+) -> Vec<MetadataResponseBroker> {
+    let is_any_active = image.brokers.values().any(|broker| broker.is_active());
+    let listed = image
+        .brokers
+        .values()
+        .filter(|broker| broker.is_active() || !is_any_active && broker.id == own_id);
+    listed
         .filter_map(|broker| {
             let endpoint = listener(broker, context)?;
             Some(MetadataResponseBroker {
@@ -294,5 +304,31 @@ pub(in crate::api) fn any_active(broker: &Broker, image: &MetadataImage) -> i32 
             active[chosen]
         }
         _ => -1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_wire::messages::register_broker_record::BrokerEndpoint;
+    use ottla_wire::messages::{MetadataRecord, RegisterBrokerRecord};
+
+    use super::*;
+    use crate::fixture::context;
+
+    #[test]
+    fn fenced_broker_lists_itself_only_if_no_broker_is_active() {
+        for (is_other_fenced, expected) in [(false, [2]), (true, [1])] {
+            let mut image = MetadataImage::empty();
+            for (broker_id, fenced) in [(1, true), (2, is_other_fenced)] {
+                let end_points =
+                    vec![BrokerEndpoint { name: "PLAINTEXT".to_owned(), ..Default::default() }];
+                let record =
+                    RegisterBrokerRecord { broker_id, fenced, end_points, ..Default::default() };
+                image.apply(&MetadataRecord::RegisterBroker(record)).expect("a record that fits");
+            }
+            let listed: Vec<i32> =
+                brokers(1, &image, &context(9)).iter().map(|broker| broker.node_id).collect();
+            assert_eq!(listed, expected);
+        }
     }
 }
