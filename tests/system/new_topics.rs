@@ -1,5 +1,7 @@
 //! Programs that create topics on a cluster and read them at once. Brokers hear of a new topic one after the other.
 
+mod recreated;
+
 use std::net::SocketAddrV4;
 use std::path::Path;
 

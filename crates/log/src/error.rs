@@ -67,6 +67,15 @@ pub enum Error {
         /// Directory of the log.
         path: PathBuf,
     },
+    /// The directory that a new log needs belongs to another log.
+    #[error(
+        "{} already holds another log; on a file system that ignores case, topic names must differ in more than case",
+        path.display()
+    )]
+    Occupied {
+        /// Directory of the log.
+        path: PathBuf,
+    },
     /// Another process uses the log directory.
     #[error("{} is locked by another process", path.display())]
     Locked {
@@ -132,6 +141,7 @@ impl Error {
             | Error::Offline { path }
             | Error::OutOfRoom { path }
             | Error::Stopped { path }
+            | Error::Occupied { path }
             | Error::Locked { path } => Some(path),
         }
     }

@@ -35,8 +35,8 @@ pub use cleaner::{
 };
 pub use config::{BrokerCompression, CleanupPolicy, Durability, LogConfig};
 pub use directory::{
-    FutureLog, Listing, LoadOptions, LoadedLogs, LogContents, LogDirectory, OffsetsByPartition,
-    can_move,
+    FutureLog, Inventory, Listing, LoadOptions, LoadedLogs, LogContents, LogDirectory,
+    OffsetsByPartition, can_move,
 };
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, Error, ReadError, Result};

@@ -21,6 +21,7 @@ mod cluster;
 pub mod fetch_session;
 mod fetchers;
 mod handovers;
+mod jobs;
 mod log_store;
 mod partition;
 mod remote;

@@ -1,5 +1,9 @@
 //! The checkpoint files of a folder.
-use std::collections::BTreeMap;
+//!
+//! Kafka's format identifies a partition by its name, which the next topic of that name shares, and so does a replica that is
+//! reassigned away and back. The offsets of an earlier log would hide records of the new log or keep them from recovery. A name
+//! is therefore removed from every checkpoint, durably, before a log is created under it.
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
 use ottla_world::Disk;
@@ -7,6 +11,7 @@ use ottla_world::Disk;
 use super::folder::LogDirectory;
 use crate::checkpoint::{read_offsets, write_offsets};
 use crate::error::{Error, Result};
+use crate::log::topic_id_written_ms;
 use crate::names::TopicPartition;
 
 pub(super) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
@@ -16,6 +21,9 @@ pub(super) const CLEANED: &str = "cleaner-offset-checkpoint";
 
 /// Offsets by partition, as checkpoint files hold them.
 pub type OffsetsByPartition = BTreeMap<TopicPartition, i64>;
+
+/// The partitions that have an offset above zero in each checkpoint file. A file that is not listed has to be read.
+pub(super) type CheckpointedNames = BTreeMap<&'static str, HashSet<TopicPartition>>;
 
 impl LogDirectory {
     /// High watermarks as they were checkpointed when the folder was opened.
@@ -49,9 +57,88 @@ impl LogDirectory {
         lenient_offsets(self.disk.as_ref(), &self.path.join(CLEANED))
     }
 
-    fn checkpoint(&self, name: &str, offsets: &OffsetsByPartition) -> Result<()> {
-        write_offsets(self.disk.as_ref(), &self.path.join(name), offsets)
+    /// Removes a partition from every checkpoint. All other partitions without a log are removed in the same write, so that
+    /// recreating a large topic rewrites each file once.
+    pub(super) fn remove_from_checkpoints(&self, partition: &TopicPartition) -> Result<()> {
+        let mut checkpointed = self.checkpointed.lock();
+        for file in [LOG_STARTS, RECOVERY_POINTS, HIGH_WATERMARKS, CLEANED] {
+            if checkpointed.get(file).is_some_and(|names| !names.contains(partition)) {
+                continue;
+            }
+            let mut offsets = lenient_offsets(self.disk.as_ref(), &self.path.join(file))?;
+            if offsets.remove(partition).is_some_and(|offset| offset > 0) {
+                let present = self.present_partitions()?;
+                offsets.retain(|name, _| present.contains(name));
+                self.write_checkpoint(&mut checkpointed, file, &offsets)?;
+            } else {
+                checkpointed.insert(file, names_with_offsets(&offsets));
+            }
+        }
+        Ok(())
     }
+
+    /// Reads a checkpoint at the start, and rewrites it if it has offsets of earlier logs.
+    pub(super) fn repaired_offsets(&self, file: &'static str) -> Result<OffsetsByPartition> {
+        let mut offsets = lenient_offsets(self.disk.as_ref(), &self.path.join(file))?;
+        if self.drop_stale_offsets(file, &mut offsets)
+            && let Err(error) = self.checkpoint(file, &offsets)
+        {
+            // A node has to start on a full disk. The next periodic checkpoint replaces the file.
+            tracing::warn!(%error, "cannot remove stale offsets from a checkpoint");
+        }
+        Ok(offsets)
+    }
+
+    /// Drops the offsets of logs that were created after the checkpoint was written, and returns true if there were any.
+    ///
+    /// Only a crash of a release that keeps no inventory leaves such offsets. Modification times are the only evidence, so
+    /// they are not consulted in any other case.
+    pub(super) fn drop_stale_offsets(&self, file: &str, offsets: &mut OffsetsByPartition) -> bool {
+        if self.clean_shutdown.is_some() || self.inventory.is_complete() {
+            return false;
+        }
+        let Ok(checkpoint) = self.disk.metadata(&self.path.join(file)) else { return false };
+        let count = offsets.len();
+        offsets.retain(|partition, offset| {
+            let created_ms = topic_id_written_ms(self.disk.as_ref(), &self.log_path(partition));
+            let is_stale = *offset > 0 && created_ms.is_some_and(|ms| ms > checkpoint.modified_ms);
+            if is_stale {
+                tracing::warn!(%partition, offset = *offset, file, "checkpointed offset ignored: it is older than the log");
+            }
+            !is_stale
+        });
+        offsets.len() < count
+    }
+
+    /// The partitions that have a log or a future log here.
+    fn present_partitions(&self) -> Result<HashSet<TopicPartition>> {
+        let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
+        Ok(entries
+            .iter()
+            .filter_map(|entry| TopicPartition::from_directory_name(&entry.name))
+            .collect())
+    }
+
+    fn checkpoint(&self, file: &'static str, offsets: &OffsetsByPartition) -> Result<()> {
+        self.write_checkpoint(&mut self.checkpointed.lock(), file, offsets)
+    }
+
+    fn write_checkpoint(
+        &self,
+        checkpointed: &mut CheckpointedNames,
+        file: &'static str,
+        offsets: &OffsetsByPartition,
+    ) -> Result<()> {
+        // After a failure the disk may have either version of the file.
+        checkpointed.remove(file);
+        write_offsets(self.disk.as_ref(), &self.path.join(file), offsets)?;
+        checkpointed.insert(file, names_with_offsets(offsets));
+        Ok(())
+    }
+}
+
+fn names_with_offsets(offsets: &OffsetsByPartition) -> HashSet<TopicPartition> {
+    offsets.iter().filter(|(_, offset)| **offset > 0).map(|(name, _)| name.clone()).collect()
 }
 
 /// Reads a checkpoint. One that holds no offsets is as good as none: more is recovered then.

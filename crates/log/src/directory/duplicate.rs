@@ -7,7 +7,7 @@ use ottla_wire::records::HEADER_BYTES;
 use ottla_world::OpenMode;
 use ottla_world::disk::read_up_to;
 
-use super::folder::{LogDirectory, STRAY_SUFFIX, aside_name};
+use super::folder::LogDirectory;
 use crate::error::{Error, Result};
 use crate::log::topic_id_in;
 use crate::names::{FileKind, TopicPartition};
@@ -49,9 +49,7 @@ impl LogDirectory {
 
     /// Sets a log aside that was not opened: another folder has the one that counts. It was listed.
     pub fn set_aside_unopened(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
-        let path = self.path.join(partition.to_string());
-        let aside = self.path.join(aside_name(partition, unique, STRAY_SUFFIX));
-        self.disk.rename(&path, &aside).map_err(Error::io("rename", &path))?;
+        let aside = self.set_aside_failed(partition, unique)?;
         self.one_less()?;
         Ok(aside)
     }

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use ottla_wire::Uuid;
 use ottla_world::disk::{Lock, read_file, replace_file};
 use ottla_world::{Descriptors, Disk};
+use parking_lot::Mutex;
 
-use super::checkpoints::{HIGH_WATERMARKS, OffsetsByPartition, lenient_offsets};
+use super::checkpoints::{CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, lenient_offsets};
+use super::inventory::Inventory;
 use super::journaled::FolderJournal;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLog};
+use crate::log::{Log, OpenLog, topic_id_in};
 use crate::names::TopicPartition;
 
 const LOCK: &str = ".lock";
@@ -29,6 +31,9 @@ pub struct LogDirectory {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) path: PathBuf,
     pub(super) high_watermarks: OffsetsByPartition,
+    /// Held while a checkpoint is written.
+    pub(super) checkpointed: Mutex<CheckpointedNames>,
+    pub(super) inventory: Arc<Inventory>,
     /// Broker epoch in the clean-shutdown marker, taken when the folder was opened.
     pub(super) clean_shutdown: Option<i64>,
     pub(super) descriptors: Arc<Descriptors>,
@@ -53,11 +58,13 @@ impl LogDirectory {
             }
             Err(error) => return Err(Error::io("lock", &lock_path)(error)),
         };
-        let high_watermarks = lenient_offsets(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
+        let mut high_watermarks = lenient_offsets(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
         let mut directory = LogDirectory {
+            inventory: Arc::new(Inventory::read(Arc::clone(&disk), path)),
             disk,
             path: path.to_owned(),
-            high_watermarks,
+            high_watermarks: OffsetsByPartition::new(),
+            checkpointed: Mutex::default(),
             clean_shutdown: None,
             journal: None,
             descriptors: Arc::default(),
@@ -68,6 +75,8 @@ impl LogDirectory {
             // The process that created the folder may have ended before it synced the name.
             keep_name(directory.disk.as_ref(), path)?;
         }
+        directory.drop_stale_offsets(HIGH_WATERMARKS, &mut high_watermarks);
+        directory.high_watermarks = high_watermarks;
         Ok(directory)
     }
 
@@ -84,6 +93,20 @@ impl LogDirectory {
     /// The disk it is on.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
+    }
+
+    /// The logs that have held records here.
+    pub fn inventory(&self) -> &Inventory {
+        &self.inventory
+    }
+
+    /// The id in the `partition.metadata` of a log that need not be open; `None` if the file is absent or damaged.
+    pub fn topic_id_of(&self, partition: &TopicPartition) -> Result<Option<Uuid>> {
+        topic_id_in(self.disk.as_ref(), &self.log_path(partition))
+    }
+
+    pub(super) fn log_path(&self, partition: &TopicPartition) -> PathBuf {
+        self.path.join(partition.to_string())
     }
 
     /// The broker epoch that the last process left when it shut down in order; `None` when it did not.
@@ -115,7 +138,11 @@ impl LogDirectory {
             .map_err(Error::io("write", &path))
     }
 
-    /// Creates (or opens) the log of a new partition.
+    /// Creates the log of a new partition, or completes a creation that has failed. The caller must make sure that no
+    /// checkpoint with the offsets of an earlier log of this name is still being written.
+    ///
+    /// # Errors
+    /// [`Error::Occupied`] if the directory belongs to another log, which is left untouched.
     pub fn create_log(
         &self,
         partition: &TopicPartition,
@@ -123,7 +150,11 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<Log> {
-        let directory = self.path.join(partition.to_string());
+        let directory = self.log_path(partition);
+        if !self.is_free_for(partition, topic_id)? {
+            return Err(Error::Occupied { path: directory });
+        }
+        self.remove_from_checkpoints(partition)?;
         let mut options = OpenLog::new(directory, config, now_ms);
         options.descriptors = Arc::clone(&self.descriptors);
         let mut log = Log::open(Arc::clone(&self.disk), options)?;
@@ -132,6 +163,22 @@ impl LogDirectory {
         }
         self.attach(&mut log);
         Ok(log)
+    }
+
+    /// True unless another log has the partition's directory. Opening that log would recover it while it is being written.
+    fn is_free_for(&self, partition: &TopicPartition, topic_id: Option<Uuid>) -> Result<bool> {
+        let path = self.log_path(partition);
+        if !self.disk.exists(&path).map_err(Error::io("look at", &path))? {
+            return Ok(true);
+        }
+        let contents = self.contents_of(partition)?;
+        if contents.topic_id.is_some() {
+            return Ok(contents.topic_id == topic_id);
+        }
+        // A file system that ignores case finds a directory under spellings that it does not list.
+        let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
+        let name = partition.to_string();
+        Ok(!contents.has_records && entries.iter().any(|entry| entry.name == name))
     }
 
     /// Renames a log's directory to `<topic>-<partition>.<unique>-delete`, so that the name is free.
@@ -146,12 +193,33 @@ impl LogDirectory {
         self.rename_log(log, unique, STRAY_SUFFIX)
     }
 
+    /// As [`LogDirectory::delete_log`], for a log that could not be opened.
+    pub fn delete_failed(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
+        self.rename_directory(&self.log_path(partition), partition, unique, DELETE_SUFFIX)
+    }
+
+    /// As [`LogDirectory::set_aside`], for a log that could not be opened.
+    pub fn set_aside_failed(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
+        self.rename_directory(&self.log_path(partition), partition, unique, STRAY_SUFFIX)
+    }
+
     fn rename_log(&self, mut log: Log, unique: &str, kind: &str) -> Result<PathBuf> {
         log.leave_journal();
-        let renamed = self.path.join(aside_name(log.partition(), unique, kind));
-        self.disk
-            .rename(log.directory(), &renamed)
-            .map_err(Error::io("rename", log.directory()))?;
+        self.rename_directory(log.directory(), log.partition(), unique, kind)
+    }
+
+    fn rename_directory(
+        &self,
+        directory: &Path,
+        partition: &TopicPartition,
+        unique: &str,
+        kind: &str,
+    ) -> Result<PathBuf> {
+        let renamed = self.path.join(aside_name(partition, unique, kind));
+        self.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
+        if directory == self.log_path(partition) {
+            self.inventory.remove(partition);
+        }
         Ok(renamed)
     }
 
@@ -196,7 +264,7 @@ fn keep_name(disk: &dyn Disk, folder: &Path) -> Result<()> {
 }
 
 /// `<topic>-<partition>.<unique>` and a kind, cut where it would be too long.
-pub(super) fn aside_name(partition: &TopicPartition, unique: &str, kind: &str) -> String {
+fn aside_name(partition: &TopicPartition, unique: &str, kind: &str) -> String {
     let suffix = format!(".{unique}{kind}");
     let mut name = partition.to_string();
     name.truncate(NAME_BYTES_MAX - suffix.len());

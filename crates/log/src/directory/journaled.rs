@@ -90,8 +90,9 @@ impl LogDirectory {
         self.journal.as_ref().map_or(Ok(()), FolderJournal::one_is_open)
     }
 
-    /// Takes a new log into the journal.
+    /// Connects a new log with the inventory and the journal.
     pub(super) fn attach(&self, log: &mut Log) {
+        log.attach_inventory(Arc::clone(&self.inventory));
         if let Some(folder) = &self.journal {
             log.attach_journal(Arc::clone(&folder.journal));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::checkpoints::{LOG_STARTS, OffsetsByPartition, RECOVERY_POINTS, lenient_offsets};
+use super::checkpoints::{LOG_STARTS, OffsetsByPartition, RECOVERY_POINTS};
 use super::folder::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
 use super::moving::FutureLog;
 use crate::config::LogConfig;
@@ -59,8 +59,8 @@ impl LogDirectory {
     /// alone, as is any directory that is no partition's.
     pub fn list(&self) -> Result<Listing> {
         let mut listing = Listing {
-            recovery_points: lenient_offsets(self.disk.as_ref(), &self.path.join(RECOVERY_POINTS))?,
-            log_starts: lenient_offsets(self.disk.as_ref(), &self.path.join(LOG_STARTS))?,
+            recovery_points: self.repaired_offsets(RECOVERY_POINTS)?,
+            log_starts: self.repaired_offsets(LOG_STARTS)?,
             cleaned: self.cleaned_offsets()?,
             ..Listing::default()
         };
@@ -114,6 +114,7 @@ impl LogDirectory {
     pub fn open_log(&self, found: UnopenedLog, watch: &RecoveryWatch) -> Result<Log> {
         let (now_ms, synced_to) = (found.now_ms(), found.recovery_point());
         let mut log = self.restore(found.open(watch), synced_to, now_ms)?;
+        log.attach_inventory(Arc::clone(&self.inventory));
         if let Some(high_watermark) = self.high_watermarks.get(log.partition()) {
             log.update_high_watermark(*high_watermark)?;
         }

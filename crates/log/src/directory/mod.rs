@@ -2,11 +2,13 @@
 //!
 //! # Layout
 //! - `folder`: the folder itself; `checkpoints`: its checkpoint files
+//! - `inventory`: the logs that have held records
 //! - `load`: listing the logs, and opening them; `journaled`: with what the journal has of them
 //! - `moving`: copies of logs that move to another folder; `duplicate`: logs that another folder has as well
 mod checkpoints;
 mod duplicate;
 mod folder;
+mod inventory;
 #[cfg(test)]
 mod journal_tests;
 mod journaled;
@@ -18,5 +20,6 @@ mod tests;
 pub use checkpoints::OffsetsByPartition;
 pub use duplicate::LogContents;
 pub use folder::LogDirectory;
+pub use inventory::Inventory;
 pub use load::{Listing, LoadOptions, LoadedLogs};
 pub use moving::{FutureLog, can_move};

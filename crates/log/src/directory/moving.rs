@@ -8,7 +8,7 @@ use ottla_wire::Uuid;
 use super::folder::{LogDirectory, NAME_BYTES_MAX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLog};
+use crate::log::{Log, OpenLog, topic_id_in};
 use crate::names::{FUTURE_SUFFIX, TopicPartition};
 
 /// A copy of a log that an earlier process left behind.
@@ -45,10 +45,17 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<Log> {
+        self.free_log_path(partition)?;
+        self.remove_from_checkpoints(partition)?;
         let path = self.path.join(format!("{partition}.{unique}{FUTURE_SUFFIX}"));
         let mut log = self.open_moved(path, config, now_ms, None)?;
         log.assign_topic_id(topic_id)?;
         Ok(log)
+    }
+
+    /// The topic id of a copy that is not open; `None` if its `partition.metadata` is absent or damaged.
+    pub fn topic_id_of_future(&self, future: &FutureLog) -> Result<Option<Uuid>> {
+        topic_id_in(self.disk.as_ref(), &future.path)
     }
 
     /// Opens a copy that an earlier process left, recovering it unless that one stopped in order.
@@ -68,7 +75,7 @@ impl LogDirectory {
         let high_watermark = future.high_watermark();
         let log_start = future.log_start_offset();
         let recovered_to = future.close(now_ms)?;
-        let path = self.path.join(future.partition().to_string());
+        let path = self.free_log_path(future.partition())?;
         self.disk
             .rename(future.directory(), &path)
             .map_err(Error::io("rename", future.directory()))?;
@@ -80,6 +87,15 @@ impl LogDirectory {
         log.update_high_watermark(high_watermark)?;
         self.attach(&mut log);
         Ok(log)
+    }
+
+    /// The path that a copy gets when it is promoted. It must not exist.
+    fn free_log_path(&self, partition: &TopicPartition) -> Result<PathBuf> {
+        let path = self.log_path(partition);
+        if self.disk.exists(&path).map_err(Error::io("look at", &path))? {
+            return Err(Error::Occupied { path });
+        }
+        Ok(path)
     }
 
     /// Opens a log of this folder: as it was closed in order, or recovering it.

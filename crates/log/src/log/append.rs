@@ -382,6 +382,7 @@ impl Log {
         self.journal(base_offset, last_offset, last.header.partition_leader_epoch, pieces)?;
         self.log_end = last.header.next_offset();
         self.records_end = self.log_end;
+        self.update_inventory();
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! `partition.metadata`: the id of the topic that the log belongs to.
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
 
 use ottla_wire::Uuid;
 use ottla_world::Disk;
@@ -8,6 +9,7 @@ use ottla_world::disk::{read_file, replace_file, replace_file_unsynced};
 
 use super::Log;
 use super::condition::Needs;
+use crate::directory::Inventory;
 use crate::error::{Error, Result};
 
 const FILE_NAME: &str = "partition.metadata";
@@ -38,8 +40,24 @@ impl Log {
                 .map_err(Error::io("write", &path))?;
             log.topic_id = Some(topic_id);
             log.unsynced.paths.push(path);
+            log.update_inventory();
             Ok(())
         })
+    }
+
+    /// Lists the log in its directory's inventory as soon as it has records and a topic id.
+    pub(crate) fn attach_inventory(&mut self, inventory: Arc<Inventory>) {
+        self.inventory = Some(inventory);
+        self.update_inventory();
+    }
+
+    pub(super) fn update_inventory(&mut self) {
+        if self.log_end > 0
+            && let Some(topic_id) = self.topic_id
+            && let Some(inventory) = self.inventory.take()
+        {
+            inventory.add(&self.partition, topic_id);
+        }
     }
 
     /// Writes the file again, if there is an id. A crash must leave the old file or the new one: journal
@@ -78,6 +96,11 @@ impl Log {
 pub(crate) fn topic_id_in(disk: &dyn Disk, directory: &Path) -> Result<Option<Uuid>> {
     let bytes = read(disk, &directory.join(FILE_NAME))?;
     Ok(bytes.and_then(|bytes| parse(&bytes)).filter(|topic_id| *topic_id != Uuid::ZERO))
+}
+
+/// The time at which a log's directory got its topic id, if it has one.
+pub(crate) fn topic_id_written_ms(disk: &dyn Disk, directory: &Path) -> Option<i64> {
+    disk.metadata(&directory.join(FILE_NAME)).ok().map(|metadata| metadata.modified_ms)
 }
 
 /// The file's bytes, if there is one.

@@ -44,4 +44,4 @@ pub use slice_batches::{SliceBatch, SliceBatches};
 pub use state::Log;
 pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, Tiering};
 
-pub(crate) use identity::topic_id_in;
+pub(crate) use identity::{topic_id_in, topic_id_written_ms};

@@ -13,6 +13,7 @@ use super::retention::Retired;
 use super::tiering::Remote;
 use crate::append::AppendPolicy;
 use crate::config::LogConfig;
+use crate::directory::Inventory;
 use crate::epochs::LeaderEpochs;
 use crate::names::TopicPartition;
 use crate::producers::{ActiveProducer, Producers};
@@ -55,6 +56,8 @@ pub struct Log {
     /// Set by [`Log::keep_whole`].
     pub(super) is_kept_whole: bool,
     pub(super) journaling: Option<Journaling>,
+    /// The inventory of the directory, until this log is listed there.
+    pub(super) inventory: Option<Arc<Inventory>>,
     pub(super) doubt: Doubt,
     /// Held while the small files have to be written again, since a sync that covered them may have failed: the mark stays.
     pub(super) doubted_files: Option<Arc<()>>,

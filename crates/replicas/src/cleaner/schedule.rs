@@ -1,15 +1,16 @@
 //! Chooses the next log to clean, and remembers how far each one is cleaned.
 //!
-//! The offsets are kept in `cleaner-offset-checkpoint`, one file a log directory. An entry belongs to a
-//! topic id as soon as its log was seen: a topic that is created again under its name starts at 0.
+//! The offsets are kept in `cleaner-offset-checkpoint`, one file a log directory. An entry belongs to one
+//! log: a topic that is created again under its name, or a replica that is reassigned away and back, starts at 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_log::{Compaction, CompactionNeed, Error, TopicPartition};
-use ottla_wire::Uuid;
+use ottla_supervision::Job;
 use parking_lot::Mutex;
 
+use crate::jobs::{CLEANER, with_causes};
 use crate::partition::CleaningTurn;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
@@ -21,21 +22,23 @@ const ROOM_RETRY_MS: i64 = 30_000;
 #[derive(Debug)]
 pub(super) struct Schedule {
     state: Mutex<State>,
+    job: Job,
 }
+
+/// The name of a log, and its generation.
+type LogId = (TopicPartition, u64);
 
 #[derive(Debug, Default)]
 struct State {
-    entries: BTreeMap<TopicPartition, Entry>,
-    uncleanable: BTreeSet<TopicPartition>,
+    entries: BTreeMap<LogId, Entry>,
+    uncleanable: BTreeSet<LogId>,
     /// Logs for whose compaction the disk had no room, with the time of the next try.
-    deferred: BTreeMap<TopicPartition, i64>,
+    deferred: BTreeMap<LogId, i64>,
     outlook: Outlook,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
-    /// `None` while the entry comes from a checkpoint and its log was not seen yet.
-    topic_id: Option<Uuid>,
     directory: usize,
     cleaned_to: i64,
 }
@@ -58,8 +61,13 @@ pub struct Uncleanable {
     pub bytes: u64,
 }
 
-fn name(partition: &Partition) -> TopicPartition {
-    TopicPartition::new(&**partition.topic(), partition.index())
+fn log_id(partition: &Partition) -> LogId {
+    (partition.name(), partition.generation())
+}
+
+/// The partition, while it has this log.
+fn hosted(partitions: &ReplicaManager, (name, generation): &LogId) -> Option<Arc<Partition>> {
+    partitions.online(name).filter(|partition| partition.generation() == *generation)
 }
 
 impl Schedule {
@@ -68,15 +76,18 @@ impl Schedule {
         let mut entries = BTreeMap::new();
         for (directory, open) in partitions.directories.iter().enumerate() {
             match open.log_directory.cleaned_offsets() {
-                Ok(offsets) => entries.extend(offsets.into_iter().map(|(name, cleaned_to)| {
-                    (name, Entry { topic_id: None, directory, cleaned_to })
-                })),
+                Ok(offsets) => entries.extend(
+                    offsets
+                        .into_iter()
+                        .map(|(name, cleaned_to)| ((name, 0), Entry { directory, cleaned_to })),
+                ),
                 Err(error) => {
                     tracing::warn!(%error, "cannot read the cleaner's checkpoint: the logs of this directory are cleaned from their start")
                 }
             }
         }
-        Self { state: Mutex::new(State { entries, ..State::default() }) }
+        let state = Mutex::new(State { entries, ..State::default() });
+        Self { state, job: partitions.jobs().job(&CLEANER) }
     }
 
     /// The dirtiest log that needs cleaning and that no thread cleans.
@@ -105,20 +116,26 @@ impl Schedule {
     }
 
     fn need(&self, partition: &Partition, now_ms: i64) -> Option<CompactionNeed> {
-        let name = name(partition);
+        let id = log_id(partition);
         let cleaned_to = {
             let state = self.state.lock();
             // No longer than the pause, also after the clock was set back.
-            let is_deferred = state.deferred.get(&name).is_some_and(|retry_ms| {
+            let is_deferred = state.deferred.get(&id).is_some_and(|retry_ms| {
                 (1..=ROOM_RETRY_MS).contains(&retry_ms.saturating_sub(now_ms))
             });
-            if is_deferred || state.uncleanable.contains(&name) {
+            if is_deferred || state.uncleanable.contains(&id) {
                 return None;
             }
-            state.entries.get(&name).map(|entry| entry.cleaned_to)
+            state.entries.get(&id).map(|entry| entry.cleaned_to)
         };
         match partition.with_whole_log(|log| log.compaction_need(cleaned_to, now_ms))? {
-            Ok(need) => need,
+            Ok(need) => {
+                let is_due = need.as_ref().is_some_and(CompactionNeed::is_enough);
+                if !is_due && self.state.lock().deferred.remove(&id).is_some() {
+                    self.job.succeeded(&id.0);
+                }
+                need
+            }
             Err(error) => {
                 self.failed(partition, &error, now_ms);
                 None
@@ -145,15 +162,14 @@ impl Schedule {
 
     /// The offset up to which a log is cleaned.
     pub(super) fn cleaned_to(&self, partition: &Partition) -> Option<i64> {
-        self.state.lock().entries.get(&name(partition)).map(|entry| entry.cleaned_to)
+        self.state.lock().entries.get(&log_id(partition)).map(|entry| entry.cleaned_to)
     }
 
     /// Notes that a log is cleaned up to an offset.
     pub(super) fn cleaned(&self, partitions: &ReplicaManager, partition: &Partition, to: i64) {
         let directory = partition.directory();
-        let topic_id = Some(partition.topic_id());
-        let entry = Entry { topic_id, directory, cleaned_to: to };
-        self.state.lock().entries.insert(name(partition), entry);
+        self.state.lock().entries.insert(log_id(partition), Entry { directory, cleaned_to: to });
+        self.job.succeeded(partition.name());
         self.write(partitions, directory);
     }
 
@@ -165,15 +181,17 @@ impl Schedule {
         let (topic, index) = (partition.topic(), partition.index());
         tracing::warn!(%topic, partition = index, %error, "no room to compact a log, will retry");
         let retry_ms = now_ms.saturating_add(ROOM_RETRY_MS);
-        self.state.lock().deferred.insert(name(partition), retry_ms);
+        self.job.failed(partition.name(), with_causes(error));
+        self.state.lock().deferred.insert(log_id(partition), retry_ms);
     }
 
     /// Notes that a log can't be cleaned: it is skipped until the settings change or the node starts
     /// again.
     pub(super) fn give_up(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
         let (topic, index) = (partition.topic(), partition.index());
-        tracing::warn!(%topic, partition = index, error, "log not compacted until its topic's settings change or the node restarts");
-        self.state.lock().uncleanable.insert(name(partition));
+        tracing::warn!(%topic, partition = index, error, "log not compacted until a log.cleaner setting changes or the node restarts");
+        self.job.failed(partition.name(), with_causes(error));
+        self.state.lock().uncleanable.insert(log_id(partition));
     }
 
     /// Has every log tried again.
@@ -181,6 +199,7 @@ impl Schedule {
         let mut state = self.state.lock();
         state.uncleanable.clear();
         state.deferred.clear();
+        self.job.retain(|_| false);
     }
 
     /// Removes the entries of deleted topics, and of older topics of the same name.
@@ -191,13 +210,8 @@ impl Schedule {
         let mut changed = BTreeSet::new();
         let mut state = self.state.lock();
         let State { entries, uncleanable, deferred, .. } = &mut *state;
-        let hosted = |name: &TopicPartition| partitions.get(&name.topic, name.partition);
-        entries.retain(|name, entry| {
-            let partition = hosted(name).filter(|partition| {
-                let id = partition.topic_id();
-                *entry.topic_id.get_or_insert(id) == id
-            });
-            let Some(partition) = partition else {
+        entries.retain(|id, entry| {
+            let Some(partition) = hosted(partitions, id) else {
                 changed.insert(entry.directory);
                 return false;
             };
@@ -208,8 +222,15 @@ impl Schedule {
             }
             true
         });
-        uncleanable.retain(|name| hosted(name).is_some());
-        deferred.retain(|name, _| hosted(name).is_some());
+        let is_kept = |id: &LogId| {
+            let is_hosted = hosted(partitions, id).is_some();
+            if !is_hosted {
+                self.job.succeeded(&id.0);
+            }
+            is_hosted
+        };
+        uncleanable.retain(&is_kept);
+        deferred.retain(|id, _| is_kept(id));
         drop(state);
         for directory in changed {
             self.write(partitions, directory);
@@ -217,18 +238,19 @@ impl Schedule {
     }
 
     fn write(&self, partitions: &ReplicaManager, directory: usize) {
-        if partitions.is_offline(directory) {
-            return;
-        }
         // Held while the file is written, so that an older state never replaces a newer one.
         let state = self.state.lock();
-        let own = state.entries.iter().filter(|(_, entry)| entry.directory == directory);
-        let offsets = own.map(|(name, entry)| (name.clone(), entry.cleaned_to)).collect();
-        let log_directory = &partitions.directories[directory].log_directory;
-        if let Err(error) = log_directory.checkpoint_cleaned_offsets(&offsets) {
-            tracing::error!(%error, "cannot write the cleaner's checkpoint");
-            partitions.states.report(directory, &error);
-        }
+        let is_current = |(name, generation): &LogId| match partitions.online(name) {
+            Some(partition) => partition.generation() == *generation,
+            None => *generation == 0 && !partitions.is_loaded(),
+        };
+        partitions.checkpoint_cleaned_offsets(directory, || {
+            let own = state
+                .entries
+                .iter()
+                .filter(|(id, entry)| entry.directory == directory && is_current(id));
+            own.map(|((name, _), entry)| (name.clone(), entry.cleaned_to)).collect()
+        });
     }
 
     /// The result of the last check of all logs.
@@ -238,10 +260,10 @@ impl Schedule {
 
     /// Logs that can't be cleaned, by directory.
     pub(super) fn uncleanable(&self, partitions: &ReplicaManager) -> Vec<Uncleanable> {
-        let names = self.state.lock().uncleanable.clone();
+        let logs = self.state.lock().uncleanable.clone();
         let mut by_directory = vec![Uncleanable::default(); partitions.directories.len()];
-        for name in names {
-            let Some(partition) = partitions.get(&name.topic, name.partition) else { continue };
+        for id in &logs {
+            let Some(partition) = hosted(partitions, id) else { continue };
             let bytes = partition.usage().map_or(0, |usage| usage.bytes);
             let counts = &mut by_directory[partition.directory()];
             counts.partitions += 1;

@@ -221,3 +221,38 @@ async fn deleted_topics_stop_their_compaction() {
     fixture.broker.cleaner.stop();
     assert_eq!(fixture.broker.cleaner.report().uncleanable[0].1.partitions, 0);
 }
+
+#[tokio::test]
+async fn uncleanable_log_is_reported_and_does_not_affect_its_successor() {
+    let mut fixture = Fixture::new();
+    let id = fixture.create("t", 1, &COMPACT);
+    write(&fixture, "t", 2, 40);
+    set_magic(&fixture, "t", 9);
+    while fixture.broker.cleaner.clean_once() {}
+    fixture.clock.advance(ottla_supervision::JobKind::GRACE);
+    let failing = fixture.partitions().jobs().failing();
+    assert_eq!((failing[0].kind.name, failing[0].subjects[0].as_str()), ("log-cleaner", "t-0"));
+
+    fixture.delete(id);
+    fixture.create("t", 1, &COMPACT);
+    write(&fixture, "t", 2, 40);
+    assert!(fixture.broker.cleaner.clean_once());
+    assert_eq!(fixture.partitions().jobs().failing(), []);
+}
+
+#[tokio::test]
+async fn checkpointed_progress_does_not_apply_to_a_log_that_was_created_later() {
+    let mut fixture = Fixture::new();
+    let id = fixture.create("t", 1, &COMPACT);
+    write(&fixture, "t", 3, 40);
+    assert!(fixture.broker.cleaner.clean_once());
+    fixture.partitions().shutdown(1, START_MS);
+    let Fixture { disk, clock, image, broker } = fixture;
+    drop(broker);
+    let mut fixture = Fixture::on(disk, clock, &["/data"], image.as_ref().clone());
+    fixture.delete(id);
+    fixture.create("t", 1, &COMPACT);
+    write(&fixture, "t", 3, 40);
+    assert!(fixture.broker.cleaner.clean_once());
+    assert!(offsets(&fixture.partition("t", 0)).len() < 12);
+}

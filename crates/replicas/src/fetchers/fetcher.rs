@@ -1,6 +1,6 @@
 //! One fetcher: fetches from a leader, appends the records, and truncates where the logs diverge.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_connection::Connection;
@@ -14,12 +14,14 @@ use ottla_wire::messages::{FetchRequest, FetchResponse};
 use tokio::time::Instant;
 
 use super::connections::ConnectionFailure;
+use super::failures::Failures;
 use super::followed::{Followed, FollowedPartition, Ready};
 use super::from_store::StartFromStore;
 use super::manager::Shared;
 use super::questions::Questions;
 use super::session::{FetchSession, RequestedPartition, SessionRequest};
 use crate::cluster::PartitionId;
+use crate::jobs::FETCH;
 use crate::partition::{FetchedRecords, FollowFailure, FollowPosition, timestamp};
 
 /// The first version of Fetch that names topics by id. Every metadata.version that is supported has it.
@@ -37,6 +39,7 @@ pub(super) struct Fetcher {
     connection: Option<Connection>,
     session: FetchSession,
     is_failing: bool,
+    failures: Failures,
 }
 
 type Requested = BTreeMap<PartitionId, (FollowedPartition, FollowPosition)>;
@@ -53,6 +56,7 @@ impl Fetcher {
             leader,
             client_id,
             followed,
+            failures: Failures::new(shared.jobs.job(&FETCH)),
             shared,
             connection: None,
             session: FetchSession::default(),
@@ -63,6 +67,7 @@ impl Fetcher {
     /// Fetches until the task is aborted.
     pub(super) async fn run(mut self) {
         loop {
+            self.failures.withdraw(|id| !self.followed.contains(id));
             let Ready { partitions, next_at } = self.followed.ready(Instant::now());
             if partitions.is_empty() {
                 self.wait_until(next_at).await;
@@ -81,6 +86,7 @@ impl Fetcher {
                 Ok(response) => self.take_in(&partitions, response).await,
                 Err(error) => {
                     self.report(&error);
+                    self.all_failed(&partitions, &error);
                     self.begin_anew();
                     self.wait_until(Some(Instant::now() + self.shared.config.backoff)).await;
                 }
@@ -114,6 +120,12 @@ impl Fetcher {
             tracing::debug!(leader, %error, "still cannot fetch from the leader");
         } else {
             tracing::warn!(leader, %error, "cannot fetch from the leader of partitions, will retry");
+        }
+    }
+
+    fn all_failed(&mut self, partitions: &Requested, error: &dyn std::fmt::Display) {
+        for (followed, _) in partitions.values() {
+            self.failures.failed(&followed.partition, self.leader, error);
         }
     }
 
@@ -195,6 +207,7 @@ impl Fetcher {
         if response.error_code != ErrorCode::None.code() {
             let code = ErrorCode::from_code(response.error_code);
             tracing::debug!(leader = self.leader, code = code.name(), "fetch session ended");
+            self.all_failed(partitions, &code.name());
             self.session.failed();
             return;
         }
@@ -203,28 +216,41 @@ impl Fetcher {
             tracing::info!(leader = self.leader, "fetching from the leader again");
         }
         let mut appended = Vec::new();
+        let mut failed = BTreeSet::new();
         for topic in response.responses {
             for data in topic.partitions {
                 let id = (topic.topic_id, data.partition_index);
                 let Some((followed, position)) = partitions.get(&id) else { continue };
-                if self.take_partition(id, followed, *position, data).await {
-                    appended.push(&followed.partition);
+                match self.take_partition(id, followed, *position, data).await {
+                    Ok(true) => appended.push(&followed.partition),
+                    Ok(false) => {}
+                    Err(reason) => {
+                        let retry_at = Instant::now() + self.shared.config.backoff;
+                        self.followed.back_off(id, followed.leader_epoch, retry_at);
+                        self.failures.failed(&followed.partition, self.leader, &reason);
+                        failed.insert(id);
+                    }
                 }
             }
         }
+        // An incremental response leaves out the partitions without news, but never one with an error.
+        self.failures.withdraw(|id| partitions.contains_key(id) && !failed.contains(id));
         for partition in appended {
             partition.synced().await;
         }
     }
 
     /// Takes the records of a partition in, or handles its error. Returns true after an append.
+    ///
+    /// # Errors
+    /// The reason why the fetch has to be retried after a pause.
     async fn take_partition(
         &self,
         id: PartitionId,
         followed: &FollowedPartition,
         position: FollowPosition,
         data: PartitionData,
-    ) -> bool {
+    ) -> Result<bool, String> {
         let FollowedPartition { partition, leader_epoch, .. } = followed;
         let (topic, index, now_ms) = (partition.topic(), id.1, self.shared.clock.now_ms());
         let outcome = match ErrorCode::from_code(data.error_code) {
@@ -248,14 +274,14 @@ impl Fetcher {
                 };
                 let has_records = !fetched.records.is_empty();
                 match partition.append_fetched(*leader_epoch, fetched, now_ms) {
-                    Ok(()) => return has_records,
+                    Ok(()) => return Ok(has_records),
                     failed => failed,
                 }
             }
             code @ (ErrorCode::OffsetMovedToTieredStorage | ErrorCode::OffsetOutOfRange)
                 if self.start_from_store(followed, position.fetch_offset, code) =>
             {
-                return false;
+                return Ok(false);
             }
             ErrorCode::OffsetOutOfRange => match self.leader_bounds(followed).await {
                 Ok((start, end)) => {
@@ -264,16 +290,16 @@ impl Fetcher {
                 }
                 Err(detail) => {
                     tracing::debug!(%topic, partition = index, detail, "the leader does not say where its log ends");
-                    return self.back_off(id, followed);
+                    return Err(detail);
                 }
             },
             ErrorCode::FencedLeaderEpoch => {
                 self.followed.wait_for_metadata(id, *leader_epoch);
-                return false;
+                return Ok(false);
             }
             code => {
                 tracing::debug!(%topic, partition = index, code = code.name(), "the leader refused a fetch, will retry");
-                return self.back_off(id, followed);
+                return Err(code.name().to_owned());
             }
         };
         match outcome {
@@ -281,16 +307,10 @@ impl Fetcher {
             Err(FollowFailure::Over) => self.followed.wait_for_metadata(id, *leader_epoch),
             Err(error) => {
                 tracing::warn!(%topic, partition = index, %error, "cannot follow the leader of a partition, will retry");
-                self.back_off(id, followed);
+                return Err(error.to_string());
             }
         }
-        false
-    }
-
-    fn back_off(&self, id: PartitionId, followed: &FollowedPartition) -> bool {
-        let at = Instant::now() + self.shared.config.backoff;
-        self.followed.back_off(id, followed.leader_epoch, at);
-        false
+        Ok(false)
     }
 
     /// Start and end of the leader's log.

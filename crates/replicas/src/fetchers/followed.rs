@@ -67,6 +67,10 @@ impl Followed {
         self.partitions.lock().values().cloned().collect()
     }
 
+    pub(super) fn contains(&self, id: &PartitionId) -> bool {
+        self.partitions.lock().contains_key(id)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.partitions.lock().is_empty()
     }

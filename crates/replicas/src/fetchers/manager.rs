@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ottla_connection::Network;
 use ottla_metadata::config::BrokerValues;
+use ottla_supervision::JobMonitor;
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -65,6 +66,7 @@ pub(super) struct Shared {
     pub connections: Arc<BrokerConnections>,
     pub cluster: Arc<Cluster>,
     pub clock: Arc<dyn Clock>,
+    pub jobs: JobMonitor,
 }
 
 /// A leader's broker id, and the number of one of its fetchers.
@@ -107,6 +109,7 @@ impl ReplicaManager {
             connections: Arc::new(connections),
             cluster: Arc::clone(&self.cluster),
             clock: Arc::clone(&self.environment.clock),
+            jobs: self.jobs().clone(),
         };
         let fetchers = ReplicaFetchers {
             shared: Arc::new(shared),

@@ -6,11 +6,12 @@
 //! # Layout
 //! - [`manager`]: gives each followed partition to a fetcher
 //! - [`followed`]: the partitions of one fetcher
-//! - [`fetcher`]: fetch, append, truncate
+//! - [`fetcher`]: fetch, append, truncate; [`failures`]: its reports to the job monitor
 //! - [`questions`]: offsets of the leader's log; [`from_store`]: a follower that begins after a remote segment
 //! - [`session`]: the follower's side of an incremental fetch session
 //! - [`connections`]: connections to the other brokers
 mod connections;
+mod failures;
 mod fetcher;
 mod followed;
 mod from_store;

@@ -16,6 +16,7 @@ use ottla_log::Log;
 use ottla_world::Clock;
 
 use super::Partition;
+use crate::jobs::with_causes;
 
 /// The interval at which logs that were written fast are checked.
 const TRIM_INTERVAL: Duration = Duration::from_millis(250);
@@ -149,11 +150,15 @@ impl Partition {
         };
         match finished {
             Ok(()) => {
+                self.jobs.flush.succeeded(self.name());
                 self.durable_end_moved(u64::MAX);
                 let high_watermark = self.with_log(|log| log.high_watermark());
                 self.waiters.committed(high_watermark.unwrap_or(i64::MAX));
             }
-            Err(error) => self.failed(&error),
+            Err(error) => {
+                self.jobs.flush.failed(self.name(), with_causes(&error));
+                self.failed(&error);
+            }
         }
     }
 }

@@ -50,20 +50,32 @@ pub(crate) enum FollowFailure {
 }
 
 impl Partition {
-    /// The position from which to fetch in a leader epoch.
+    /// The position from which to fetch in a leader epoch. Requests a checkpoint if the log start offset needs one: the leader
+    /// waits for that offset before it answers DeleteRecords or adds this replica to the ISR.
     pub(crate) fn follow_position(&self, leader_epoch: i32) -> Option<FollowPosition> {
         let mut state = self.state.lock();
         let checkpointed_start = state.checkpointed_start;
         let log = Self::follower_log(&mut state, leader_epoch)?;
         let log_start = log.log_start_offset();
-        Some(FollowPosition {
+        let durable_start = if log.log_start_is_within_segment() {
+            log_start.min(checkpointed_start)
+        } else {
+            log_start
+        };
+        let position = FollowPosition {
             fetch_offset: log.log_end_offset(),
-            log_start_offset: match log.log_start_is_within_segment() {
-                true => log_start.min(checkpointed_start),
-                false => log_start,
-            },
+            log_start_offset: durable_start,
             last_fetched_epoch: log.latest_epoch().unwrap_or(-1),
-        })
+        };
+        // After a truncation below the checkpointed offset, a recovery would discard the records before that offset.
+        let is_outdated = durable_start < log_start || log_start < checkpointed_start;
+        state.checkpointed_start = checkpointed_start.min(log_start);
+        if !is_outdated {
+            state.requested_start = None;
+        } else if state.requested_start.replace(log_start) != Some(log_start) {
+            self.cluster.note_raised_log_start();
+        }
+        Some(position)
     }
 
     /// Takes note that a start of the log is on disk.
@@ -107,9 +119,6 @@ impl Partition {
             let after = log.update_high_watermark(fetched.high_watermark.max(before))?;
             match log.increment_log_start_offset(fetched.log_start_offset.min(after)) {
                 Err(AppendError::Fault(error)) => return Err(error.into()),
-                Ok(true) if log.log_start_is_within_segment() => {
-                    self.cluster.note_raised_log_start();
-                }
                 Ok(_) | Err(AppendError::Refused(_)) => {}
             }
             let has_room = log.has_room();
@@ -327,6 +336,46 @@ mod tests {
         fixture.partitions().log_start_raised().await;
         assert!(fixture.partitions().checkpoint_log_starts().is_empty());
         assert_eq!(told(), 2);
+    }
+
+    async fn is_checkpoint_requested(fixture: &Fixture) -> bool {
+        tokio::select! {
+            biased;
+            () = fixture.partitions().log_start_raised() => true,
+            () = std::future::ready(()) => false,
+        }
+    }
+
+    #[tokio::test]
+    async fn log_start_inside_the_first_fetched_batch_requests_one_checkpoint() {
+        let mut fixture = Fixture::new();
+        let partition = follower(&mut fixture);
+        partition.fit_to_leader(1, 11, 13, START_MS).expect("follows");
+        let options =
+            BatchOptions { base_offset: 10, partition_leader_epoch: 1, ..BatchOptions::default() };
+        let around = fetched(11, batch_with(options, &["10", "11", "12"]), 13);
+        let around = FetchedRecords { log_start_offset: 11, ..around };
+        partition.append_fetched(1, around, START_MS).expect("follows");
+        let reported = || partition.follow_position(1).expect("follows").log_start_offset;
+        assert_eq!(reported(), 0);
+        assert!(is_checkpoint_requested(&fixture).await);
+        assert_eq!(reported(), 0);
+        assert!(!is_checkpoint_requested(&fixture).await);
+        fixture.partitions().checkpoint_log_starts();
+        assert_eq!(reported(), 11);
+    }
+
+    #[tokio::test]
+    async fn truncation_below_the_checkpointed_log_start_requests_a_checkpoint() {
+        let mut fixture = Fixture::new();
+        let partition = follower(&mut fixture);
+        let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
+        partition.append_fetched(1, raised, START_MS).expect("follows");
+        fixture.partitions().checkpoint_log_starts();
+        is_checkpoint_requested(&fixture).await;
+        partition.fit_to_leader(1, 0, 0, START_MS).expect("follows");
+        assert_eq!(partition.follow_position(1).expect("follows").log_start_offset, 0);
+        assert!(is_checkpoint_requested(&fixture).await);
     }
 
     #[tokio::test]

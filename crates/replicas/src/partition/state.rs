@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
-use ottla_log::{AppendPolicy, Log, LogKey, Offsets};
+use ottla_log::{AppendPolicy, Log, LogKey, Offsets, TopicPartition};
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
@@ -17,6 +17,7 @@ use super::settings::TopicSettings;
 use super::stored::Stored;
 use super::traffic::Mark;
 use crate::cluster::Cluster;
+use crate::jobs::LogJobs;
 use crate::replica_manager::DirectorySlot;
 use crate::waiters::Waiters;
 
@@ -28,12 +29,16 @@ pub(crate) struct Identity {
     pub index: i32,
     /// The broker that hosts this replica.
     pub broker_id: i32,
+    /// Distinguishes the logs that this process has had under one name: 0 for the log that it found on disk, and a new number
+    /// for each log that it has created.
+    pub generation: u64,
 }
 
 /// The services that a partition uses.
 #[derive(Debug)]
 pub(crate) struct Services {
     pub flusher: Flusher,
+    pub jobs: Arc<LogJobs>,
     pub cluster: Arc<Cluster>,
     /// The directory of its log.
     pub slot: DirectorySlot,
@@ -51,6 +56,7 @@ pub struct Partition {
     /// The counts at the last two marks, the older one first.
     pub(super) marks: Mutex<[Mark; 2]>,
     pub(super) flusher: Flusher,
+    pub(super) jobs: Arc<LogJobs>,
     pub(super) cluster: Arc<Cluster>,
     pub(super) slot: ArcSwap<DirectorySlot>,
     pub(super) future: Mutex<Option<Future>>,
@@ -70,6 +76,8 @@ pub(super) struct State {
     pub(super) lag: i64,
     /// Start of the log that outlasts a loss of power, as far as the name of the first segment does not give it.
     pub(super) checkpointed_start: i64,
+    /// The log start offset for which this follower last requested a checkpoint.
+    pub(super) requested_start: Option<i64>,
     /// `remote.log.delete.on.disable`.
     pub(super) deletes_on_disable: bool,
     pub(super) stored: Stored,
@@ -87,6 +95,7 @@ impl Partition {
         let policy = ArcSwap::from_pointee(log.append_policy());
         let state = State {
             checkpointed_start: log.log_start_offset(),
+            requested_start: None,
             log: Some(log),
             settings,
             leadership: Leadership::default(),
@@ -102,6 +111,7 @@ impl Partition {
             counters: Counters::default(),
             marks: Mutex::new([Mark::new(services.cluster.now(), &Counts::default()); 2]),
             flusher: services.flusher,
+            jobs: services.jobs,
             cluster: services.cluster,
             slot: ArcSwap::from_pointee(services.slot),
             future: Mutex::default(),
@@ -127,6 +137,16 @@ impl Partition {
     #[must_use]
     pub fn index(&self) -> i32 {
         self.identity.index
+    }
+
+    /// The topic's name and the index.
+    pub(crate) fn name(&self) -> TopicPartition {
+        TopicPartition::new(&*self.identity.topic, self.identity.index)
+    }
+
+    /// See [`Identity::generation`].
+    pub(crate) fn generation(&self) -> u64 {
+        self.identity.generation
     }
 
     /// The index of its log directory.
@@ -248,6 +268,7 @@ impl Partition {
         let resume = |log: &mut Log| log.is_out_of_room().then(|| log.try_resume(now_ms));
         match self.with_log(resume).flatten() {
             Some(Ok(true)) => {
+                self.jobs.flush.succeeded(self.name());
                 self.durable_end_moved(u64::MAX);
                 self.waiters.changed();
             }

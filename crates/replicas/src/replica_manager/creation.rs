@@ -110,7 +110,8 @@ impl ReplicaManager {
         topic.replica(index)
     }
 
-    /// Creates the logs that are still planned, and none from then on. The next start would take them for lost.
+    /// Creates the logs that are still planned, and none from then on. Without a complete inventory, the next
+    /// start would take them for lost.
     pub(super) fn finish_creating(&self) {
         let thread = self.creation.state.lock().thread.take();
         if thread.is_some_and(|thread| thread.join().is_err()) {

@@ -11,6 +11,7 @@ use ottla_wire::Uuid;
 use ottla_world::Random;
 
 use super::ReplicaManager;
+use crate::jobs::with_causes;
 use crate::partition::Partition;
 
 /// A log from disk that the metadata has not claimed.
@@ -37,6 +38,7 @@ impl ReplicaManager {
             fetchers.leave(partition);
         }
         let log = partition.take_log();
+        self.jobs.forget(&partition.name());
         // From here on no copy can take the log's place.
         let copy = partition.take_future(|_| true);
         for (log, directory) in log.map(|log| (log, partition.directory())).into_iter().chain(copy)
@@ -53,19 +55,28 @@ impl ReplicaManager {
                 tracing::info!(%partition, "log deleted");
                 self.remove_at(due_ms, directory, path);
             }
-            Err(error) => tracing::error!(%partition, %error, "cannot delete a log"),
+            Err(error) => {
+                tracing::error!(%partition, %error, "cannot delete a log");
+                self.jobs.deletion.failed(&partition, with_causes(&error));
+            }
         }
     }
 
     /// Sets logs aside that the metadata does not know: of topics that were deleted while this broker was
-    /// down, or of metadata that was lost. Call it once, when the metadata is caught up with and
-    /// reconciled.
+    /// down, or of metadata that was lost. Call it once, when lost replicas are reported and the metadata
+    /// is caught up with and reconciled.
     pub fn discard_unclaimed(&self) {
         let _changing = self.changing.lock();
         self.is_caught_up.store(true, Ordering::Release);
         let unclaimed = std::mem::take(&mut *self.unclaimed.lock());
         for (_, Unclaimed { directory, log }) in unclaimed {
             self.discard(directory, log);
+        }
+        self.discard_unclaimed_failed();
+        for (directory, open) in self.directories.iter().enumerate() {
+            if !self.states.is_offline(directory) {
+                open.log_directory.inventory().begin();
+            }
         }
         self.forget_copies(self.environment.clock.now_ms());
         self.review_remote_duties();
@@ -74,13 +85,7 @@ impl ReplicaManager {
     /// Handles a log without a partition: removed if its topic was deleted since the start or another broker has taken it
     /// over, else set aside.
     pub(super) fn discard(&self, directory: usize, log: Log) {
-        let name = log.partition().clone();
-        let mut delete_when_loaded = self.delete_when_loaded.lock();
-        let is_meant = |(delete_when_loaded, id): &(TopicPartition, Uuid)| {
-            *delete_when_loaded == name && log.topic_id().is_none_or(|own| own == *id)
-        };
-        let is_deleted = delete_when_loaded.extract_if(is_meant).count() > 0;
-        drop(delete_when_loaded);
+        let is_deleted = self.take_pending_deletion(log.partition(), log.topic_id());
         if is_deleted || self.was_taken_over(&log) {
             let due_ms =
                 self.environment.clock.now_ms().saturating_add(log.config().file_delete_delay_ms);
@@ -88,6 +93,28 @@ impl ReplicaManager {
         } else {
             self.set_aside(directory, log);
         }
+    }
+
+    /// Notes that a replica was deleted while its log was not open.
+    pub(super) fn delete_when_loaded(&self, name: &TopicPartition, topic_id: Uuid) {
+        // The log on disk is older than any later topic of its name.
+        self.delete_when_loaded.lock().entry(name.clone()).or_insert(topic_id);
+    }
+
+    /// True, once, if the replica of a log from disk was deleted while the log was not open.
+    pub(super) fn take_pending_deletion(
+        &self,
+        name: &TopicPartition,
+        topic_id: Option<Uuid>,
+    ) -> bool {
+        let deleted = self.delete_when_loaded.lock().remove(name);
+        deleted.is_some_and(|deleted| topic_id.is_none_or(|own| own == deleted))
+    }
+
+    /// The topic of a log from disk whose `partition.metadata` is absent or damaged, if other evidence shows it.
+    pub(super) fn former_topic_id(&self, directory: usize, name: &TopicPartition) -> Option<Uuid> {
+        let listed = self.directories[directory].log_directory.inventory().topic_id(name);
+        listed.or_else(|| self.delete_when_loaded.lock().get(name).copied())
     }
 
     /// True for the log of a diskless partition that has gone to other brokers. Every restart leaves such logs.
@@ -110,7 +137,10 @@ impl ReplicaManager {
                 %partition, path = %path.display(),
                 "log set aside: the metadata does not know its topic; its records are kept"
             ),
-            Err(error) => tracing::error!(%partition, %error, "cannot set a log aside"),
+            Err(error) => {
+                tracing::error!(%partition, %error, "cannot set a log aside");
+                self.jobs.deletion.failed(&partition, with_causes(&error));
+            }
         }
     }
 

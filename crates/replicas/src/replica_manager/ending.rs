@@ -1,7 +1,7 @@
 //! Closes every log when the broker stops, on as many threads a directory as recover its logs: closing
 //! waits for the disk, and disks serve several syncs at once.
 
-use ottla_log::{Log, LogDirectory, OffsetsByPartition, TopicPartition};
+use ottla_log::{Log, OffsetsByPartition, TopicPartition};
 use ottla_metadata::MetadataImage;
 use parking_lot::Mutex;
 
@@ -51,11 +51,11 @@ impl ReplicaManager {
             endings.iter().map(|ending| offsets(ending).clone()).collect()
         };
         let high_watermarks = all(|ending| &ending.high_watermarks);
-        self.write_checkpoints(&high_watermarks, LogDirectory::checkpoint_high_watermarks);
+        self.write_checkpoints(Checkpoint::HighWatermarks, &high_watermarks);
         let recovery_points = all(|ending| &ending.recovery_points);
-        self.write_checkpoints(&recovery_points, LogDirectory::checkpoint_recovery_points);
+        self.write_checkpoints(Checkpoint::RecoveryPoints, &recovery_points);
         let log_starts = all(|ending| &ending.log_starts);
-        self.write_checkpoints(&log_starts, LogDirectory::checkpoint_log_start_offsets);
+        self.write_checkpoints(Checkpoint::LogStarts, &log_starts);
         let directories = self.directories.iter().enumerate().zip(&endings);
         for ((directory, open), _) in directories.filter(|(_, ending)| ending.is_clean) {
             let settled = self.journals.close(directory);

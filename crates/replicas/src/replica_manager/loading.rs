@@ -108,7 +108,17 @@ impl Loading {
 
     /// True while a log on disk is not open yet.
     pub(super) fn is_waiting(&self, name: &TopicPartition) -> bool {
-        self.folders.iter().any(|folder| folder.unopened.lock().waiting.contains(name))
+        self.waiting_in(name).is_some()
+    }
+
+    /// The directory of a log that is not open yet.
+    pub(super) fn waiting_in(&self, name: &TopicPartition) -> Option<usize> {
+        self.folders.iter().position(|folder| folder.unopened.lock().waiting.contains(name))
+    }
+
+    /// Drops the checkpointed offsets of a log that could not be opened and has left its directory.
+    pub(super) fn forget_failed(&self, directory: usize, name: &TopicPartition) {
+        self.folders[directory].unopened.lock().failed.remove(name);
     }
 
     /// True once every log is open or has failed to open.
@@ -263,15 +273,9 @@ impl ReplicaManager {
             return;
         }
         let folder = &self.loading.folders[directory];
-        {
-            let mut unopened = folder.unopened.lock();
-            if !unopened.waiting.remove(name) {
-                // The directory has failed meanwhile, and its logs were given up.
-                return;
-            }
-            if outcome.is_err() {
-                unopened.failed.insert(name.clone());
-            }
+        if !folder.unopened.lock().waiting.contains(name) {
+            // The directory has failed meanwhile, and its logs were given up.
+            return;
         }
         match outcome {
             Ok(log) => self.take_in(directory, log),
@@ -279,9 +283,12 @@ impl ReplicaManager {
                 let source = &error as &dyn std::error::Error;
                 tracing::error!(partition = %name, error = source, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
                 self.states.report(directory, &error);
-                self.failed.lock().insert(name.clone());
+                self.add_failed(directory, name);
+                folder.unopened.lock().failed.insert(name.clone());
             }
         }
+        // Last, so that the search for lost replicas finds the log in one place or the other at any time.
+        folder.unopened.lock().waiting.remove(name);
         let opened = folder.opened.fetch_add(1, Ordering::Relaxed) + 1;
         if opened == folder.total || opened.is_multiple_of(LINE_EVERY) {
             let (path, total) = (self.path(directory).display(), folder.total);

@@ -1,12 +1,14 @@
 //! Maintenance by the node's timers: retention, flushes, checkpoints.
 
-use std::collections::BTreeMap;
-
-use ottla_log::{Error, Log, LogDirectory, OffsetsByPartition, TopicPartition};
+use ottla_log::{Error, Log, LogDirectory, OffsetsByPartition};
 use parking_lot::MutexGuard;
 
 use super::deletion::Deleted;
 use super::{OpenDirectory, ReplicaManager};
+use crate::jobs::with_causes;
+
+/// The pause before the removal of a deleted log is tried again.
+const REMOVAL_RETRY_MS: i64 = 60_000;
 
 /// The end of all checkpoints, before the logs are closed.
 #[derive(Debug, Default)]
@@ -20,11 +22,37 @@ pub(super) enum Checkpoint {
     HighWatermarks,
     RecoveryPoints,
     LogStarts,
+    Cleaned,
+}
+
+impl Checkpoint {
+    fn write(
+        self,
+        directory: &LogDirectory,
+        offsets: &OffsetsByPartition,
+    ) -> ottla_log::Result<()> {
+        match self {
+            Self::HighWatermarks => directory.checkpoint_high_watermarks(offsets),
+            Self::RecoveryPoints => directory.checkpoint_recovery_points(offsets),
+            Self::LogStarts => directory.checkpoint_log_start_offsets(offsets),
+            Self::Cleaned => directory.checkpoint_cleaned_offsets(offsets),
+        }
+    }
+
+    fn contents(self) -> &'static str {
+        match self {
+            Self::HighWatermarks => "high watermarks",
+            Self::RecoveryPoints => "recovery points",
+            Self::LogStarts => "log start offsets",
+            Self::Cleaned => "cleaner offsets",
+        }
+    }
 }
 
 impl ReplicaManager {
     /// Deletes segments that retention does not keep. Their files are removed when they are due.
     pub fn run_retention(&self, now_ms: i64) {
+        let mut failures = Vec::new();
         for partition in self.all() {
             let outcome = partition.with_whole_log(|log| log.delete_old_segments(now_ms));
             let (topic, index) = (partition.topic(), partition.index());
@@ -37,10 +65,12 @@ impl ReplicaManager {
                 Some(Err(error)) => {
                     tracing::error!(%topic, partition = index, %error, "retention failed");
                     partition.report(&error);
+                    failures.push((partition.name(), with_causes(&error)));
                 }
                 Some(Ok(_)) | None => {}
             }
         }
+        self.jobs.retention.finish_round(failures);
     }
 
     /// Has logs take appends again whose disk was full and has room now.
@@ -64,15 +94,24 @@ impl ReplicaManager {
             if let Some(Err(error)) = outcome {
                 let (topic, index) = (partition.topic(), partition.index());
                 tracing::error!(%topic, partition = index, %error, "cannot remove deleted files, will retry");
+                self.jobs.deletion.failed(partition.name(), with_causes(&error));
                 partition.report(&error);
+            } else {
+                self.jobs.deletion.succeeded(partition.name());
             }
         }
         let due: Vec<Deleted> =
             self.deleted.lock().extract_if(.., |deleted| deleted.due_ms <= now_ms).collect();
         for Deleted { directory, path, .. } in due {
-            if let Err(error) = self.directories[directory].log_directory.remove(&path) {
-                tracing::error!(%error, "cannot remove the files of a deleted log");
-                self.states.report(directory, &error);
+            let Err(error) = self.directories[directory].log_directory.remove(&path) else {
+                self.jobs.deletion.succeeded(path.display());
+                continue;
+            };
+            tracing::error!(%error, "cannot remove the files of a deleted log");
+            self.jobs.deletion.failed(path.display(), with_causes(&error));
+            self.states.report(directory, &error);
+            if !self.states.is_offline(directory) {
+                self.remove_at(now_ms.saturating_add(REMOVAL_RETRY_MS), directory, path);
             }
         }
     }
@@ -98,20 +137,12 @@ impl ReplicaManager {
 
     /// Writes every directory's `replication-offset-checkpoint`.
     pub fn checkpoint_high_watermarks(&self) {
-        self.checkpoint(
-            Checkpoint::HighWatermarks,
-            |log| log.high_watermark(),
-            |directory, offsets| directory.checkpoint_high_watermarks(offsets),
-        );
+        self.checkpoint(Checkpoint::HighWatermarks, Log::high_watermark);
     }
 
     /// Writes every directory's `recovery-point-offset-checkpoint`.
     pub fn checkpoint_recovery_points(&self) {
-        self.checkpoint(
-            Checkpoint::RecoveryPoints,
-            |log| log.recovery_point(),
-            |directory, offsets| directory.checkpoint_recovery_points(offsets),
-        );
+        self.checkpoint(Checkpoint::RecoveryPoints, Log::recovery_point);
     }
 
     /// Writes every directory's `log-start-offset-checkpoint`: the logs that are tiered or start within
@@ -122,20 +153,34 @@ impl ReplicaManager {
         let mut written = Vec::new();
         for partition in self.all() {
             let Some((start, directories)) = partition.start_to_checkpoint() else { continue };
-            let name = TopicPartition::new(&**partition.topic(), partition.index());
             for directory in directories {
-                by_directory[directory].insert(name.clone(), start);
+                by_directory[directory].insert(partition.name(), start);
             }
             written.push((partition, start));
         }
-        let unwritten =
-            self.write_checkpoints(&by_directory, LogDirectory::checkpoint_log_start_offsets);
+        let unwritten = self.write_checkpoints(Checkpoint::LogStarts, &by_directory);
         for (partition, start) in written {
             if !unwritten.contains(&partition.directory()) {
                 partition.log_start_is_checkpointed(start);
             }
         }
         unwritten
+    }
+
+    /// Writes a directory's `cleaner-offset-checkpoint`. `gather` must leave out the offsets of deleted logs.
+    pub(crate) fn checkpoint_cleaned_offsets(
+        &self,
+        directory: usize,
+        gather: impl FnOnce() -> OffsetsByPartition,
+    ) {
+        let _alone = self.checkpointing.lock();
+        self.write_checkpoint(Checkpoint::Cleaned, directory, &gather());
+    }
+
+    /// Waits for the checkpoint that is being written. It may still have the offsets of a deleted log, which must not reach the
+    /// disk after a new log has taken the name. The caller must not hold the lock of a partition.
+    pub(super) fn wait_for_checkpoints(&self) {
+        drop(self.checkpointing.lock());
     }
 
     /// Waits until the start of a log that another broker leads was raised. The leader hears of it, and answers
@@ -154,22 +199,16 @@ impl ReplicaManager {
         (!end.has_come).then_some(end)
     }
 
-    fn checkpoint(
-        &self,
-        kind: Checkpoint,
-        offset: impl Fn(&Log) -> i64,
-        write: impl Fn(&LogDirectory, &BTreeMap<TopicPartition, i64>) -> ottla_log::Result<()>,
-    ) {
+    fn checkpoint(&self, kind: Checkpoint, offset: impl Fn(&Log) -> i64) {
         let Some(_alone) = self.begin_checkpoint() else { return };
         // A log that opens meanwhile replaces the offset of its old checkpoint.
         let mut by_directory = self.last_checkpoints(kind);
         for partition in self.all() {
-            let name = TopicPartition::new(&**partition.topic(), partition.index());
             if let Some(offset) = partition.with_log(|log| offset(log)) {
-                by_directory[partition.directory()].insert(name, offset);
+                by_directory[partition.directory()].insert(partition.name(), offset);
             }
         }
-        self.write_checkpoints(&by_directory, write);
+        self.write_checkpoints(kind, &by_directory);
     }
 
     /// The last run's checkpoints of logs that are not open, by directory.
@@ -179,30 +218,45 @@ impl ReplicaManager {
                 Checkpoint::HighWatermarks => open.log_directory.high_watermarks(),
                 Checkpoint::RecoveryPoints => &listing.recovery_points,
                 Checkpoint::LogStarts => &listing.log_starts,
+                Checkpoint::Cleaned => &listing.cleaned,
             })
         };
         self.directories.iter().enumerate().map(of).collect()
     }
 
+    /// Writes one checkpoint of every directory. Returns the directories in which it cannot be written.
     pub(super) fn write_checkpoints(
         &self,
-        by_directory: &[BTreeMap<TopicPartition, i64>],
-        write: impl Fn(&LogDirectory, &BTreeMap<TopicPartition, i64>) -> ottla_log::Result<()>,
+        kind: Checkpoint,
+        by_directory: &[OffsetsByPartition],
     ) -> Vec<usize> {
-        let mut unwritten = Vec::new();
-        for (directory, (open, offsets)) in self.directories.iter().zip(by_directory).enumerate() {
-            if self.states.is_offline(directory) {
-                unwritten.push(directory);
-                continue;
-            }
-            if let Err(error) = write(&open.log_directory, offsets) {
-                let path = open.log_directory.path().display();
-                tracing::error!(%path, %error, "cannot write a checkpoint");
-                self.states.report(directory, &error);
-                unwritten.push(directory);
-            }
+        let directories = 0..by_directory.len();
+        directories.filter(|at| !self.write_checkpoint(kind, *at, &by_directory[*at])).collect()
+    }
+
+    /// Returns true if the checkpoint was written.
+    fn write_checkpoint(
+        &self,
+        kind: Checkpoint,
+        directory: usize,
+        offsets: &OffsetsByPartition,
+    ) -> bool {
+        let log_directory = &self.directories[directory].log_directory;
+        let path = log_directory.path().display();
+        let subject = format!("{} in {path}", kind.contents());
+        if self.states.is_offline(directory) {
+            // An offline directory is reported by itself, and nothing is retried there.
+            self.jobs.checkpoint.succeeded(subject);
+            return false;
         }
-        unwritten
+        let Err(error) = kind.write(log_directory, offsets) else {
+            self.jobs.checkpoint.succeeded(subject);
+            return true;
+        };
+        tracing::error!(%path, %error, "cannot write a checkpoint");
+        self.jobs.checkpoint.failed(subject, with_causes(&error));
+        self.states.report(directory, &error);
+        false
     }
 }
 

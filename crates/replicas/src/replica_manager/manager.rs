@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use super::deletion::{Deleted, Unclaimed, unique};
 use super::directories::{
     Assignments, DirectorySettings, DirectoryStates, Placement, RequestedDirectories,
 };
+use super::failed_logs::FailedLog;
 use super::loading::Loading;
 use super::maintenance::CheckpointsEnd;
 use super::moves::{self, Moves};
@@ -26,6 +27,7 @@ use super::topic::{ReplicaState, TopicReplicas};
 use super::topics::Topics;
 use crate::cluster::Cluster;
 use crate::fetchers::ReplicaFetchers;
+use crate::jobs::LogJobs;
 use crate::partition::{Counters, Counts, Flusher, Journals, Partition, SettingsSource};
 
 /// A log directory of this broker, open and locked, with the id from its `meta.properties`.
@@ -57,6 +59,8 @@ pub struct ReplicaManager {
     pub(super) journals: Journals,
     pub(crate) states: Arc<DirectoryStates>,
     pub(super) absent: Vec<PathBuf>,
+    /// The directories of this broker's last registration; empty if the metadata has none.
+    pub(super) previous_directories: Vec<Uuid>,
     pub(super) placement: Placement,
     /// Directories that were requested for logs that were not there.
     pub(super) requested_directories: RequestedDirectories,
@@ -66,13 +70,16 @@ pub struct ReplicaManager {
     pub(super) changing: Mutex<()>,
     pub(super) settings: SettingsSource,
     pub(super) flusher: Flusher,
+    pub(super) jobs: Arc<LogJobs>,
+    /// The number of logs that this process has created.
+    pub(super) created_logs: AtomicU64,
     pub(crate) cluster: Arc<Cluster>,
     /// Copies partitions that other brokers lead; unset in a node by itself.
     pub(crate) fetchers: OnceLock<ReplicaFetchers>,
     /// Logs from disk that the metadata has not claimed yet.
     pub(super) unclaimed: Mutex<HashMap<TopicPartition, Unclaimed>>,
     /// Logs that could not be opened, or whose directory has failed.
-    pub(super) failed: Mutex<HashSet<TopicPartition>>,
+    pub(super) failed: Mutex<HashMap<TopicPartition, FailedLog>>,
     /// Logs that could not be created; each is tried again.
     pub(super) missing: Mutex<HashSet<TopicPartition>>,
     pub(super) deleted: Mutex<Vec<Deleted>>,
@@ -88,8 +95,8 @@ pub struct ReplicaManager {
     pub(super) image: Mutex<Option<Arc<MetadataImage>>>,
     /// True once the metadata is caught up with: logs that it does not know belong to no partition.
     pub(super) is_caught_up: AtomicBool,
-    /// Partitions that were deleted before their log was open.
-    pub(super) delete_when_loaded: Mutex<HashSet<(TopicPartition, Uuid)>>,
+    /// Partitions that were deleted before their log was open, with the id of their topic.
+    pub(super) delete_when_loaded: Mutex<HashMap<TopicPartition, Uuid>>,
     pub(crate) environment: Environment,
 }
 
@@ -161,12 +168,16 @@ impl ReplicaManager {
         let lag_max = Duration::from_millis(u64::try_from(lag_max).unwrap_or(0));
         let cluster =
             Cluster::new(parts.settings.broker_id, lag_max, Arc::clone(&environment.clock));
+        let previous = parts.image.broker(parts.settings.broker_id);
         Ok(Self {
             topics: Topics::default(),
             states,
             directories: parts.directories,
             journals,
             absent: parts.absent,
+            previous_directories: previous
+                .map(|broker| broker.directories.clone())
+                .unwrap_or_default(),
             placement: parts.directory_settings.placement,
             requested_directories: RequestedDirectories::default(),
             moves,
@@ -174,6 +185,8 @@ impl ReplicaManager {
             changing: Mutex::new(()),
             settings: parts.settings,
             flusher: Flusher::start(Arc::clone(&environment.clock)).map_err(LoadError::Thread)?,
+            jobs: Arc::new(LogJobs::new(&environment.jobs)),
+            created_logs: AtomicU64::new(0),
             cluster: Arc::new(cluster),
             fetchers: OnceLock::new(),
             unclaimed: Mutex::default(),
@@ -221,7 +234,11 @@ impl ReplicaManager {
         index: i32,
         image: &MetadataImage,
     ) -> Result<Arc<Partition>, ErrorCode> {
-        let replica = self.topics.with(topic, |topic| self.replica_of(topic, index));
+        let replica = self.topics.with(topic, |hosted| {
+            // The replicas follow the metadata before requests do. A request for a deleted topic must not reach its successor.
+            let is_other = image.topics.id_of(topic).is_some_and(|id| id != hosted.id);
+            if is_other { ReplicaState::Absent } else { self.replica_of(hosted, index) }
+        });
         match replica {
             Some(ReplicaState::Online(partition)) => Ok(partition),
             Some(ReplicaState::Offline) => Err(ErrorCode::KafkaStorageError),
@@ -233,6 +250,20 @@ impl ReplicaManager {
                 }
             }
         }
+    }
+
+    /// The partition, if its log is open. Unlike [`ReplicaManager::get`], this never creates a planned log.
+    pub(crate) fn online(&self, name: &TopicPartition) -> Option<Arc<Partition>> {
+        match self.topics.with(&name.topic, |topic| topic.replica(name.partition)) {
+            Some(ReplicaState::Online(partition)) => Some(partition),
+            _ => None,
+        }
+    }
+
+    /// True if the metadata assigns a replica of this name to this broker, whatever the state of its log.
+    pub(super) fn hosts(&self, name: &TopicPartition) -> bool {
+        let replica = self.topics.with(&name.topic, |topic| topic.replica(name.partition));
+        !matches!(replica, None | Some(ReplicaState::Absent))
     }
 
     /// The replicas of the topic with that id.

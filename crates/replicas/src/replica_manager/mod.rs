@@ -9,6 +9,7 @@
 //! - `loading`: opens the logs that were on disk at the start, in the background
 //! - `reconcile`: creates, deletes and configures partitions as the metadata says; `creation`: creates
 //!   many new logs in the background; `deletion`: deletes logs and sets unknown ones aside
+//! - `failed_logs`: logs from disk that cannot be used
 //! - `in_sync`: changes of in-sync sets, which the controller decides
 //! - `maintenance`: retention, flushes and checkpoints by timer; `ending`: closes every log
 //! - [`directories`]: state of the log directories, placement of new logs, failures
@@ -17,6 +18,7 @@ mod creation;
 mod deletion;
 mod directories;
 mod ending;
+mod failed_logs;
 mod in_sync;
 mod loading;
 mod maintenance;

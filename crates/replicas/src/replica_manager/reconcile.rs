@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_log::{Log, TopicPartition};
 use ottla_metadata::{
@@ -16,6 +17,7 @@ use ottla_wire::Uuid;
 use super::creation::{AT_ONCE, Creating};
 use super::deletion::Unclaimed;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
+use crate::jobs::with_causes;
 use crate::partition::{Assignment, Identity, Partition, Services, StoreKeys, TopicSettings};
 
 /// The metadata that partitions are brought in line with.
@@ -90,17 +92,15 @@ impl ReplicaManager {
                 }
             }
             self.missing.lock().remove(&name);
+            self.jobs.creation.succeeded(&name);
         }
         created
     }
 
     fn delete_topic(&self, id: Uuid, now_ms: i64) {
         if let Some(topic) = self.topics.remove(id) {
-            for partition in topic.online() {
-                self.delete(&partition, now_ms);
-            }
-            for index in topic.loading() {
-                self.delete_when_loaded(&topic, index);
+            for (index, replica) in topic.states() {
+                self.delete_replica(&topic, index, replica, now_ms);
             }
         }
     }
@@ -159,16 +159,33 @@ impl ReplicaManager {
     fn give_up(&self, topic: &TopicReplicas, index: i32, now_ms: i64) {
         let replica = topic.replica(index);
         topic.set(index, ReplicaState::Absent);
-        match replica {
-            ReplicaState::Online(partition) => self.delete(&partition, now_ms),
-            ReplicaState::Loading => self.delete_when_loaded(topic, index),
-            ReplicaState::Absent | ReplicaState::Planned | ReplicaState::Offline => {}
-        }
+        self.delete_replica(topic, index, replica, now_ms);
     }
 
-    /// Its log is deleted once it is open.
-    fn delete_when_loaded(&self, topic: &TopicReplicas, index: i32) {
-        self.delete_when_loaded.lock().insert((TopicPartition::new(&*topic.name, index), topic.id));
+    /// Deletes everything that this broker keeps under the name of a replica, whatever its state.
+    fn delete_replica(
+        &self,
+        topic: &TopicReplicas,
+        index: i32,
+        replica: ReplicaState,
+        now_ms: i64,
+    ) {
+        let name = TopicPartition::new(&*topic.name, index);
+        match replica {
+            ReplicaState::Absent => return,
+            ReplicaState::Planned => {}
+            ReplicaState::Online(partition) => self.delete(&partition, now_ms),
+            ReplicaState::Loading => self.delete_when_loaded(&name, topic.id),
+            ReplicaState::Offline => {
+                self.missing.lock().remove(&name);
+                self.jobs.forget(&name);
+                if self.failed.lock().contains_key(&name) {
+                    self.delete_when_loaded(&name, topic.id);
+                    self.discard_failed(&name);
+                }
+            }
+        }
+        self.remove_found_copy(&name, now_ms);
     }
 
     /// Hands an opened log to its partition; the lock on changes is held.
@@ -181,10 +198,12 @@ impl ReplicaManager {
                 let target = Target { image: &image, creating: Creating::Now, now_ms };
                 self.take_over(topic, &indices, target);
             }
-            if self.is_caught_up()
-                && let Some(Unclaimed { directory, log }) = self.unclaimed.lock().remove(name)
-            {
-                self.discard(directory, log);
+            if self.is_caught_up() && !self.hosts(name) {
+                let unclaimed = self.unclaimed.lock().remove(name);
+                if let Some(Unclaimed { directory, log }) = unclaimed {
+                    self.discard(directory, log);
+                }
+                self.discard_failed(name);
             }
         }
     }
@@ -204,7 +223,7 @@ impl ReplicaManager {
         target: Target<'_>,
     ) -> ReplicaState {
         let name = TopicPartition::new(&*topic.name, index);
-        if self.failed.lock().contains(&name) {
+        if self.claim_failed(&name, topic.id) {
             return ReplicaState::Offline;
         }
         if self.loading.is_waiting(&name) {
@@ -223,14 +242,18 @@ impl ReplicaManager {
             return ReplicaState::Offline;
         };
         self.requested_directories.forget(&name);
+        let generation =
+            if is_new { self.created_logs.fetch_add(1, Ordering::Relaxed) + 1 } else { 0 };
         let identity = Identity {
             topic: Arc::clone(&topic.name),
             topic_id: topic.id,
             index,
             broker_id: self.settings.broker_id,
+            generation,
         };
         let services = Services {
             flusher: self.flusher.clone(),
+            jobs: Arc::clone(&self.jobs),
             cluster: Arc::clone(&self.cluster),
             slot: self.states.slot(directory),
         };
@@ -258,20 +281,26 @@ impl ReplicaManager {
         if places.is_empty() && is_first {
             tracing::error!(partition = %name, "cannot create a log: its directory is offline");
         }
+        self.wait_for_checkpoints();
         for directory in places {
             let log_directory = &self.directories[directory].log_directory;
             let config = Arc::clone(&settings.log);
             if Some(self.directories[directory].id) == assigned
-                && let Some(log) = self.adopt_copy(name, directory, Arc::clone(&config), now_ms)
+                && let Some(log) =
+                    self.adopt_copy(name, topic_id, directory, Arc::clone(&config), now_ms)
             {
                 return Some(Unclaimed { directory, log });
             }
             match log_directory.create_log(name, Some(topic_id), config, now_ms) {
-                Ok(log) => return Some(Unclaimed { directory, log }),
+                Ok(log) => {
+                    self.jobs.creation.succeeded(name);
+                    return Some(Unclaimed { directory, log });
+                }
                 Err(error) => {
                     if is_first {
                         tracing::error!(partition = %name, %error, "cannot create a log, will retry");
                     }
+                    self.jobs.creation.failed(name, with_causes(&error));
                     self.states.report(directory, &error);
                 }
             }
@@ -283,10 +312,13 @@ impl ReplicaManager {
     /// The loaded log of a partition. A log of another topic with the same name is set aside.
     fn claim(&self, name: &TopicPartition, topic_id: Uuid) -> Option<Unclaimed> {
         let Unclaimed { directory, mut log } = self.unclaimed.lock().remove(name)?;
-        if log.topic_id().is_some_and(|id| id != topic_id) {
+        let owner = log.topic_id().or_else(|| self.former_topic_id(directory, name));
+        if owner.is_some_and(|id| id != topic_id) {
             self.discard(directory, log);
             return None;
         }
+        // The replica may have been reassigned away and back while its log was loading.
+        self.take_pending_deletion(name, owner);
         if log.topic_id().is_none()
             && let Err(error) = log.assign_topic_id(topic_id)
         {

@@ -63,13 +63,11 @@ impl TopicReplicas {
         self.replicas.store(Arc::new(grown));
     }
 
-    /// The partitions whose log is about to be opened.
-    pub(super) fn loading(&self) -> Vec<i32> {
+    /// The index and the state of every partition.
+    pub(super) fn states(&self) -> Vec<(i32, ReplicaState)> {
         let replicas = self.replicas.load();
-        let is_loading =
-            |replica: &ArcSwap<ReplicaState>| matches!(**replica.load(), ReplicaState::Loading);
-        let loading = (0i32..).zip(replicas.iter()).filter(|(_, replica)| is_loading(replica));
-        loading.map(|(index, _)| index).collect()
+        let states = replicas.iter().map(|replica| ReplicaState::clone(&replica.load()));
+        (0i32..).zip(states).collect()
     }
 
     /// The number of partitions for which `is_counted` holds.

@@ -73,6 +73,7 @@ impl UnopenedLog {
             is_settled: options.clean,
             is_kept_whole: false,
             journaling: None,
+            inventory: None,
             doubt,
             doubted_files: None,
             condition: Condition::Online,

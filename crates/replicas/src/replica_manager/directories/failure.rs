@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-use ottla_log::TopicPartition;
-
 use super::states::DirectoryNews;
+use crate::replica_manager::failed_logs::FailedLog;
 use crate::replica_manager::{ReplicaManager, ReplicaState, TopicReplicas};
 
 impl ReplicaManager {
@@ -40,18 +39,23 @@ impl ReplicaManager {
             }
         }
         for name in &unopened {
-            if let Some(topic) = self.topic(&name.topic) {
+            if let Some(topic) = self.topic(&name.topic)
+                && matches!(topic.replica(name.partition), ReplicaState::Loading)
+            {
                 topic.set(name.partition, ReplicaState::Offline);
                 count += 1;
             }
         }
-        self.failed.lock().extend(unopened);
-        let mut unclaimed = self.unclaimed.lock();
-        let lost: Vec<TopicPartition> = unclaimed
+        let unclaimed: Vec<_> = self
+            .unclaimed
+            .lock()
             .extract_if(|_, unclaimed| unclaimed.directory == directory)
-            .map(|(name, _)| name)
             .collect();
-        self.failed.lock().extend(lost);
+        let unclaimed =
+            unclaimed.into_iter().map(|(name, unclaimed)| (name, unclaimed.log.topic_id()));
+        for (name, topic_id) in unopened.into_iter().map(|name| (name, None)).chain(unclaimed) {
+            self.failed.lock().insert(name, FailedLog { directory, topic_id });
+        }
         self.deleted.lock().retain(|deleted| deleted.directory != directory);
         count
     }

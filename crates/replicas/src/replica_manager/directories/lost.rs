@@ -4,6 +4,10 @@
 //! theirs. So a broker that starts does not claim a clean shutdown, and tells the controller first that their directory is
 //! lost: then they can't be elected. The new directory is named once the partition has a leader.
 //!
+//! A missing log is not always lost: the broker may have been down, or may have crashed, before it created the log. If the
+//! directories that could hold the log are intact and their inventories do not list it, the replica never had a record. It is
+//! then created like any new log and may be elected. A directory without an inventory proves nothing, whatever its id.
+//!
 //! No records are written to a lost replica meanwhile. So a log that has records is the old one, whose disk is back, and its directory is
 //! named at once.
 //!
@@ -12,6 +16,7 @@
 
 use ottla_log::TopicPartition;
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage, directory};
+use ottla_wire::Uuid;
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 
 use super::assignments::{REPLICAS_PER_REQUEST_MAX, grouped};
@@ -54,18 +59,58 @@ impl ReplicaManager {
 
     fn is_lost(&self, topic: &TopicImage, index: i32, partition: &PartitionImage) -> bool {
         let known = partition.directory_of(self.settings.broker_id);
-        if !self.counts(partition) && partition.has_leader()
+        let counts = self.counts(partition);
+        if !partition.replicas.contains(&self.settings.broker_id)
+            || !counts && partition.has_leader()
             || partition.replicas.len() < 2
             || known == Some(directory::LOST)
         {
             return false;
         }
         let name = TopicPartition::new(&*topic.name, index);
+        if self.has_log(&name, topic.id, known) || self.places(&name, known).is_empty() {
+            return false;
+        }
+        // Only an unclean election can choose a replica that does not count, and it should prefer any replica with a log.
+        !counts || self.may_have_had_records(&name, topic.id, known)
+    }
+
+    /// True if a log of this partition is on disk. The log of an earlier topic with the same name does not count.
+    fn has_log(&self, name: &TopicPartition, topic_id: Uuid, assigned: Option<Uuid>) -> bool {
+        let is_own = |id: Option<Uuid>| id.is_none_or(|id| id == topic_id);
         // In this order: a log that is opened meanwhile is found in the next place.
-        let is_here = self.loading.is_waiting(&name)
-            || self.failed.lock().contains(&name)
-            || self.unclaimed.lock().contains_key(&name);
-        !is_here && !self.places(&name, known).is_empty()
+        if let Some(directory) = self.loading.waiting_in(name) {
+            let open = &self.directories[directory];
+            // The assigned directory cannot have held the logs of two topics under one name, so its file need not be read.
+            return Some(open.id) == assigned
+                || is_own(open.log_directory.topic_id_of(name).ok().flatten());
+        }
+        let failed = self.failed.lock().get(name).map(|failed| failed.topic_id);
+        let unclaimed =
+            || self.unclaimed.lock().get(name).map(|unclaimed| unclaimed.log.topic_id());
+        failed.or_else(unclaimed).is_some_and(is_own)
+    }
+
+    /// True unless the inventories prove that a replica without a log never had a record.
+    fn may_have_had_records(
+        &self,
+        name: &TopicPartition,
+        topic_id: Uuid,
+        assigned: Option<Uuid>,
+    ) -> bool {
+        let is_intact = |id: &Uuid| {
+            let open = self.directories.iter().find(|open| open.id == *id);
+            open.is_some_and(|open| open.log_directory.inventory().is_complete())
+        };
+        let are_intact = match assigned.filter(|id| !directory::is_reserved(*id)) {
+            Some(assigned) => is_intact(&assigned),
+            None => {
+                !self.previous_directories.is_empty()
+                    && self.previous_directories.iter().all(is_intact)
+            }
+        };
+        let mut inventories = self.directories.iter().map(|open| open.log_directory.inventory());
+        !are_intact || inventories.any(|inventory| inventory.topic_id(name) == Some(topic_id))
     }
 }
 
@@ -102,7 +147,6 @@ pub(super) fn stays_lost(partition: &PartitionImage, broker: i32, is_active: boo
 #[cfg(test)]
 mod tests {
     use ottla_metadata::NO_LEADER;
-    use ottla_wire::Uuid;
 
     use super::*;
 

@@ -7,9 +7,9 @@ use std::collections::{HashMap, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use ottla_log::{FutureLog, Log, LogConfig, TopicPartition, can_move};
+use ottla_log::{Error, FutureLog, Log, LogConfig, TopicPartition, can_move};
 use ottla_metadata::MetadataImage;
-use ottla_wire::ErrorCode;
+use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::{Condvar, Mutex};
 
 use crate::partition::Partition;
@@ -125,6 +125,7 @@ impl ReplicaManager {
         // One request at a time: two must not begin two copies.
         let _changing = self.changing.lock();
         if let Some((copy, directory)) = partition.take_future(|known| known != destination) {
+            self.jobs.moves.succeeded(name);
             self.delete_copy(copy, directory, now_ms);
         }
         if partition.log_offsets().is_err() {
@@ -169,6 +170,7 @@ impl ReplicaManager {
         let log_directory = &self.directories[destination].log_directory;
         let settings = partition.settings();
         let (id, unique, config) = (partition.topic_id(), self.unique(), Arc::clone(&settings.log));
+        self.wait_for_checkpoints();
         let created = log_directory.create_future(name, id, &unique, config, now_ms);
         let log = created.map_err(|error| {
             tracing::error!(partition = %name, %error, "cannot move a log to another directory");
@@ -184,13 +186,12 @@ impl ReplicaManager {
 
     /// Continues a move that the last process began, if there is one.
     pub(in crate::replica_manager) fn resume_move(&self, partition: &Arc<Partition>, now_ms: i64) {
-        let name = TopicPartition::new(&**partition.topic(), partition.index());
+        let name = partition.name();
         let Some((directory, future)) = self.moves.take_found(&name) else { return };
         let log_directory = &self.directories[directory].log_directory;
         let config = Arc::clone(&partition.settings().log);
-        let opened = log_directory.open_future(&future, config, now_ms);
-        match opened {
-            Ok(log) if log.topic_id().is_none_or(|id| id == partition.topic_id()) => {
+        match self.open_copy(directory, &future, partition.topic_id(), config, now_ms) {
+            Ok(Some(log)) => {
                 if partition.directory() == directory {
                     return self.delete_copy(log, directory, now_ms);
                 }
@@ -198,9 +199,9 @@ impl ReplicaManager {
                 partition.begin_future(log, self.states.slot(directory));
                 self.moves.begin(partition);
             }
-            Ok(log) => self.delete_copy(log, directory, now_ms),
+            Ok(None) => {}
             // The log itself is here. A damaged copy would have every start recover the directory.
-            Err(error @ ottla_log::Error::Corrupt { .. }) => {
+            Err(error @ Error::Corrupt { .. }) => {
                 tracing::warn!(partition = %name, %error, "the copy of a log that was being moved is damaged: copying it again");
                 if let Err(error) = log_directory.remove(&future.path) {
                     self.states.report(directory, &error);
@@ -222,6 +223,7 @@ impl ReplicaManager {
     pub(in crate::replica_manager) fn adopt_copy(
         &self,
         name: &TopicPartition,
+        topic_id: Uuid,
         directory: usize,
         config: Arc<LogConfig>,
         now_ms: i64,
@@ -232,7 +234,7 @@ impl ReplicaManager {
             return None;
         }
         let log_directory = &self.directories[directory].log_directory;
-        let opened = log_directory.open_future(&future, config, now_ms);
+        let opened = self.open_copy(directory, &future, topic_id, config, now_ms).transpose()?;
         let adopted = opened.and_then(|log| log_directory.promote(log, now_ms));
         adopted.map_or_else(
             |error| {
@@ -247,20 +249,55 @@ impl ReplicaManager {
         )
     }
 
+    /// Opens a copy that the last process left. The copy of another topic is removed instead.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] also for a copy without a topic id, which may hold the records of any topic of its name.
+    fn open_copy(
+        &self,
+        directory: usize,
+        future: &FutureLog,
+        topic_id: Uuid,
+        config: Arc<LogConfig>,
+        now_ms: i64,
+    ) -> Result<Option<Log>, Error> {
+        let log_directory = &self.directories[directory].log_directory;
+        match log_directory.topic_id_of_future(future)? {
+            Some(id) if id == topic_id => {
+                log_directory.open_future(future, config, now_ms).map(Some)
+            }
+            Some(_) => {
+                self.remove_copy(directory, future, now_ms);
+                Ok(None)
+            }
+            None => {
+                let detail = "it has no topic id".to_owned();
+                Err(Error::Corrupt { path: future.path.clone(), detail })
+            }
+        }
+    }
+
+    /// Removes the copy that the last process left for a replica, if there is one.
+    pub(in crate::replica_manager) fn remove_found_copy(&self, name: &TopicPartition, now_ms: i64) {
+        if let Some((directory, future)) = self.moves.take_found(name) {
+            self.remove_copy(directory, &future, now_ms);
+        }
+    }
+
+    fn remove_copy(&self, directory: usize, future: &FutureLog, now_ms: i64) {
+        tracing::warn!(path = %future.path.display(), "removed a moved copy whose log is gone");
+        self.remove_at(now_ms, directory, future.path.clone());
+    }
+
     /// Removes copies whose partition is not hosted.
     pub(in crate::replica_manager) fn forget_copies(&self, now_ms: i64) {
         // A partition whose log is not open yet continues to move; an offline one may need the copy when
         // its disk is back.
-        let is_not_hosted = |name: &TopicPartition| {
-            let topic = self.topics.by_name(&name.topic);
-            topic.is_none_or(|topic| matches!(topic.replica(name.partition), ReplicaState::Absent))
-        };
         let mut state = self.moves.state.lock();
-        let gone: Vec<_> = state.found.extract_if(|name, _| is_not_hosted(name)).collect();
+        let gone: Vec<_> = state.found.extract_if(|name, _| !self.hosts(name)).collect();
         drop(state);
         for (_, (directory, future)) in gone {
-            tracing::warn!(path = %future.path.display(), "removed a moved copy whose log is gone");
-            self.remove_at(now_ms, directory, future.path);
+            self.remove_copy(directory, &future, now_ms);
         }
     }
 }

@@ -16,6 +16,7 @@ use ottla_world::Clock;
 use parking_lot::Mutex;
 
 use crate::cleaner::Throttle;
+use crate::jobs::with_causes;
 use crate::partition::{CleaningTurn, Copied, CopyFailure, Partition, Promoted};
 use crate::replica_manager::ReplicaManager;
 
@@ -100,6 +101,9 @@ impl Shared {
                 let (topic, index) = (partition.topic(), partition.index());
                 let error = &failure as &dyn std::error::Error;
                 tracing::error!(%topic, partition = index, error, "cannot move a log: it stays in its directory");
+                if !turn.is_over() {
+                    self.partitions.jobs.moves.failed(partition.name(), with_causes(error));
+                }
             }
         }
     }
@@ -182,6 +186,7 @@ impl ReplicaManager {
         let retire = |old: Log, directory| {
             let to = open.log_directory.path().display();
             tracing::info!(partition = %old.partition(), %to, "log moved to another directory");
+            self.jobs.moves.succeeded(old.partition());
             self.report_assignment((partition.topic_id(), partition.index()), open.id);
             self.delete_copy(old, directory, now_ms);
         };

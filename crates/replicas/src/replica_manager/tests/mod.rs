@@ -4,5 +4,8 @@
 //! - `reconcile`: partitions follow the metadata; `loading`: logs at the start; `directories`: several of
 //!   them
 mod directories;
+mod jobs;
 mod loading;
+mod lost;
 mod reconcile;
+mod reused_names;

@@ -1,0 +1,218 @@
+//! `ottla-inventory`: the logs of a directory that have held records, each with its topic id.
+//!
+//! The file answers two questions that the logs themselves cannot answer. If a log is missing, were records lost with it, or
+//! did the process end before it wrote any? If `partition.metadata` is unreadable, which topic does the log belong to?
+//!
+//! A log is listed with its first record, before that record is acknowledged. The line is not synced: it survives the end of
+//! the process, and a power failure can take it only along with other recent writes. A log that is present is listed again
+//! when it is opened. A directory without the file proves nothing, so the file is removed when it cannot be kept complete.
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, IoSlice};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ottla_wire::Uuid;
+use ottla_world::disk::{read_file, replace_file, write_all_at};
+use ottla_world::{Disk, OpenMode};
+use parking_lot::Mutex;
+
+use crate::names::TopicPartition;
+
+const FILE_NAME: &str = "ottla-inventory";
+const HEADER: &str = "version: 0\n";
+const FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// Number of obsolete lines, beyond the number of current lines, at which the file is rewritten.
+const OBSOLETE_LINES_MAX: usize = 1024;
+
+/// The logs of one directory that have held records.
+#[derive(Debug)]
+pub struct Inventory {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    /// True if an earlier process left the file.
+    was_found: bool,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    topic_ids: BTreeMap<TopicPartition, Uuid>,
+    /// Number of entries in the file; `None` while changes are kept in memory only.
+    lines: Option<usize>,
+}
+
+impl Inventory {
+    /// Reads the inventory of a directory. A file that cannot be read counts as absent.
+    pub(super) fn read(disk: Arc<dyn Disk>, directory: &Path) -> Self {
+        let path = directory.join(FILE_NAME);
+        let bytes = read_file(disk.as_ref(), &path, FILE_BYTES_MAX).unwrap_or_else(|error| {
+            if error.kind() != ErrorKind::NotFound {
+                tracing::warn!(path = %path.display(), %error, "cannot read the inventory of logs");
+            }
+            Vec::new()
+        });
+        let text = String::from_utf8_lossy(&bytes);
+        let entries = text.strip_prefix(HEADER);
+        let state = entries.map_or_else(State::default, |entries| State {
+            topic_ids: entries.lines().filter_map(parse).collect(),
+            // A line that is appended after a torn line would be unreadable.
+            lines: text.ends_with('\n').then(|| entries.lines().count()),
+        });
+        Self { disk, path, was_found: entries.is_some(), state: Mutex::new(state) }
+    }
+
+    /// True if an earlier process kept the inventory, so that a log which it does not list never had records here.
+    pub fn is_complete(&self) -> bool {
+        self.was_found
+    }
+
+    /// The id of the topic whose records were last stored under this name.
+    pub fn topic_id(&self, partition: &TopicPartition) -> Option<Uuid> {
+        self.state.lock().topic_ids.get(partition).copied()
+    }
+
+    /// Creates the file if it is absent. The file vouches for the directory at the next start, so call this only after the
+    /// logs that are missing now have been reported as lost.
+    pub fn begin(&self) {
+        let mut state = self.state.lock();
+        if state.lines.is_none() {
+            self.rewrite(&mut state);
+        }
+    }
+
+    /// Lists a log that has records, or may have some.
+    pub fn add(&self, partition: &TopicPartition, topic_id: Uuid) {
+        let mut state = self.state.lock();
+        if state.topic_ids.insert(partition.clone(), topic_id) == Some(topic_id) {
+            return;
+        }
+        let Some(lines) = state.lines else { return };
+        match self.append(&line(partition, topic_id)) {
+            Ok(()) => state.lines = Some(lines + 1),
+            Err(error) => self.abandon(&mut state, &error),
+        }
+    }
+
+    /// Removes a log that has left the directory. Its line stays until the file is rewritten.
+    pub(super) fn remove(&self, partition: &TopicPartition) {
+        let mut state = self.state.lock();
+        state.topic_ids.remove(partition);
+        let lines_max = 2 * state.topic_ids.len() + OBSOLETE_LINES_MAX;
+        if state.lines.is_some_and(|lines| lines > lines_max) {
+            self.rewrite(&mut state);
+        }
+    }
+
+    fn append(&self, line: &str) -> io::Result<()> {
+        let file = self.disk.open(&self.path, OpenMode::Write)?;
+        write_all_at(file.as_ref(), &mut [IoSlice::new(line.as_bytes())], file.len()?)
+    }
+
+    fn rewrite(&self, state: &mut State) {
+        let mut text = HEADER.to_owned();
+        text.extend(state.topic_ids.iter().map(|(partition, id)| line(partition, *id)));
+        match replace_file(self.disk.as_ref(), &self.path, text.as_bytes()) {
+            Ok(()) => state.lines = Some(state.topic_ids.len()),
+            Err(error) => self.abandon(state, &error),
+        }
+    }
+
+    fn abandon(&self, state: &mut State, error: &io::Error) {
+        state.lines = None;
+        let path = self.path.display();
+        tracing::warn!(%path, %error, "cannot write the inventory of logs: the next start will treat every missing log as lost");
+        if let Err(error) = self.disk.remove_file(&self.path)
+            && error.kind() != ErrorKind::NotFound
+        {
+            tracing::error!(%path, %error, "cannot remove an incomplete inventory of logs; hint: remove it before the next start");
+        }
+    }
+}
+
+fn line(partition: &TopicPartition, topic_id: Uuid) -> String {
+    format!("{} {} {topic_id}\n", partition.topic, partition.partition)
+}
+
+fn parse(line: &str) -> Option<(TopicPartition, Uuid)> {
+    let mut words = line.split(' ');
+    let partition = TopicPartition::new(words.next()?, words.next()?.parse().ok()?);
+    Some((partition, words.next()?.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_world::memory::{Faults, MemoryDisk};
+
+    use super::*;
+
+    const OLD: Uuid = Uuid::from_halves(7, 1);
+    const NEW: Uuid = Uuid::from_halves(7, 2);
+
+    fn read(disk: &MemoryDisk) -> Inventory {
+        Inventory::read(Arc::new(disk.clone()), Path::new("/"))
+    }
+
+    fn partition(index: i32) -> TopicPartition {
+        TopicPartition::new("t", index)
+    }
+
+    #[test]
+    fn inventory_is_complete_only_after_it_has_begun() {
+        let disk = MemoryDisk::new(1);
+        let inventory = read(&disk);
+        inventory.add(&partition(0), OLD);
+        assert!(!read(&disk).is_complete());
+
+        inventory.begin();
+        inventory.add(&partition(1), OLD);
+        inventory.add(&partition(1), NEW);
+        let next = read(&disk);
+        assert!(next.is_complete());
+        assert_eq!(
+            [0, 1, 2].map(|index| next.topic_id(&partition(index))),
+            [Some(OLD), Some(NEW), None]
+        );
+    }
+
+    #[test]
+    fn torn_line_does_not_hide_later_entries() {
+        let disk = MemoryDisk::new(1);
+        let torn = format!("{HEADER}{}t 1 AA", line(&partition(0), OLD));
+        replace_file(&disk, &Path::new("/").join(FILE_NAME), torn.as_bytes()).unwrap();
+        let inventory = read(&disk);
+        inventory.begin();
+        inventory.add(&partition(2), NEW);
+        let next = read(&disk);
+        assert_eq!(
+            [0, 1, 2].map(|index| next.topic_id(&partition(index))),
+            [Some(OLD), None, Some(NEW)]
+        );
+    }
+
+    #[test]
+    fn failed_write_leaves_no_incomplete_inventory() {
+        let disk = MemoryDisk::new(1);
+        let inventory = read(&disk);
+        inventory.begin();
+        disk.set_faults(Faults { write_error_one_in: 1, ..Faults::default() });
+        inventory.add(&partition(0), OLD);
+        disk.set_faults(Faults::default());
+        assert!(!read(&disk).is_complete());
+    }
+
+    #[test]
+    fn obsolete_lines_are_dropped() {
+        let disk = MemoryDisk::new(1);
+        let inventory = read(&disk);
+        inventory.begin();
+        inventory.add(&partition(0), OLD);
+        for index in 1..3000 {
+            inventory.add(&partition(index), NEW);
+            inventory.remove(&partition(index));
+        }
+        let next = read(&disk);
+        assert_eq!(next.topic_id(&partition(0)), Some(OLD));
+        assert!(next.state.lock().lines <= Some(2 + OBSOLETE_LINES_MAX));
+    }
+}

@@ -1,0 +1,60 @@
+//! The partitions that one fetcher keeps failing to fetch, as the job monitor lists them.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use ottla_log::TopicPartition;
+use ottla_supervision::Job;
+
+use crate::cluster::PartitionId;
+use crate::partition::Partition;
+
+/// The failing partitions of one fetcher. Fetches that succeed do not take the monitor's lock.
+pub(super) struct Failures {
+    job: Job,
+    failing: BTreeMap<PartitionId, TopicPartition>,
+}
+
+impl Failures {
+    pub(super) fn new(job: Job) -> Self {
+        Self { job, failing: BTreeMap::new() }
+    }
+
+    pub(super) fn failed(&mut self, partition: &Partition, leader: i32, error: &dyn Display) {
+        let id = (partition.topic_id(), partition.index());
+        let name = self.failing.entry(id).or_insert_with(|| partition.name());
+        self.job.failed(name, format_args!("fetch from broker {leader}: {error}"));
+    }
+
+    /// Withdraws the failures of the partitions for which `is_over` holds.
+    pub(super) fn withdraw(&mut self, is_over: impl Fn(&PartitionId) -> bool) {
+        for (_, name) in self.failing.extract_if(.., |id, _| is_over(id)) {
+            self.job.succeeded(name);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_supervision::JobKind;
+
+    use super::*;
+    use crate::fixture::Fixture;
+    use crate::jobs::FETCH;
+
+    #[tokio::test]
+    async fn partitions_are_listed_until_they_are_withdrawn() {
+        let mut fixture = Fixture::new();
+        fixture.create("t", 2, &[]);
+        let monitor = fixture.partitions().jobs();
+        let mut failures = Failures::new(monitor.job(&FETCH));
+        for index in [0, 1] {
+            failures.failed(&fixture.partition("t", index), 2, &"CORRUPT_MESSAGE");
+        }
+        fixture.clock.advance(JobKind::GRACE);
+        failures.withdraw(|(_, index)| *index == 0);
+        let failing = monitor.failing();
+        assert_eq!(failing[0].subjects, ["t-1"]);
+        assert_eq!(failing[0].last_error, "fetch from broker 2: CORRUPT_MESSAGE");
+    }
+}

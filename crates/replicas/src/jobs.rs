@@ -1,0 +1,106 @@
+//! The background jobs on local logs, as the job monitor lists them. Their subjects are partitions, unless noted otherwise.
+
+use std::error::Error;
+
+use ottla_supervision::{Job, JobKind, JobMonitor};
+
+const CREATION: JobKind = JobKind {
+    name: "log-creation",
+    summary: "Logs of new replicas cannot be created",
+    hint: "These replicas are offline. Check the free space and the permissions of the log directories, and the limit on \
+           open files. The broker retries every few seconds.",
+    grace: JobKind::GRACE,
+};
+
+const DELETION: JobKind = JobKind {
+    name: "log-deletion",
+    summary: "Deleted logs or segments cannot be removed",
+    hint: "Their files still use disk space. Check the permissions and the disk of the path in the error.",
+    grace: JobKind::GRACE,
+};
+
+const RETENTION: JobKind = JobKind {
+    name: "log-retention",
+    summary: "Retention cannot delete old segments",
+    hint: "These logs grow beyond their retention limits. Check the file in the error and its disk.",
+    grace: JobKind::GRACE,
+};
+
+const CHECKPOINT: JobKind = JobKind {
+    name: "log-checkpoint",
+    summary: "Offset checkpoints cannot be written",
+    hint: "Recovery after a crash takes longer, and DeleteRecords cannot complete. Check the free space and the \
+           permissions of the log directory.",
+    grace: JobKind::GRACE,
+};
+
+const MOVE: JobKind = JobKind {
+    name: "log-move",
+    summary: "Replicas cannot be moved to another log directory",
+    hint: "These replicas stay in their current directory. Fix the cause, cancel the move by assigning the current \
+           directory, and start the move again.",
+    grace: JobKind::GRACE,
+};
+
+const FLUSH: JobKind = JobKind {
+    name: "log-flush",
+    summary: "Logs cannot be flushed to disk",
+    hint: "These replicas accept no writes. If the disk is full, free some space. Otherwise check the disk and restart \
+           the broker.",
+    grace: JobKind::GRACE,
+};
+
+pub(crate) const CLEANER: JobKind = JobKind {
+    name: "log-cleaner",
+    summary: "Logs cannot be compacted",
+    hint: "These logs keep growing. If the disk is full, free some space. After any other error, fix the cause, then \
+           change a log.cleaner setting or restart the broker.",
+    grace: JobKind::GRACE,
+};
+
+pub(crate) const FETCH: JobKind = JobKind {
+    name: "replica-fetch",
+    summary: "Followers cannot fetch from their leaders",
+    hint: "These replicas fall out of the ISR. Check the inter-broker listener, its credentials, and the log of the \
+           leader.",
+    grace: JobKind::GRACE,
+};
+
+/// The jobs of the replica manager.
+#[derive(Debug)]
+pub(crate) struct LogJobs {
+    pub creation: Job,
+    /// Subjects are partitions, and the paths of deleted logs.
+    pub deletion: Job,
+    pub retention: Job,
+    /// Subjects are the checkpoints of each directory.
+    pub checkpoint: Job,
+    pub moves: Job,
+    pub flush: Job,
+}
+
+impl LogJobs {
+    pub fn new(monitor: &JobMonitor) -> Self {
+        Self {
+            creation: monitor.job(&CREATION),
+            deletion: monitor.job(&DELETION),
+            retention: monitor.job(&RETENTION),
+            checkpoint: monitor.job(&CHECKPOINT),
+            moves: monitor.job(&MOVE),
+            flush: monitor.job(&FLUSH),
+        }
+    }
+
+    /// Withdraws the failures of a partition that this broker no longer hosts.
+    pub fn forget(&self, partition: &ottla_log::TopicPartition) {
+        for job in [&self.creation, &self.deletion, &self.retention, &self.moves, &self.flush] {
+            job.succeeded(partition);
+        }
+    }
+}
+
+/// The text of an error, followed by the texts of its causes.
+pub(crate) fn with_causes(error: &dyn Error) -> String {
+    let chain = std::iter::successors(Some(error), |error| (*error).source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
