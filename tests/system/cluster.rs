@@ -1,5 +1,7 @@
 //! Three nodes with a broker and a controller each, and a controller and a broker apart.
 
+mod restarts;
+
 use std::time::{Duration, Instant};
 
 use ottla_wire::ErrorCode;

@@ -91,6 +91,7 @@ impl MetadataSource {
             clock: Arc::clone(&environment.clock),
             steady: SteadyClock::new(Arc::clone(&environment.clock)),
             random: Arc::clone(&environment.random),
+            jobs: environment.jobs.clone(),
         };
         let network: Arc<dyn Network> = Arc::new(Tcp);
         let failed = move |error: LogError| stopper.stop(error.into());
@@ -169,8 +170,26 @@ impl MetadataSource {
             (None, Some(active)) => {
                 format!("the metadata of controller {} at {}", active.id, active.address)
             }
-            (None, None) => format!("a majority of the controllers: {}", self.controllers),
+            (None, None) => format!(
+                "a majority of the controllers: {}{}",
+                self.controllers,
+                self.other_addresses()
+            ),
         }
+    }
+
+    /// Names the voters that this node also dials at addresses that only its metadata log has.
+    fn other_addresses(&self) -> String {
+        let voters = self.quorum.state().borrow().recorded_voters.clone();
+        let is_configured =
+            |address: &str| self.controllers.split(',').any(|server| server.trim() == address);
+        let others = voters.iter().filter(|voter| !is_configured(&voter.address));
+        let others: Vec<String> =
+            others.map(|voter| format!("{}@{}", voter.id, voter.address)).collect();
+        if others.is_empty() {
+            return String::new();
+        }
+        format!(" (the metadata log has voters at {})", others.join(","))
     }
 
     /// The metadata, once this node has all that was committed.
@@ -203,7 +222,7 @@ impl MetadataSource {
                     (None, Some(active)) => {
                         format!("controller {} at {} does not send it", active.id, active.address)
                     }
-                    (None, None) => "no active controller was found".to_owned(),
+                    (None, None) => format!("no active controller was found{}", self.other_addresses()),
                 };
                 Err(failed(&detail).hint(match state.refusal {
                     Some(ErrorCode::ClusterAuthorizationFailed) => NODE_WITHOUT_PERMISSION,

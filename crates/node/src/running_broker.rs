@@ -20,8 +20,8 @@ use ottla_replicas::{
     BrokerListener, DirectorySettings, FetcherConfig, LoadError, ReplicaManager,
     ReplicaManagerParts, SettingsSource,
 };
+use ottla_wire::Uuid;
 use ottla_wire::messages::BrokerRegistrationRequest;
-use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::Clock;
 
 use crate::authentication::NodeAuthentication;
@@ -31,7 +31,7 @@ use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
     BrokerRegistration, Heartbeats, InSyncChanges, LogStarts, Membership, Patience, check_cluster,
-    is_transient,
+    report_lost_replicas, wait_for_matching_listeners,
 };
 use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
@@ -54,6 +54,9 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// Interval of heartbeats in a cluster, unless the configuration gives one. It is shorter than Kafka's, so that a
 /// controller notices a missing broker sooner.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A starting broker waits for the sessions of ended processes for two session timeouts and this long.
+const SESSION_EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
 /// Interval at which a starting broker looks whether its logs are open.
 const LOGS_INTERVAL: Duration = Duration::from_millis(20);
@@ -119,11 +122,15 @@ impl RunningBroker {
         let BrokerListeners { bound, advertised, inter_broker } = listeners;
         let collector = Collector::of(config)?;
         let wait_max = millis(config.whole("initial.broker.registration.timeout.ms"));
-        let image = announced(|| metadata.missing(), metadata.first_image(wait_max)).await?;
+        let mut image = announced(|| metadata.missing(), metadata.first_image(wait_max)).await?;
+        let session_expiry =
+            2 * millis(config.whole("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
         if !membership.is_by_itself {
             let own = advertised.iter().find(|endpoint| endpoint.name == inter_broker.name);
             let own = own.expect("it is among the advertised ones");
-            check_cluster(&image, node_id, own, has_authorizer(config))?;
+            image =
+                wait_for_matching_listeners(&metadata.quorum, node_id, own, session_expiry).await?;
+            check_cluster(&image, has_authorizer(config))?;
         }
         if tiering.is_none() {
             refuse_tiered_topics(&image)?;
@@ -158,7 +165,7 @@ impl RunningBroker {
         let _ = broker.certificates.set(authentication.certificates());
         let patience = Patience {
             for_controller: if membership.is_by_itself { Duration::ZERO } else { wait_max },
-            for_id: wait_max,
+            for_id: wait_max.max(session_expiry),
         };
         let (channel, replicas) = (metadata.channel(), Arc::clone(&partitions));
         let registration = BrokerRegistration::register(channel, replicas, request, patience);
@@ -187,7 +194,7 @@ impl RunningBroker {
         let read = metadata.read_up_to(registration.epoch());
         announced(|| "the metadata since this broker has registered", read).await;
         if !membership.is_by_itself {
-            report_lost_replicas(metadata, &registration, &partitions).await?;
+            report_lost_replicas(&metadata.quorum, &registration, &partitions, wait_max).await?;
         }
         metadata.subscribe(authentication.noticing(publish)).await?;
         partitions.discard_unclaimed();
@@ -290,40 +297,6 @@ fn heartbeats(
 fn copiers(config: &ServerConfig) -> Option<usize> {
     let threads = config.number("num.replica.alter.log.dirs.threads")?;
     usize::try_from(threads).ok()
-}
-
-/// Reports replicas without a log to the controller, before it may have this broker lead.
-async fn report_lost_replicas(
-    metadata: &MetadataSource,
-    registration: &BrokerRegistration,
-    partitions: &ReplicaManager,
-) -> Result<(), StartError> {
-    let mut has_warned = false;
-    // The answer may come before the metadata that has it.
-    loop {
-        let lost = partitions.lost_replicas(&metadata.quorum.image());
-        if lost.is_empty() {
-            return Ok(());
-        }
-        if !std::mem::replace(&mut has_warned, true) {
-            tracing::warn!(
-                "some replicas have no log on this node (disk replaced?): asking the controller to move their leadership; \
-                 hint: kafka-topics.sh --describe --unavailable-partitions shows partitions without a leader"
-            );
-        }
-        match registration.assign_replicas(lost).await {
-            // Metadata of that version has no directories.
-            Err(ErrorCode::UnsupportedVersion) => return Ok(()),
-            Err(code) if !is_transient(code) => {
-                let primary = "cannot report lost replicas to the controller";
-                return Err(StartError::new(
-                    primary,
-                    format!("{}: {}", code.name(), code.message()),
-                ));
-            }
-            Ok(()) | Err(_) => tokio::time::sleep(LOGS_INTERVAL).await,
-        }
-    }
 }
 
 /// Waits a moment for the logs: most starts open all of them in that time, and the first clients then find their

@@ -14,13 +14,7 @@ const REFUSED: &str = "cannot join the cluster";
 ///
 /// # Errors
 /// The reason, with a hint.
-pub(crate) fn check_cluster(
-    image: &MetadataImage,
-    node_id: i32,
-    own: &Endpoint,
-    has_authorizer: bool,
-) -> Result<(), StartError> {
-    let listener = &own.name;
+pub(crate) fn check_cluster(image: &MetadataImage, has_authorizer: bool) -> Result<(), StartError> {
     let levels = image.features.iter().map(|(name, level)| (name.as_str(), *level));
     if let Some(level) = first_unsupported(levels) {
         return Err(StartError::new(REFUSED, &level).hint(format!(
@@ -34,6 +28,19 @@ pub(crate) fn check_cluster(
         return Err(StartError::new(REFUSED, detail)
             .hint(format!("add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes")));
     }
+    Ok(())
+}
+
+/// Checks that every other unfenced broker has the inter-broker listener `own`, with the same security protocol.
+///
+/// # Errors
+/// The first broker that does not, with a hint.
+pub(super) fn check_listeners(
+    image: &MetadataImage,
+    node_id: i32,
+    own: &Endpoint,
+) -> Result<(), StartError> {
+    let listener = &own.name;
     let others = image.brokers.values().filter(|broker| broker.id != node_id && !broker.fenced);
     for broker in others {
         let Some(endpoint) = broker.endpoint(listener) else {
@@ -101,7 +108,7 @@ mod tests {
         ] {
             let mut image = MetadataImage::empty();
             image.apply(&record).expect("a record that fits");
-            let refusal = check_cluster(&image, 1, &own, false).err();
+            let refusal = check_cluster(&image, false).and(check_listeners(&image, 1, &own)).err();
             let detail = refusal.map(|refusal| refusal.detail);
             match (detail, reason) {
                 (None, None) => {}
@@ -116,6 +123,6 @@ mod tests {
         let mut image = MetadataImage::empty();
         let acl = MetadataRecord::AccessControlEntry(AccessControlEntryRecord::default());
         image.apply(&acl).expect("a record that fits");
-        assert!(check_cluster(&image, 1, &own(), true).is_ok());
+        assert!(check_cluster(&image, true).is_ok());
     }
 }

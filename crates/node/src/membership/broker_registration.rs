@@ -62,6 +62,8 @@ pub struct BrokerRegistration {
     partitions: Arc<ReplicaManager>,
     /// Time for which a starting broker waits for a controller.
     wait_max: Duration,
+    /// True once the broker may be elected: its logs are open, and lost replicas are reported.
+    is_ready: AtomicBool,
     /// True once the controller has unfenced the broker for the first time.
     has_started: AtomicBool,
     /// The end of a handover for want of disk space.
@@ -136,6 +138,7 @@ impl BrokerRegistration {
             metadata_offset: Mutex::new(epoch),
             partitions,
             wait_max: patience.for_controller,
+            is_ready: AtomicBool::new(false),
             has_started: AtomicBool::new(false),
             without_room_until: Mutex::default(),
         })
@@ -156,12 +159,20 @@ impl BrokerRegistration {
     /// Reports to the controller in which directories replicas are.
     ///
     /// # Errors
-    /// The controller can't be asked, or refuses the request as a whole.
+    /// The controller can't be asked, or rejects the request or a replica that still exists.
     pub async fn assign_replicas(&self, directories: Vec<DirectoryData>) -> Result<(), ErrorCode> {
         let request = assignment_request(self.node_id, self.epoch, directories);
         let request = RequestBody::from(request);
         match self.controller.ask(request, ASSIGNMENT_VERSION, Requester::BROKER).await? {
-            ResponseBody::AssignReplicasToDirs(response) if response.error_code == 0 => Ok(()),
+            ResponseBody::AssignReplicasToDirs(response) if response.error_code == 0 => {
+                let topics = response.directories.iter().flat_map(|directory| &directory.topics);
+                let partitions = topics.flat_map(|topic| &topic.partitions);
+                let mut codes =
+                    partitions.map(|partition| ErrorCode::from_code(partition.error_code));
+                codes
+                    .find(|code| *code != ErrorCode::None && !is_replica_gone(*code))
+                    .map_or(Ok(()), Err)
+            }
             ResponseBody::AssignReplicasToDirs(response) => {
                 Err(ErrorCode::from_code(response.error_code))
             }
@@ -198,6 +209,7 @@ impl BrokerRegistration {
     /// # Errors
     /// The controller refuses the registration's epoch.
     pub async fn unfenced(&self) -> Result<(), StartError> {
+        self.is_ready.store(true, Ordering::Release);
         let begun = Instant::now();
         loop {
             match self.heartbeat(false).await {
@@ -277,10 +289,14 @@ impl BrokerRegistration {
         &self,
         want_shut_down: bool,
     ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
+        // The controller unfences a broker that has caught up. A heartbeat that reports the state of a directory during the
+        // start must not have that effect.
+        let is_ready = self.is_ready.load(Ordering::Acquire);
+        let current_metadata_offset = if is_ready { *self.metadata_offset.lock() } else { -1 };
         let request = BrokerHeartbeatRequest {
             broker_id: self.node_id,
             broker_epoch: self.epoch,
-            current_metadata_offset: *self.metadata_offset.lock(),
+            current_metadata_offset,
             want_shut_down,
             want_fence: !want_shut_down && self.is_fenced_for_room(),
             offline_log_dirs: self.partitions.offline_directory_ids(),
@@ -353,7 +369,17 @@ impl Heartbeats {
     }
 }
 
+/// True if the replica was deleted or reassigned. The metadata of this broker will show that soon.
+fn is_replica_gone(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::UnknownTopicId
+            | ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::NotLeaderOrFollower
+    )
+}
+
 /// True while no controller is active or reachable.
-pub(crate) fn is_transient(code: ErrorCode) -> bool {
+pub(super) fn is_transient(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
 }

@@ -12,6 +12,7 @@ use ottla_log::{AppendError, Isolation, Log, LogConfig, OpenLog, ReadOptions};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_raft::{Election, LogIndex, LogPosition, VoterSet};
+use ottla_supervision::JobMonitor;
 use ottla_wire::messages::MetadataRecord;
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchView, Batches};
 use ottla_world::Disk;
@@ -108,6 +109,7 @@ impl MetadataLog {
         disk: &Arc<dyn Disk>,
         directory: &Path,
         config: &ServerConfig,
+        jobs: &JobMonitor,
         now: Now,
     ) -> Result<(Self, StartingImage), StartError> {
         let Now { wall_ms, steady_ms } = now;
@@ -134,7 +136,7 @@ impl MetadataLog {
         let policy = SnapshotPolicy::of(config);
         let range = log.log_start_offset()..log.log_end_offset();
         let (snapshots, newest) =
-            SnapshotStore::load(disk, directory.clone(), policy, range, steady_ms)
+            SnapshotStore::load(disk, directory.clone(), policy, range, jobs, steady_ms)
                 .map_err(unusable)?;
         let starting_image = starting_image(&mut log, newest, wall_ms).map_err(unusable)?;
         let disk = Arc::clone(disk);

@@ -12,6 +12,7 @@ use std::thread::JoinHandle;
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
+use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_world::Disk;
 
 use super::feature_check::{first_unsupported, levels_of};
@@ -24,6 +25,18 @@ const CLEAN_EVERY_MS: i64 = 60_000;
 
 /// Interval at which the controller checks if the thread has finished a snapshot.
 const COLLECT_EVERY_MS: i64 = 100;
+
+const SNAPSHOTS: JobKind = JobKind {
+    name: "metadata-snapshot",
+    summary: "Metadata snapshots cannot be written or deleted",
+    hint: "The metadata log keeps growing, and restarts take longer. Check the free space and the permissions of \
+           metadata.log.dir.",
+    grace: JobKind::GRACE,
+};
+
+/// The subjects of the job.
+const WRITING: &str = "writing";
+const DELETING: &str = "deleting";
 
 /// Configuration of snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +90,7 @@ pub(super) struct SnapshotStore {
     last_ms: i64,
     cleaned_ms: i64,
     writing: Option<JoinHandle<Written>>,
+    job: Job,
 }
 
 impl SnapshotStore {
@@ -87,6 +101,7 @@ impl SnapshotStore {
         directory: PathBuf,
         policy: SnapshotPolicy,
         range: Range<i64>,
+        jobs: &JobMonitor,
         steady_ms: i64,
     ) -> Result<(Self, Option<(SnapshotId, Snapshot)>), LogError> {
         let failed =
@@ -103,6 +118,7 @@ impl SnapshotStore {
             last_ms: steady_ms,
             cleaned_ms: steady_ms,
             writing: None,
+            job: jobs.job(&SNAPSHOTS),
         };
         let newest = loop {
             let Some(newest) = ids.pop() else { break None };
@@ -243,7 +259,8 @@ impl SnapshotStore {
                 }
             }
             Err(error) => {
-                tracing::error!(%error, "cannot start the thread that writes metadata snapshots")
+                tracing::error!(%error, "cannot start the thread that writes metadata snapshots");
+                self.job.failed(WRITING, error);
             }
         }
     }
@@ -261,9 +278,13 @@ impl SnapshotStore {
         match thread.join() {
             Ok(Ok((id, kept))) => {
                 self.kept.insert(id, kept);
+                self.job.succeeded(WRITING);
             }
             // The records are still in the log, and the next snapshot may succeed.
-            Ok(Err(error)) => tracing::error!(%error, "cannot write a metadata snapshot"),
+            Ok(Err(error)) => {
+                tracing::error!(%error, "cannot write a metadata snapshot");
+                self.job.failed(WRITING, error);
+            }
             Err(_) => tracing::error!("the thread that writes metadata snapshots panicked"),
         }
     }
@@ -305,7 +326,9 @@ impl SnapshotStore {
         if !is_old && !is_much {
             return None;
         }
-        if let Err(error) = snapshot_file::retire(self.disk.as_ref(), &self.directory, id) {
+        let retired = snapshot_file::retire(self.disk.as_ref(), &self.directory, id);
+        self.job.report(DELETING, &retired);
+        if let Err(error) = retired {
             tracing::error!(snapshot = %id, %error, "cannot delete a metadata snapshot");
             return None;
         }
@@ -319,6 +342,7 @@ impl SnapshotStore {
         let due: Vec<_> = self.retired.extract_if(.., |(due_ms, _)| *due_ms <= steady_ms).collect();
         for (_, id) in due {
             let removed = snapshot_file::remove_retired(self.disk.as_ref(), &self.directory, id);
+            self.job.report(DELETING, &removed);
             if let Err(error) = removed {
                 tracing::error!(snapshot = %id, %error, "cannot remove the file of a deleted metadata snapshot");
             }

@@ -7,9 +7,10 @@ use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
 use ottla_metadata::{MetadataImage, MetadataVersion, Provenance, Replayer};
 use ottla_raft::{LogIndex, LogPosition, VoterSet};
+use ottla_supervision::{JobKind, JobMonitor};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{ConfigRecord, FeatureLevelRecord, MetadataRecord, TopicRecord};
-use ottla_world::memory::MemoryDisk;
+use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
 use ottla_world::{Disk, OpenMode};
 
 use super::log::{DIRECTORY, MetadataLog, Now, StartingImage, encode_batch};
@@ -56,12 +57,16 @@ struct LoadedLog {
     disk: Arc<dyn Disk>,
     log: MetadataLog,
     replayer: Replayer,
+    jobs: JobMonitor,
+    clock: Arc<ManualClock>,
     now_ms: i64,
 }
 
 impl LoadedLog {
     fn open(disk: &Arc<dyn Disk>, config: &ServerConfig, now_ms: i64) -> Result<Self, String> {
-        let opened = MetadataLog::open(disk, Path::new("/data"), config, at(now_ms));
+        let clock = Arc::new(ManualClock::new(now_ms));
+        let jobs = JobMonitor::new(clock.clone());
+        let opened = MetadataLog::open(disk, Path::new("/data"), config, &jobs, at(now_ms));
         let (log, StartingImage { image, next_offset }) =
             opened.map_err(|error| error.to_string())?;
         let mut replayer = Replayer::new(image);
@@ -71,7 +76,7 @@ impl LoadedLog {
             replayer.batch(records, provenance).map(|_| ()).map_err(|error| error.to_string())
         })
         .map_err(|error| error.to_string())?;
-        Ok(Self { disk: Arc::clone(disk), log, replayer, now_ms })
+        Ok(Self { disk: Arc::clone(disk), log, replayer, jobs, clock, now_ms })
     }
 
     /// Appends and commits a record, then writes and deletes snapshots as they are due.
@@ -136,6 +141,23 @@ fn log_before_the_oldest_snapshot_is_deleted() {
         .map(|_| ())
         .expect_err("a log that lacks its start");
     assert!(error.contains("cannot open the metadata log"), "{error}");
+}
+
+#[test]
+fn failed_snapshot_is_listed_until_the_next_one_is_written() {
+    let memory = MemoryDisk::new(1);
+    let disk: Arc<dyn Disk> = Arc::new(memory.clone());
+    let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
+    let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
+    loaded.decide(level());
+    // Appends create no files, and snapshots do.
+    memory.set_faults(Faults { name_error_one_in: 1, ..Faults::default() });
+    loaded.decide(topic(1));
+    loaded.clock.advance(JobKind::GRACE);
+    assert_eq!(loaded.jobs.failing()[0].kind.name, "metadata-snapshot");
+    memory.set_faults(Faults::default());
+    loaded.decide(topic(2));
+    assert_eq!(loaded.jobs.failing(), []);
 }
 
 #[test]

@@ -21,6 +21,7 @@ use ottla_raft::{
     Effect, Event, Inbound, Leadership, LogPosition, Piece, Quorum, QuorumConfig, SendFailure,
     Token, VoterSet,
 };
+use ottla_supervision::JobMonitor;
 use ottla_wire::ErrorCode;
 use ottla_wire::codec::Records;
 use ottla_wire::messages::ResponseBody;
@@ -66,6 +67,7 @@ pub struct ReplicaParts {
     /// For sessions and other deadlines.
     pub steady: SteadyClock,
     pub random: Arc<dyn Random>,
+    pub jobs: JobMonitor,
 }
 
 /// Connections of the thread with the rest of the process, which outlive a failure of the log.
@@ -123,7 +125,7 @@ impl ReplicaParts {
     /// # Errors
     /// The directory can't be used, the log is damaged, or a newer version of Kafka has written it.
     pub(super) fn open_log(&self) -> Result<(MetadataLog, StartingImage), StartError> {
-        MetadataLog::open(&self.disk, &self.directory, &self.config, self.now())
+        MetadataLog::open(&self.disk, &self.directory, &self.config, &self.jobs, self.now())
     }
 
     fn damaged(&self, error: &dyn std::error::Error) -> StartError {
@@ -212,6 +214,10 @@ impl Replica {
         let (image, index) = (self.publisher.image(), self.quorum.log());
         self.log.committed(first.replayed_bytes, image, index, steady_ms);
         self.surroundings.image.store(Arc::new(image.clone()));
+        if self.quorum.log().kraft_version() > 0 {
+            let voters = self.other_controllers().into();
+            self.surroundings.state.send_modify(|state| state.recorded_voters = voters);
+        }
         self.carry_out(first.effects)?;
         self.decide()
     }

@@ -21,6 +21,8 @@ pub struct QuorumState {
     pub controller: Option<ControllerAddress>,
     /// The metadata as of the time at which this replica had all of it for the first time.
     pub first_image: Option<Arc<MetadataImage>>,
+    /// The other voters that the metadata log named when it was opened. The list is empty for a static quorum.
+    pub recorded_voters: Vec<ControllerAddress>,
     /// The reason for which the controllers refuse this node.
     pub refusal: Option<ErrorCode>,
     /// Offset of the metadata in which a controller was registered or unregistered last.

@@ -14,6 +14,7 @@ use ottla_raft::{
     Address, Endpoints, QuorumConfig, ReplicaKey, SendFailure, Timeouts, VersionRange, VoterSet,
 };
 use ottla_sim::Dice;
+use ottla_supervision::JobMonitor;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::disk::replace_file;
@@ -448,6 +449,7 @@ fn parts(id: i32, disk: &MemoryDisk, clock: &Arc<ManualClock>, dice: &Dice) -> R
         is_by_itself: false,
         controller: Some(Settings::new(CLUSTER_ID, id, config)),
         steady: SteadyClock::new(Arc::clone(&clock)),
+        jobs: JobMonitor::new(Arc::clone(&clock)),
         clock,
         random: Arc::new(SeededRandom::new(dice.below(u64::MAX))),
     }

@@ -1,0 +1,223 @@
+//! Clusters that start again after an outage of all their brokers, and brokers that return without their logs.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use ottla_wire::messages::metadata_response::MetadataResponsePartition;
+use ottla_wire::messages::{MetadataRequest, MetadataResponse};
+
+use super::QUICK;
+use crate::harness::client::Client;
+use crate::harness::cluster::{Cluster, Voters, format};
+use crate::harness::node::{Node, Setup, own_host};
+use crate::harness::wait::{until, until_true};
+
+const CONTROLLER: i32 = 9;
+
+/// One controller and several brokers, each in its own process.
+struct SeparateRoles {
+    nodes: BTreeMap<i32, Node>,
+    setups: BTreeMap<i32, Setup>,
+}
+
+impl SeparateRoles {
+    fn start(brokers: &[i32]) -> Self {
+        let controller = format!("{}:9093", own_host());
+        let mut cluster = Self { nodes: BTreeMap::new(), setups: BTreeMap::new() };
+        let ids = [&[CONTROLLER], brokers].concat();
+        for id in &ids {
+            let setup = Setup::new();
+            let role = if *id == CONTROLLER {
+                format!("process.roles=controller\nlisteners=CONTROLLER://{controller}")
+            } else {
+                format!("process.roles=broker\nlisteners=PLAINTEXT://{}", setup.address())
+            };
+            let text = format!(
+                "{role}\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n\
+                 controller.quorum.voters={CONTROLLER}@{controller}\nlog.dirs={}\n",
+                setup.data.display()
+            );
+            let setup = setup.file(&text);
+            format(&setup, &[]);
+            cluster.setups.insert(*id, setup);
+        }
+        cluster.start_together(&ids);
+        cluster
+    }
+
+    #[track_caller]
+    fn start_together(&mut self, ids: &[i32]) {
+        for id in ids {
+            self.nodes.insert(*id, self.setups[id].spawn());
+        }
+        for id in ids {
+            self.nodes[id].says("  stop with ");
+        }
+    }
+
+    fn take(&mut self, id: i32) -> Node {
+        self.nodes.remove(&id).expect("it runs")
+    }
+
+    fn client(&self, id: i32) -> Client {
+        Client::to(self.setups[&id].address().into())
+    }
+
+    /// Runs a tool against broker 1, and returns its output.
+    #[track_caller]
+    fn tool(&self, arguments: &[&str]) -> String {
+        let setup = &self.setups[&1];
+        let mut command = setup.command();
+        command.args(arguments).args(["--bootstrap-server", &setup.address().to_string()]);
+        let output = command.output().expect("the tool starts");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Creates a topic, and waits until broker 1 knows it.
+    #[track_caller]
+    fn create(&self, topic: &str, replicas: &str) {
+        self.tool(&["topics", "--create", "--topic", topic, "--replica-assignment", replicas]);
+        self.partition(topic);
+    }
+
+    /// Partition 0, as broker 1 describes it.
+    fn partition(&self, topic: &str) -> MetadataResponsePartition {
+        until("the topic is known", || {
+            let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
+            let MetadataResponse { topics, .. } = self.client(1).call(&request, 7).ok()?;
+            let known = topics.into_iter().find(|known| known.name.as_deref() == Some(topic))?;
+            known.partitions.into_iter().next()
+        })
+    }
+
+    fn write(&self, topic: &str, values: &[&[u8]]) {
+        until("records are written", || {
+            self.client(1).produce(topic, values).expect("an answer").ok()
+        });
+    }
+
+    /// Kills broker 1 while it is the last replica of `t` in the ISR, and starts it again without the log.
+    fn restart_without_log(&mut self) {
+        self.take(2).stop();
+        until_true("broker 1 is the ISR", || self.partition("t").isr_nodes == [1]);
+        self.take(1).kill();
+        fs::remove_dir_all(self.setups[&1].data.join("t-0")).expect("removed");
+        self.start_together(&[2]);
+        self.start_together(&[1]);
+    }
+}
+
+#[test]
+fn brokers_with_disjoint_replicas_start_after_a_shutdown_of_all() {
+    let mut cluster = SeparateRoles::start(&[1, 2, 3, 4]);
+    cluster.create("left", "1:2");
+    cluster.create("right", "3:4");
+    for id in 1..=4 {
+        cluster.take(id).stop();
+    }
+    cluster.start_together(&[1, 2, 3, 4]);
+    for topic in ["left", "right"] {
+        until_true("there is a leader", || cluster.partition(topic).leader_id > 0);
+    }
+}
+
+/// The missing directory stands for a crash before its creation.
+#[test]
+fn missing_log_that_never_had_records_is_created_and_leads() {
+    let mut cluster = SeparateRoles::start(&[1, 2]);
+    cluster.create("t", "1:2");
+    cluster.client(1).end_offset("t");
+    cluster.restart_without_log();
+    cluster.write("t", &[b"first"]);
+}
+
+/// A cordoned broker reports its directories in a heartbeat while it is still starting.
+#[test]
+fn missing_log_that_had_records_is_not_elected() {
+    for cordoned in ["", "*"] {
+        let mut cluster = SeparateRoles::start(&[1, 2]);
+        cluster.create("t", "1:2");
+        cluster.write("t", &[b"kept"]);
+        cluster.setups.get_mut(&1).expect("a broker").change("cordoned.log.dirs", cordoned);
+        cluster.restart_without_log();
+        // With this topic, broker 1 has also seen every earlier election.
+        cluster.create("later", "2");
+        assert_eq!(cluster.partition("t").leader_id, -1, "cordoned.log.dirs={cordoned}");
+        cluster.tool(&["leader-election", "--election-type", "unclean", "--all-topic-partitions"]);
+        assert_eq!(cluster.client(2).read_all("t"), ["kept"]);
+    }
+}
+
+#[test]
+fn new_replica_joins_the_isr_when_the_log_starts_inside_a_batch() {
+    let mut cluster = SeparateRoles::start(&[1, 2]);
+    cluster.take(2).stop();
+    let follower = cluster.setups.get_mut(&2).expect("a broker");
+    follower.change("log.flush.start.offset.checkpoint.interval.ms", 3_600_000);
+    cluster.start_together(&[2]);
+    cluster.create("t", "1");
+    cluster.write("t", &[b"record".as_slice(); 10]);
+    cluster.client(1).delete_records("t", 3);
+    let file = cluster.setups[&1].folder().join("move.json");
+    let text = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}"#;
+    fs::write(&file, text).expect("written");
+    let file = file.display().to_string();
+    cluster.tool(&["reassign-partitions", "--execute", "--reassignment-json-file", &file]);
+    until_true("both replicas are in sync", || cluster.partition("t").isr_nodes.len() == 2);
+}
+
+#[test]
+fn broker_that_replaces_a_drained_one_is_not_cordoned() {
+    let mut cluster = SeparateRoles::start(&[1, 2]);
+    cluster.tool(&["cluster", "drain", "--id", "2"]);
+    cluster.take(2).stop();
+    cluster.tool(&["cluster", "unregister", "--id", "2"]);
+    cluster.start_together(&[2]);
+    cluster.client(1).create_replicated("t", (1, 2), &[]);
+}
+
+#[test]
+fn running_broker_without_the_inter_broker_listener_is_reported() {
+    let mut cluster = SeparateRoles::start(&[1, 2]);
+    cluster.take(2).stop();
+    let setup = cluster.setups.get_mut(&2).expect("a broker");
+    rename_listener(setup);
+    setup.change("broker.session.timeout.ms", 1500);
+    let ended = setup.fail();
+    assert!(ended.output.contains("cannot join the cluster"), "{}", ended.output);
+}
+
+fn rename_listener(setup: &mut Setup) {
+    let file = setup.folder().join("server.properties");
+    let text = fs::read_to_string(&file).expect("a configuration");
+    fs::write(&file, text.replace("PLAINTEXT://", "INTERNAL://")).expect("written");
+    setup.change("inter.broker.listener.name", "INTERNAL");
+    setup.change("listener.security.protocol.map", "INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT");
+}
+
+/// Kills three combined nodes, edits their configuration files, and starts them again.
+fn restart_all_with(voters: Voters, edit: impl Fn(String) -> String) {
+    let mut cluster = Cluster::start(3, voters, QUICK);
+    for id in 1..=3 {
+        cluster.kill(id);
+        let text = fs::read_to_string(cluster.file(id)).expect("a configuration");
+        fs::write(cluster.file(id), edit(text)).expect("written");
+    }
+    cluster.start_together(&[1, 2, 3]);
+    cluster.client(1).create_topic("t", 1, &[]);
+}
+
+#[test]
+fn inter_broker_listener_is_renamed_during_an_outage() {
+    restart_all_with(Voters::Configured, |text| {
+        text.replace("PLAINTEXT://", "INTERNAL://")
+            + "inter.broker.listener.name=INTERNAL\n\
+               listener.security.protocol.map=INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT\n"
+    });
+}
+
+#[test]
+fn all_controllers_move_to_other_addresses_at_once() {
+    restart_all_with(Voters::InLog, |text| text.replace(":9093", ":9094"));
+}
