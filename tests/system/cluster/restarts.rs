@@ -135,6 +135,7 @@ fn missing_log_that_never_had_records_is_created_and_leads() {
 /// A cordoned broker reports its directories in a heartbeat while it is still starting.
 #[test]
 fn missing_log_that_had_records_is_not_elected() {
+    let mut leader_epochs = Vec::new();
     for cordoned in ["", "*"] {
         let mut cluster = SeparateRoles::start(&[1, 2]);
         cluster.create("t", "1:2");
@@ -143,10 +144,13 @@ fn missing_log_that_had_records_is_not_elected() {
         cluster.restart_without_log();
         // With this topic, broker 1 has also seen every earlier election.
         cluster.create("later", "2");
-        assert_eq!(cluster.partition("t").leader_id, -1, "cordoned.log.dirs={cordoned}");
+        let partition = cluster.partition("t");
+        assert_eq!(partition.leader_id, -1, "cordoned.log.dirs={cordoned}");
+        leader_epochs.push(partition.leader_epoch);
         cluster.tool(&["leader-election", "--election-type", "unclean", "--all-topic-partitions"]);
         assert_eq!(cluster.client(2).read_all("t"), ["kept"]);
     }
+    assert_eq!(leader_epochs[0], leader_epochs[1], "the cordoned broker was elected for a moment");
 }
 
 #[test]
@@ -155,6 +159,7 @@ fn new_replica_joins_the_isr_when_the_log_starts_inside_a_batch() {
     cluster.take(2).stop();
     let follower = cluster.setups.get_mut(&2).expect("a broker");
     follower.change("log.flush.start.offset.checkpoint.interval.ms", 3_600_000);
+    follower.change("log.initial.task.delay.ms", 3_600_000);
     cluster.start_together(&[2]);
     cluster.create("t", "1");
     cluster.write("t", &[b"record".as_slice(); 10]);

@@ -68,6 +68,7 @@ fn offsets(fixture: &Fixture) -> (i64, i64) {
 fn reassign(fixture: &mut Fixture, topic_id: Uuid, broker: i32) {
     let change = PartitionChangeRecord {
         topic_id,
+        partition_id: 0,
         replicas: Some(vec![broker]),
         isr: Some(vec![broker]),
         leader: broker,
@@ -170,6 +171,7 @@ async fn copy_of_a_topic_that_was_recreated_while_the_broker_was_down_is_removed
     let mut image = recreated_image();
     let change = PartitionChangeRecord {
         topic_id: image.topics.id_of("t").expect("a topic"),
+        partition_id: 0,
         directories: Some(vec![fixture.partitions().directory_ids()[1]]),
         ..PartitionChangeRecord::default()
     };
