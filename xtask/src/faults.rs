@@ -1,40 +1,63 @@
-//! `cargo xtask faults`: three nodes under load and faults for as long as one likes. The run itself is
-//! `tests/system/faults`.
+//! `cargo xtask faults`: runs the two tests of `tests/system/faults`. The load test injects faults into three nodes
+//! under load. The cluster-shape test draws a cluster and a sequence of operations from each seed.
 
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use tooling::linted;
 
-const TEST: &str = "faults::";
+const BOTH_TESTS: &str = "faults::";
+const LOAD_TEST: &str = "faults::faults_of_one_node";
+const SHAPE_TEST: &str = "faults::shapes::";
 
-/// Length of the run
+/// Selection and length of the tests
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Minutes under faults. Each fault happens once at the least
+    /// Minutes of the load test. Each fault happens at least once
     #[arg(long, default_value_t = 1.0)]
     minutes: f64,
-    /// Repeat the faults of a run that has printed this seed
+    /// Seed of the load test, and first seed of the cluster-shape test
     #[arg(long)]
     seed: Option<u64>,
-    /// Only this fault, such as `DiskStalled`
+    /// Run only the load test, with only this fault, such as `DiskStalled`
     #[arg(long)]
     only: Option<String>,
+    /// Run only the cluster-shape test, with this many consecutive seeds
+    #[arg(long, conflicts_with_all = ["minutes", "only"])]
+    seeds: Option<u64>,
+    /// Number of seeds of the cluster-shape test that run at the same time
+    #[arg(long, conflicts_with = "only")]
+    jobs: Option<u64>,
 }
 
 /// Runs the nodes of the tests' build.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let arguments = ["test", "--quiet", "--workspace", "--test", "system", TEST];
+    let filter = if options.seeds.is_some() {
+        SHAPE_TEST
+    } else if options.only.is_some() {
+        LOAD_TEST
+    } else {
+        BOTH_TESTS
+    };
+    let arguments = ["test", "--quiet", "--workspace", "--test", "system", filter];
     let mut command = linted(root, &arguments)?;
-    command.args(["--", "--nocapture"]).env("OTTLA_TEST_MINUTES", options.minutes.to_string());
+    // The load test measures failover times, so it must not share the CPUs with the other test.
+    command.args(["--", "--nocapture", "--test-threads=1"]);
+    command.env("OTTLA_TEST_MINUTES", options.minutes.to_string());
     if let Some(seed) = options.seed {
         command.env("OTTLA_TEST_SEED", seed.to_string());
     }
     if let Some(only) = &options.only {
         command.env("OTTLA_TEST_FAULT", only);
     }
+    if let Some(seeds) = options.seeds {
+        command.env("OTTLA_TEST_SEEDS", seeds.to_string());
+    }
+    if let Some(jobs) = options.jobs {
+        command.env("OTTLA_TEST_JOBS", jobs.to_string());
+    }
     if !command.status().context("cannot run cargo")?.success() {
-        bail!("the cluster has lost records, or was silent for too long");
+        bail!("a fault test failed; its output names the seed that repeats the run");
     }
     Ok(())
 }

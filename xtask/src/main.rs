@@ -36,7 +36,7 @@ enum Verb {
     Differ(Words),
     /// Copy a topic exactly once, by programs on four clients, while the node is killed
     Drill(Words),
-    /// Kill, stop and fill the nodes of a cluster under load, and measure how long it is silent
+    /// Inject faults into a cluster under load, and into clusters whose shapes are drawn from seeds
     Faults(faults::Options),
     /// Let everything happen to a company that works on three nodes, and judge its results after each event
     Life(life::Options),

@@ -4,8 +4,11 @@
 //!
 //! A run of all tests has each fault once. `OTTLA_TEST_MINUTES` goes on, with faults in an order that the seed decides:
 //! `cargo xtask faults --minutes 60`. `OTTLA_TEST_FAULT=DiskStalled` has that one alone.
+//!
+//! [`shapes`] tests clusters of other sizes and layouts.
 
 mod load;
+mod shapes;
 
 use std::collections::BTreeMap;
 use std::fs;

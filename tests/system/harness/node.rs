@@ -62,9 +62,13 @@ pub fn program() -> PathBuf {
 impl Setup {
     /// A node with defaults, but for its listener and its data.
     pub fn new() -> Setup {
+        Setup::at(SocketAddrV4::new(own_host(), 9092))
+    }
+
+    /// As [`Setup::new`], for a node that shares a host from [`own_host`] with other nodes.
+    pub fn at(address: SocketAddrV4) -> Setup {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let data = folder.path().join("data");
-        let address = SocketAddrV4::new(own_host(), 9092);
         let program = program();
         Setup { folder, data, settings: Vec::new(), file: None, shell: None, program, address }
     }
@@ -119,7 +123,7 @@ impl Setup {
         let mut node = self.spawn();
         let output = node.output.clone();
         until("the node serves", || {
-            if let Some(status) = node.child.try_wait().expect("a child can be waited for") {
+            if let Some(status) = node.exit_status() {
                 panic!("the node ended with {status}:\n{}", node.output());
             }
             fs::read_to_string(&output).ok()?.contains("  stop with ").then_some(())
@@ -197,11 +201,15 @@ impl Node {
         self.signal(Signal::TERM);
     }
 
+    /// Returns the exit status if the process has ended.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("a child can be waited for")
+    }
+
     /// Waits until the process has ended.
     #[track_caller]
     pub fn wait(mut self) -> Ended {
-        let status =
-            until("the node ends", || self.child.try_wait().expect("a child can be waited for"));
+        let status = until("the node ends", || self.exit_status());
         Ended { status, output: self.output() }
     }
 

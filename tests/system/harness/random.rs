@@ -17,6 +17,11 @@ impl Random {
             Err(_) => RandomState::new().hash_one(0),
         };
         println!("repeat with OTTLA_TEST_SEED={seed}");
+        Random::from_seed(seed)
+    }
+
+    /// From a seed that the caller prints.
+    pub fn from_seed(seed: u64) -> Random {
         Random { seed, state: seed }
     }
 
@@ -33,6 +38,19 @@ impl Random {
 
     pub fn one_in(&mut self, bound: usize) -> bool {
         self.below(bound) == 0
+    }
+
+    /// Returns one of the items.
+    pub fn choose<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.below(items.len())]
+    }
+
+    /// Returns the items in a random order.
+    pub fn shuffled<T>(&mut self, mut items: Vec<T>) -> Vec<T> {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.below(last + 1));
+        }
+        items
     }
 
     pub fn bytes(&mut self, count: usize) -> Vec<u8> {

@@ -1,0 +1,118 @@
+//! Routes requests to brokers, leaders and coordinators, and decides how long an operation is retried.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use ottla_wire::api::Request;
+use ottla_wire::messages::metadata_request::MetadataRequestTopic;
+use ottla_wire::messages::metadata_response::MetadataResponseTopic;
+use ottla_wire::messages::{FindCoordinatorRequest, MetadataRequest};
+
+use super::model::PartitionId;
+use super::nodes::Nodes;
+use super::problem::{Attempt, Problem, check_code, eventually};
+use crate::harness::client::Client;
+use crate::harness::wait::PATIENCE;
+
+/// The time for which a request is retried while its partition or coordinator may be unavailable.
+const BEST_EFFORT_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// The time for which a client waits for a response after the timeout of its request has expired.
+const RESPONSE_GRACE: Duration = Duration::from_secs(2);
+
+const METADATA_VERSION: i16 = 12;
+
+#[derive(Clone, Copy)]
+pub enum Coordinator {
+    Group = 0,
+    Transaction = 1,
+}
+
+pub struct ClusterClient<'a> {
+    pub nodes: &'a Nodes,
+    /// Whether requests may fail, because a node that they need may be down.
+    is_best_effort: bool,
+    /// The number of brokers chosen so far. Requests that any broker can answer go to each broker in turn.
+    turn: Cell<usize>,
+}
+
+impl<'a> ClusterClient<'a> {
+    /// Creates a client whose operations must succeed.
+    pub fn new(nodes: &'a Nodes) -> Self {
+        ClusterClient { nodes, is_best_effort: false, turn: Cell::new(0) }
+    }
+
+    /// Creates a client whose operations must succeed only if all nodes are running now.
+    pub fn for_partitions(nodes: &'a Nodes) -> Self {
+        ClusterClient { is_best_effort: !nodes.are_all_running(), ..ClusterClient::new(nodes) }
+    }
+
+    fn timeout(&self) -> Duration {
+        if self.is_best_effort { BEST_EFFORT_TIMEOUT } else { PATIENCE }
+    }
+
+    /// Returns the timeout to put into a request.
+    pub fn timeout_ms(&self) -> i32 {
+        self.timeout().as_millis() as i32
+    }
+
+    /// Repeats an attempt until it succeeds. Returns `None` if a best-effort client gives up: the outcome is then unknown.
+    pub fn retry<T>(&self, attempt: impl FnMut() -> Attempt<T>) -> Attempt<Option<T>> {
+        match self.nodes.retry(self.timeout(), attempt) {
+            Err(Problem::Transient(_)) if self.is_best_effort => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    pub fn call<R: Request>(&self, broker: i32, request: &R, version: i16) -> Attempt<R::Response> {
+        eventually!(self.nodes.is_serving(broker), "broker {broker} is not serving");
+        let call = || -> Attempt<R::Response> {
+            let mut connection = Client::open(self.nodes.address(broker))?;
+            connection.stream.set_read_timeout(Some(self.timeout() + RESPONSE_GRACE))?;
+            Ok(connection.call(request, version)?)
+        };
+        call().map_err(|problem| problem.about(format!("{:?} to broker {broker}", R::API_KEY)))
+    }
+
+    pub fn any_broker(&self) -> Attempt<i32> {
+        let mut brokers = self.nodes.shape.broker_ids();
+        brokers.retain(|id| self.nodes.is_serving(*id));
+        eventually!(!brokers.is_empty(), "no broker completes its startup");
+        self.turn.set(self.turn.get() + 1);
+        Ok(brokers[self.turn.get() % brokers.len()])
+    }
+
+    /// Returns all topics, as one broker knows them.
+    pub fn topics(&self, broker: i32) -> Attempt<Vec<MetadataResponseTopic>> {
+        let request = MetadataRequest { topics: None, ..Default::default() };
+        Ok(self.call(broker, &request, METADATA_VERSION)?.topics)
+    }
+
+    /// Returns the leader of a partition, as one broker knows it.
+    pub fn leader_known_to(&self, broker: i32, partition: PartitionId) -> Attempt<i32> {
+        let topic =
+            MetadataRequestTopic { topic_id: partition.topic_id, name: None, ..Default::default() };
+        let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
+        let response = self.call(broker, &request, METADATA_VERSION)?;
+        let mut known = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let known = known.find(|known| known.partition_index == partition.index);
+        let leader = known.map_or(-1, |known| known.leader_id);
+        eventually!(leader > 0, "broker {broker} knows no leader of {partition}");
+        Ok(leader)
+    }
+
+    pub fn leader(&self, partition: PartitionId) -> Attempt<i32> {
+        self.leader_known_to(self.any_broker()?, partition)
+    }
+
+    pub fn coordinator(&self, kind: Coordinator, key: &str) -> Attempt<i32> {
+        let request = FindCoordinatorRequest {
+            key: key.to_owned(),
+            key_type: kind as i8,
+            ..Default::default()
+        };
+        let response = self.call(self.any_broker()?, &request, 3)?;
+        check_code(response.error_code, &[]).map_err(|problem| problem.about("FindCoordinator"))?;
+        Ok(response.node_id)
+    }
+}

@@ -1,0 +1,98 @@
+//! Prints the result of a seed. A failure shows the shape, the operations so far and the output of the nodes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use super::model::Model;
+use super::nodes::Nodes;
+use super::operation::Operation;
+use super::problem::Problem;
+use super::shape::Shape;
+use crate::harness::client::now_ms;
+
+/// The number of lines that a failure shows from the end of a node's output.
+const LAST_LINES: usize = 12;
+
+/// The number of earlier warnings and errors that a failure shows for a node.
+const LAST_WARNINGS: usize = 12;
+
+pub struct Report {
+    seed: u64,
+    /// The shape, followed by the operations that were started.
+    lines: Vec<String>,
+}
+
+impl Report {
+    pub fn new(seed: u64, shape: &Shape) -> Report {
+        Report { seed, lines: vec![format!("{shape:?}")] }
+    }
+
+    /// Records the start of an operation, with the time of day in UTC as in the output of the nodes.
+    pub fn record(&mut self, operation: &Operation) {
+        let now_ms = now_ms();
+        let minutes = now_ms / 60_000;
+        let seconds = (now_ms % 60_000) as f64 / 1000.0;
+        self.lines.push(format!(
+            "{:02}:{:02}:{seconds:06.3} {operation:?}",
+            minutes / 60 % 24,
+            minutes % 60
+        ));
+    }
+
+    pub fn print_success(&self, elapsed: Duration, model: &Model) {
+        let acknowledged = model.batches.iter().filter(|batch| batch.base_offset.is_some()).count();
+        println!(
+            "seed {} passed in {elapsed:.1?}: {} operations, {acknowledged} of {} batches acknowledged",
+            self.seed,
+            self.lines.len() - 1,
+            model.batches.len()
+        );
+        self.keep_operations();
+    }
+
+    pub fn print_failure(&self, problem: &Problem, nodes: &Nodes) {
+        let seed = self.seed;
+        let mut text = format!("seed {seed} FAILED: {problem}\n{}\n", self.lines.join("\n"));
+        for id in nodes.shape.node_ids() {
+            text += &format!("Output of node {id}:\n{}\n", excerpt(&nodes.output(id)));
+        }
+        // One call, so that the reports of concurrent seeds are not interleaved.
+        println!("{text}Repeat with: cargo xtask faults --seed {seed} --seeds 1\n");
+        if let Some(directory) = self.keep_operations() {
+            keep_nodes(&directory, nodes);
+        }
+    }
+
+    /// Writes the operations to a new directory below `OTTLA_TEST_LOGS`, if that is set, and returns the directory.
+    fn keep_operations(&self) -> Option<PathBuf> {
+        let logs = PathBuf::from(std::env::var_os("OTTLA_TEST_LOGS")?);
+        let directory = logs.join(format!("seed-{}-{}", self.seed, now_ms()));
+        fs::create_dir_all(&directory).expect("OTTLA_TEST_LOGS is writable");
+        fs::write(directory.join("operations"), self.lines.join("\n") + "\n")
+            .expect("OTTLA_TEST_LOGS is writable");
+        Some(directory)
+    }
+}
+
+fn excerpt(output: &str) -> String {
+    let lines: Vec<&str> = output.lines().collect();
+    let (earlier, last) = lines.split_at(lines.len().saturating_sub(LAST_LINES));
+    let is_warning =
+        |line: &&str| ["WARN", "ERROR", "panicked"].iter().any(|word| line.contains(word));
+    let warnings: Vec<&str> = earlier.iter().copied().filter(is_warning).collect();
+    let warnings = &warnings[warnings.len().saturating_sub(LAST_WARNINGS)..];
+    format!("  {}", [warnings, &["..."], last].concat().join("\n  "))
+}
+
+fn keep_nodes(directory: &Path, nodes: &Nodes) {
+    for id in nodes.shape.node_ids() {
+        fs::write(directory.join(format!("node-{id}.log")), nodes.output(id))
+            .expect("OTTLA_TEST_LOGS is writable");
+        // The node may delete files during the copy, so an incomplete copy is accepted.
+        let mut copy = Command::new("cp");
+        copy.arg("-a").arg(nodes.folder(id)).arg(directory.join(format!("node-{id}")));
+        copy.output().expect("cp can be started");
+    }
+}

@@ -1,0 +1,92 @@
+//! The layout and the configuration of a cluster, drawn from a seed.
+
+use crate::harness::cluster::Voters;
+use crate::harness::random::Random;
+
+/// An interval that does not elapse during a run.
+const NEVER_MS: u32 = 3_600_000;
+
+/// A cluster. Brokers have the IDs from 1 on, and separate controllers have the IDs after them.
+#[derive(Clone, Debug)]
+pub struct Shape {
+    pub brokers: usize,
+    pub controllers: usize,
+    /// Whether the first brokers are also the controllers.
+    pub is_combined: bool,
+    pub voters: Voters,
+    pub log_directories: usize,
+    pub replication_factor: usize,
+    pub min_insync_replicas: usize,
+    pub durability: &'static str,
+    /// Whether a segment holds only a few batches.
+    pub has_small_segments: bool,
+    /// Whether one topic has so many partitions that brokers create its logs in the background.
+    pub has_wide_topic: bool,
+    /// The interval of checkpoints, retention, cleaning, file deletion and metadata snapshots. A short interval makes
+    /// these tasks race with the operations, and a long one reveals operations that depend on them.
+    pub background_interval_ms: u32,
+}
+
+impl Shape {
+    pub fn draw(random: &mut Random) -> Shape {
+        let brokers = 1 + random.below(6);
+        let is_combined = random.one_in(2);
+        let controllers = if is_combined && brokers < 3 { 1 } else { random.choose(&[1, 3]) };
+        let replication_factor = random.choose(&[1, 2, 2, 3, 3]).min(brokers);
+        Shape {
+            brokers,
+            controllers,
+            is_combined,
+            voters: random.choose(&[Voters::Configured, Voters::InLog]),
+            log_directories: 1 + random.below(3),
+            replication_factor,
+            min_insync_replicas: 1 + random.below(replication_factor.min(2)),
+            durability: random.choose(&["os", "os", "fsync"]),
+            has_small_segments: random.one_in(2),
+            has_wide_topic: random.one_in(4),
+            background_interval_ms: random.choose(&[700, NEVER_MS, NEVER_MS]),
+        }
+    }
+
+    pub fn broker_ids(&self) -> Vec<i32> {
+        (1..).take(self.brokers).collect()
+    }
+
+    pub fn controller_ids(&self) -> Vec<i32> {
+        let skipped = if self.is_combined { 0 } else { self.brokers };
+        (1..).skip(skipped).take(self.controllers).collect()
+    }
+
+    pub fn node_ids(&self) -> Vec<i32> {
+        let separate = if self.is_combined { 0 } else { self.controllers };
+        (1..).take(self.brokers + separate).collect()
+    }
+
+    /// Returns the configuration lines that all nodes share.
+    pub fn settings(&self) -> String {
+        let Shape { replication_factor, min_insync_replicas, durability, .. } = self;
+        let interval_ms = self.background_interval_ms;
+        format!(
+            "auto.create.topics.enable=false\n\
+             min.insync.replicas={min_insync_replicas}\n\
+             offsets.topic.num.partitions=2\n\
+             offsets.topic.replication.factor={replication_factor}\n\
+             transaction.state.log.num.partitions=2\n\
+             transaction.state.log.replication.factor={replication_factor}\n\
+             transaction.state.log.min.isr={min_insync_replicas}\n\
+             ottla.durability={durability}\n\
+             ottla.journal.file.bytes=1048576\n\
+             log.cleaner.dedupe.buffer.size=2097152\n\
+             replica.alter.log.dirs.io.max.bytes.per.second=8192\n\
+             initial.broker.registration.timeout.ms={NEVER_MS}\n\
+             log.initial.task.delay.ms={interval_ms}\n\
+             log.flush.offset.checkpoint.interval.ms={interval_ms}\n\
+             log.flush.start.offset.checkpoint.interval.ms={interval_ms}\n\
+             replica.high.watermark.checkpoint.interval.ms={interval_ms}\n\
+             log.retention.check.interval.ms={interval_ms}\n\
+             log.segment.delete.delay.ms={interval_ms}\n\
+             log.cleaner.backoff.ms={interval_ms}\n\
+             metadata.log.max.snapshot.interval.ms={interval_ms}\n"
+        )
+    }
+}
