@@ -13,6 +13,7 @@
 mod admin;
 mod checks;
 mod client;
+mod disks;
 mod model;
 mod nodes;
 mod offsets;

@@ -19,7 +19,7 @@ use ottla_wire::messages::{
 use super::client::ClusterClient;
 use super::model::{Model, PartitionId};
 use super::operation::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicName};
-use super::problem::{Attempt, always, check_code, eventually};
+use super::problem::{Attempt, check_code, eventually};
 
 /// The controller cannot place replicas while all brokers are fenced.
 const PLACEMENT_ERRORS: [ErrorCode; 1] = [ErrorCode::InvalidReplicationFactor];
@@ -56,13 +56,12 @@ pub fn create_topic(
         timeout_ms: client.timeout_ms(),
         ..Default::default()
     };
-    let mut is_retry = false;
     client.retry(|| {
         let broker = client.any_broker()?;
-        let may_exist = std::mem::replace(&mut is_retry, true);
         let result = client.call(broker, &request, 7)?.topics.remove(0);
-        let topic_id = if may_exist && result.error_code == ErrorCode::TopicAlreadyExists.code() {
-            // An earlier attempt succeeded. The broker may still know the previous topic of this name.
+        let topic_id = if result.error_code == ErrorCode::TopicAlreadyExists.code() {
+            // An earlier attempt of this client or of the forwarding broker succeeded.
+            // The broker may still know the previous topic of this name.
             let mut known = client.topics(broker)?;
             known.retain(|known| known.name.as_deref() == Some(topic));
             known.retain(|known| !model.deleted_topic_ids.contains(&known.topic_id));
@@ -124,22 +123,16 @@ pub fn add_partitions(
     Ok(())
 }
 
-/// Retries a metadata change. A retry gets `already_applied` if an earlier attempt succeeded without a response.
+/// Retries a metadata change. The response is `already_applied` if an earlier attempt succeeded without a response.
+/// Even the first response can be that error, because the broker forwards a request again after a controller fails.
 fn apply_once(
     client: &ClusterClient<'_>,
     already_applied: ErrorCode,
     send: impl Fn(i32) -> Attempt<i16>,
 ) -> Attempt<()> {
-    let mut is_retry = false;
     client.retry(|| {
-        let broker = client.any_broker()?;
-        let may_be_applied = std::mem::replace(&mut is_retry, true);
-        let code = send(broker)?;
-        if code == already_applied.code() {
-            always!(may_be_applied, "the first response is {}", already_applied.name());
-            return Ok(());
-        }
-        check_code(code, &PLACEMENT_ERRORS)
+        let code = send(client.any_broker()?)?;
+        if code == already_applied.code() { Ok(()) } else { check_code(code, &PLACEMENT_ERRORS) }
     })?;
     Ok(())
 }

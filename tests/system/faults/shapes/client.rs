@@ -42,9 +42,9 @@ impl<'a> ClusterClient<'a> {
         ClusterClient { nodes, is_best_effort: false, turn: Cell::new(0) }
     }
 
-    /// Creates a client whose operations must succeed only if all nodes are running now.
-    pub fn for_partitions(nodes: &'a Nodes) -> Self {
-        ClusterClient { is_best_effort: !nodes.are_all_running(), ..ClusterClient::new(nodes) }
+    /// Creates a client that gives up soon, for a cluster in which partitions may be unavailable.
+    pub fn best_effort(nodes: &'a Nodes) -> Self {
+        ClusterClient { is_best_effort: true, ..ClusterClient::new(nodes) }
     }
 
     fn timeout(&self) -> Duration {

@@ -35,6 +35,16 @@ pub enum Operation {
         broker: i32,
         directory: usize,
     },
+    /// Makes a log directory of a broker unreadable, while the broker is down.
+    DetachDisk {
+        broker: i32,
+        directory: usize,
+    },
+    /// Restores the detached log directory with its contents, while the broker is down.
+    ReattachDisk {
+        broker: i32,
+        directory: usize,
+    },
     /// Waits until every running node serves.
     AwaitStartup,
     /// Waits until the cluster has settled, and compares it with the model.

@@ -25,6 +25,7 @@ pub fn draw(shape: &Shape, random: &mut Random) -> Vec<Operation> {
         down: shape.node_ids().into_iter().collect(),
         partition_counts: BTreeMap::new(),
         is_in_transaction: false,
+        detached_disk: None,
     };
     planner.verify();
     for _ in 0..DRAWS {
@@ -46,6 +47,8 @@ struct Planner<'a> {
     down: BTreeSet<i32>,
     partition_counts: BTreeMap<TopicName, i32>,
     is_in_transaction: bool,
+    /// The broker and the index of a log directory that is offline.
+    detached_disk: Option<(i32, usize)>,
 }
 
 impl Planner<'_> {
@@ -71,8 +74,9 @@ impl Planner<'_> {
             69..76 => self.move_to_directory(topic),
             76..78 => self.client(ClientOperation::ElectPreferredLeaders),
             78..88 => self.stop_one(),
-            88..94 => self.restart_all(),
-            94..96 => self.replace_disk(),
+            88..93 => self.restart_all(),
+            93..95 => self.replace_disk(),
+            95..98 => self.toggle_disk(),
             _ => self.verify(),
         }
     }
@@ -89,7 +93,7 @@ impl Planner<'_> {
     }
 
     fn client(&mut self, operation: ClientOperation) {
-        if self.down.is_empty() && self.random.one_in(16) {
+        if self.down.is_empty() && self.detached_disk.is_none() && self.random.one_in(16) {
             let mut nodes = self.random.shuffled(self.shape.node_ids());
             nodes.truncate(self.random.choose(&[1, 2, usize::MAX]));
             let after_ms = self.random.below(40) as u64;
@@ -120,6 +124,9 @@ impl Planner<'_> {
         self.client(ClientOperation::DeleteTopic { topic });
         if !self.random.one_in(4) {
             self.create_topic(topic);
+            if self.random.one_in(4) {
+                self.stop_one();
+            }
         }
     }
 
@@ -156,6 +163,12 @@ impl Planner<'_> {
     fn delete_records(&mut self, topic: TopicName) {
         let percent = self.random.choose(&[20, 40, 60, 80, 100]);
         self.client(ClientOperation::DeleteRecords { topic, percent });
+        // A log start offset matters most to new replicas, and to the next topic of the same name.
+        match self.random.below(4) {
+            0 => self.reassign(topic),
+            1 => self.delete_topic(topic),
+            _ => {}
+        }
     }
 
     fn reassign(&mut self, topic: TopicName) {
@@ -164,6 +177,9 @@ impl Planner<'_> {
         let mut replicas = self.random.shuffled(self.shape.broker_ids());
         replicas.truncate(count.max(self.shape.min_insync_replicas));
         self.client(ClientOperation::Reassign { topic, replicas });
+        if self.random.one_in(4) {
+            self.verify();
+        }
     }
 
     fn move_to_directory(&mut self, topic: TopicName) {
@@ -174,20 +190,34 @@ impl Planner<'_> {
         let topic = self.random.choose(&[topic, topic, topic, OFFSETS_TOPIC, TRANSACTIONS_TOPIC]);
         let mut brokers = self.random.shuffled(self.shape.broker_ids());
         brokers.retain(|id| !self.down.contains(id));
-        for broker in brokers.into_iter().take(3) {
+        for &broker in brokers.iter().take(3).rev() {
             let directory = self.random.below(self.shape.log_directories);
             let operation = ClientOperation::MoveToDirectory { topic, broker, directory };
             self.operations.push(Operation::Client(operation));
+        }
+        // Interrupt the move that began last.
+        match self.random.below(4) {
+            0 => self.take_down(brokers[0]),
+            1 if self.detached_disk.is_none() => self.detach_disk(brokers[0]),
+            _ => {}
         }
     }
 
     fn stop_one(&mut self) {
         let running = self.running();
-        let nodes = vec![self.random.choose(&running)];
+        let id = self.random.choose(&running);
+        self.take_down(id);
+    }
+
+    /// Stops or kills a node, unless it is down already.
+    fn take_down(&mut self, id: i32) {
+        if self.down.contains(&id) {
+            return;
+        }
         if self.random.one_in(3) {
-            self.stop(nodes);
+            self.stop(vec![id]);
         } else {
-            self.kill(nodes);
+            self.kill(vec![id]);
         }
     }
 
@@ -196,7 +226,15 @@ impl Planner<'_> {
         let running = self.random.shuffled(running);
         match self.random.below(6) {
             0 => self.stop(running),
-            1 => running.into_iter().for_each(|id| self.stop(vec![id])),
+            1 => {
+                // Without a quorum each broker waits for its controlled shutdown to time out, so the rest stop together.
+                for id in running {
+                    if self.is_available() {
+                        self.stop(vec![id]);
+                    }
+                }
+                self.stop(self.running());
+            }
             2 => {
                 let controllers = self.shape.controller_ids();
                 let (last, first) = running.into_iter().partition(|id| controllers.contains(id));
@@ -226,11 +264,40 @@ impl Planner<'_> {
         self.verify();
         if self.shape.log_directories > 1 {
             let broker = self.random.choose(&self.shape.broker_ids());
-            // The first directory holds the metadata log.
-            let directory = 1 + self.random.below(self.shape.log_directories - 1);
+            let directory = self.draw_data_directory();
             self.operations.push(Operation::ReplaceDisk { broker, directory });
             self.verify();
         }
+    }
+
+    fn toggle_disk(&mut self) {
+        if self.detached_disk.is_some() {
+            self.reattach_disk();
+        } else if self.shape.log_directories > 1 {
+            let broker = self.random.choose(&self.shape.broker_ids());
+            self.detach_disk(broker);
+        }
+    }
+
+    fn detach_disk(&mut self, broker: i32) {
+        let directory = self.draw_data_directory();
+        self.take_down(broker);
+        self.detached_disk = Some((broker, directory));
+        self.operations.push(Operation::DetachDisk { broker, directory });
+        self.start(vec![broker]);
+    }
+
+    fn reattach_disk(&mut self) {
+        if let Some((broker, directory)) = self.detached_disk.take() {
+            self.take_down(broker);
+            self.operations.push(Operation::ReattachDisk { broker, directory });
+            self.start(vec![broker]);
+        }
+    }
+
+    /// Returns any log directory but the first, which holds the metadata log.
+    fn draw_data_directory(&mut self) -> usize {
+        1 + self.random.below(self.shape.log_directories - 1)
     }
 
     fn stop(&mut self, nodes: Vec<i32>) {
@@ -257,6 +324,7 @@ impl Planner<'_> {
     }
 
     fn verify(&mut self) {
+        self.reattach_disk();
         self.start_all();
         self.operations.push(Operation::Verify);
     }

@@ -1,7 +1,7 @@
 //! Executes operations against a cluster and its model.
 
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
 use rustix::process::Signal;
 
@@ -12,7 +12,7 @@ use super::nodes::Nodes;
 use super::operation::{ClientOperation, Operation};
 use super::problem::{Attempt, always};
 use super::producers::{self, IdempotentProducer, TransactionalProducer};
-use super::{admin, offsets};
+use super::{admin, disks, offsets};
 
 pub struct Run<'a> {
     nodes: &'a Nodes,
@@ -20,6 +20,7 @@ pub struct Run<'a> {
     idempotent: IdempotentProducer,
     transactional: TransactionalProducer,
     listener_renames: usize,
+    has_detached_disk: bool,
     /// The layout at the last verification.
     layout: Layout,
 }
@@ -32,6 +33,7 @@ impl<'a> Run<'a> {
             idempotent: IdempotentProducer::default(),
             transactional: TransactionalProducer::default(),
             listener_renames: 0,
+            has_detached_disk: false,
             layout: Layout::new(),
         }
     }
@@ -44,7 +46,11 @@ impl<'a> Run<'a> {
         let cluster = self.nodes;
         match operation {
             Operation::Client(operation) => {
-                self.send(operation, &ClusterClient::for_partitions(cluster))
+                if cluster.are_all_running() && !self.has_detached_disk {
+                    self.send(operation, &ClusterClient::new(cluster))
+                } else {
+                    self.send(operation, &ClusterClient::best_effort(cluster))
+                }
             }
             Operation::CrashDuring { operation, nodes, after_ms } => thread::scope(|scope| {
                 let crash = scope.spawn(|| -> Attempt<()> {
@@ -68,6 +74,16 @@ impl<'a> Run<'a> {
                 Ok(())
             }
             Operation::ReplaceDisk { broker, directory } => self.replace_disk(*broker, *directory),
+            Operation::DetachDisk { broker, directory } => {
+                self.has_detached_disk = true;
+                disks::detach(&cluster.log_directory(*broker, *directory));
+                Ok(())
+            }
+            Operation::ReattachDisk { broker, directory } => {
+                self.has_detached_disk = false;
+                disks::reattach(&cluster.log_directory(*broker, *directory));
+                Ok(())
+            }
             Operation::AwaitStartup => cluster.await_startup(),
             Operation::Verify => self.verify(),
         }
@@ -129,9 +145,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         self.nodes.end(&[broker], Signal::KILL)?;
-        let path = self.nodes.log_directory(broker, directory);
-        fs::remove_dir_all(&path).expect("the directory can be removed");
-        fs::create_dir(&path).expect("the directory can be created");
+        disks::replace(&self.nodes.log_directory(broker, directory));
         self.nodes.start(&[broker], Duration::ZERO);
         Ok(())
     }

@@ -6,6 +6,8 @@ use crate::harness::random::Random;
 /// An interval that does not elapse during a run.
 const NEVER_MS: u32 = 3_600_000;
 
+const SHORT_SESSIONS: &str = "broker.session.timeout.ms=2000\nbroker.heartbeat.interval.ms=400\n";
+
 /// A cluster. Brokers have the IDs from 1 on, and separate controllers have the IDs after them.
 #[derive(Clone, Debug)]
 pub struct Shape {
@@ -25,6 +27,8 @@ pub struct Shape {
     /// The interval of checkpoints, retention, cleaning, file deletion and metadata snapshots. A short interval makes
     /// these tasks race with the operations, and a long one reveals operations that depend on them.
     pub background_interval_ms: u32,
+    /// After a crash of all nodes, brokers wait for their old sessions to expire. Most shapes shorten that wait.
+    pub has_short_sessions: bool,
 }
 
 impl Shape {
@@ -45,6 +49,7 @@ impl Shape {
             has_small_segments: random.one_in(2),
             has_wide_topic: random.one_in(4),
             background_interval_ms: random.choose(&[700, NEVER_MS, NEVER_MS]),
+            has_short_sessions: !random.one_in(10),
         }
     }
 
@@ -66,8 +71,10 @@ impl Shape {
     pub fn settings(&self) -> String {
         let Shape { replication_factor, min_insync_replicas, durability, .. } = self;
         let interval_ms = self.background_interval_ms;
+        let sessions = if self.has_short_sessions { SHORT_SESSIONS } else { "" };
         format!(
-            "auto.create.topics.enable=false\n\
+            "{sessions}\
+             auto.create.topics.enable=false\n\
              min.insync.replicas={min_insync_replicas}\n\
              offsets.topic.num.partitions=2\n\
              offsets.topic.replication.factor={replication_factor}\n\
