@@ -41,6 +41,16 @@ impl FoundSegments {
         partition: &PartitionId,
         known: &[RemoteSegment],
     ) -> Result<Self> {
+        Self::list_where(store, partition, known, |_| true).await
+    }
+
+    /// As [`FoundSegments::list`], but only for the segment IDs that `is_wanted` accepts.
+    pub(crate) async fn list_where(
+        store: &dyn ObjectStore,
+        partition: &PartitionId,
+        known: &[RemoteSegment],
+        is_wanted: impl Fn(Uuid) -> bool,
+    ) -> Result<Self> {
         let folder = partition.folder();
         let mut by_segment: BTreeMap<(i64, Uuid), Vec<Object>> = BTreeMap::new();
         for object in list_all(store, &folder).await? {
@@ -48,6 +58,7 @@ impl FoundSegments {
                 by_segment.entry(segment).or_default().push(object);
             }
         }
+        by_segment.retain(|(_, id), _| is_wanted(*id));
         let known: BTreeMap<Uuid, &RemoteSegment> = known.iter().map(|one| (one.id, one)).collect();
         let mut found = Self::default();
         for ((start_offset, id), objects) in by_segment {

@@ -12,6 +12,7 @@
 //! - `leader`: copying and expiry; `follower`: the highest remote offset, and a start from the store
 //! - `deletion`: removal of segments; `reader`: fetches and lookups by time
 //! - `found`: segments by a listing of the store, for a restore
+//! - `unlisted`: segments that only the store has, or only `__remote_log_metadata`
 mod deletion;
 mod error;
 mod follower;
@@ -23,6 +24,7 @@ mod objects;
 mod reader;
 mod seams;
 mod storage;
+mod unlisted;
 
 pub use deletion::Deleter;
 pub use error::{Error, MetadataError, Result};

@@ -71,6 +71,24 @@ impl Lineage {
         std::iter::successors(first, move |piece| self.piece_from(index, piece.offsets.end))
     }
 
+    /// The ranges of this log's offsets that no finished segment holds, in order.
+    pub(crate) fn gaps(&self, index: &SegmentIndex) -> Vec<Range<i64>> {
+        let mut gaps = Vec::new();
+        let mut next = self.log_start;
+        for piece in self.pieces(index, self.log_start) {
+            gaps.push(next..piece.offsets.start);
+            next = piece.offsets.end;
+        }
+        gaps.push(next..self.log_end);
+        gaps.retain(|gap| !gap.is_empty());
+        gaps
+    }
+
+    /// True if a segment holds some of this log's records within `offsets`.
+    pub(crate) fn holds_any(&self, segment: &RemoteSegment, offsets: &Range<i64>) -> bool {
+        segment.start_offset.max(offsets.start) < self.shared_end(segment).min(offsets.end)
+    }
+
     /// The last offset of the segments that hold the local records from their start on without a gap; if there are none,
     /// that of the segment before, or -1. Only segments count that the log has as a whole: a follower can begin after no
     /// other.

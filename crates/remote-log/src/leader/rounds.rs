@@ -8,7 +8,7 @@ use super::upload::SegmentCopy;
 use crate::deletion::Deleter;
 use crate::error::{Error, Result};
 use crate::lineage::{Lineage, Piece};
-use crate::metadata::{Entry, PartitionId, SegmentIndex, SegmentState};
+use crate::metadata::{Entry, METADATA_TOPIC, PartitionId, SegmentIndex, SegmentState};
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
@@ -27,6 +27,10 @@ pub struct Leader {
     is_caught_up: bool,
     /// The last copy failed at the store.
     is_store_in_doubt: bool,
+    /// The store was searched for unlisted segments. Once is enough, because a catalogue in memory loses no events.
+    has_searched: bool,
+    /// The listed copies of local segments were confirmed to exist.
+    has_confirmed_copies: bool,
 }
 
 /// Outcome of [`Leader::copy`].
@@ -66,11 +70,13 @@ impl Leader {
             deleter,
             is_caught_up: false,
             is_store_in_doubt: false,
+            has_searched: false,
+            has_confirmed_copies: false,
         }
     }
 
-    /// Sets the log's highest remote offset, and raises a log start that no segment holds. The first call waits for the
-    /// end of `__remote_log_metadata`. Copying and expiry begin with it.
+    /// Sets the log's highest remote offset, and raises a log start that neither the catalogue nor the store has a
+    /// segment for. The first call waits for the end of `__remote_log_metadata`. Copying and expiry begin with it.
     ///
     /// # Errors
     /// [`Error::Over`] once this is no leader of a tiered log; failures of the topic, the store and the log.
@@ -78,6 +84,8 @@ impl Leader {
         self.catch_up().await?;
         self.storage.restore_epochs(&self.partition, log).await?;
         let lineage = with_tiered(log, |log| Ok(Lineage::of(log)))?;
+        self.drop_vanished(&lineage).await?;
+        self.recover_unlisted(&lineage).await?;
         let first = self.with_index(|index| lineage.first_readable(index));
         if first > lineage.log_start {
             tracing::info!(partition = %self.partition, log_start_offset = lineage.log_start, first, "remote storage has no records at the log start");
@@ -178,6 +186,58 @@ impl Leader {
             }
         });
         Some(status)
+    }
+
+    /// Removes the copies of local segments from the catalogue that no longer exist, so that they are copied again.
+    async fn drop_vanished(&mut self, lineage: &Lineage) -> Result<()> {
+        if self.has_confirmed_copies {
+            return Ok(());
+        }
+        let vanished = self.storage.find_vanished(&self.partition, lineage).await?;
+        if !vanished.is_empty() {
+            tracing::warn!(
+                partition = %self.partition, segments = vanished.len(),
+                "{METADATA_TOPIC} lists segments that are not in remote storage: copying them again from the disk"
+            );
+        }
+        // Newest first: after an interruption the oldest one still shows the next leader that it has to look.
+        for entry in vanished.iter().rev() {
+            let deleted = self.deleter.delete(entry, false).await;
+            self.note(deleted)?;
+        }
+        self.has_confirmed_copies = true;
+        Ok(())
+    }
+
+    /// Lists the segments that the catalogue has lost, if the log has remote-only offsets that it does not cover.
+    async fn recover_unlisted(&mut self, lineage: &Lineage) -> Result<()> {
+        if self.has_searched {
+            return Ok(());
+        }
+        let gaps = self.with_index(|index| lineage.gaps(index));
+        if gaps.first().is_none_or(|gap| gap.start >= lineage.local_start) {
+            return Ok(());
+        }
+        let found = self.storage.find_unlisted(&self.partition, lineage, &gaps).await?;
+        if !found.whole.is_empty() {
+            tracing::warn!(
+                partition = %self.partition, segments = found.whole.len(),
+                "{METADATA_TOPIC} lacks segments that are in remote storage: adding them again"
+            );
+        }
+        for found in found.whole {
+            let listed =
+                self.storage.list_again(&self.partition, found.segment, self.leader_epoch).await;
+            self.note(listed)?;
+        }
+        // The log start offset must not pass a damaged segment, which an operator may still repair.
+        let lacks_start =
+            self.with_index(|index| lineage.first_readable(index)) > lineage.log_start;
+        if lacks_start && let Some(error) = found.damaged.into_iter().next() {
+            return Err(error);
+        }
+        self.has_searched = true;
+        Ok(())
     }
 
     async fn catch_up(&mut self) -> Result<()> {

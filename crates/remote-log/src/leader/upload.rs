@@ -96,8 +96,10 @@ impl<'a> SegmentCopy<'a> {
         storage.append(self.partition, Change::Added(self.segment.clone()), self.writer).await?;
         self.upload_records(log).await?;
         storage.request(&keys.indexes, store.put(&keys.indexes, indexes)).await?;
+        // A leader never truncates: if it still is one, the bytes that were read are those of the segment. The manifest
+        // is the evidence of that for anyone who finds the objects without the events.
+        self.require(log, SegmentState::CopyStarted)?;
         storage.request(&keys.manifest, store.put(&keys.manifest, manifest)).await?;
-        // A leader never truncates: if it still is one, the bytes that were read are those of the segment.
         self.require(log, SegmentState::CopyStarted)?;
         let finished =
             Change::Updated { segment_id: self.segment.id, state: SegmentState::CopyFinished };

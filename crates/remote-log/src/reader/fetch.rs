@@ -104,6 +104,12 @@ impl RemoteStorage {
         let next =
             next.map_or(lineage.local_start, |piece| piece.offsets.start.min(lineage.local_start));
         if next > offset {
+            let gap = offset..next;
+            let found = self.find_unlisted(partition, lineage, std::slice::from_ref(&gap)).await?;
+            if !found.whole.is_empty() {
+                // The leader lists these segments again, and the consumer waits for that.
+                return Err(Error::OutOfRange { offset });
+            }
             tracing::warn!(%partition, offset, next, "records are missing in remote storage: the read goes on after them");
         }
         Ok(next)

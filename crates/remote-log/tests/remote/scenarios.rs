@@ -262,3 +262,63 @@ async fn damaged_objects_give_errors_or_the_right_records() {
         world.store.put(key, whole).await.unwrap();
     }
 }
+
+/// Restarts a node whose `__remote_log_metadata` has lost the events in this range, and returns its next leader.
+fn lose_events(node: &mut Node, lost: std::ops::Range<usize>) -> Leader {
+    node.world.topic.records.lock().drain(lost);
+    node.disk.kill();
+    node.restart();
+    node.feed.read_to_end();
+    let leader = node.lead(1);
+    node.log(|log| log.update_high_watermark(i64::MAX)).unwrap();
+    leader
+}
+
+#[tokio::test(start_paused = true)]
+async fn segments_are_listed_again_whichever_events_were_lost() {
+    // Each of the three segments has two events.
+    for lost in (0..6).flat_map(|first| (first + 1..=6).map(move |end| first..end)) {
+        let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
+        assert_eq!(round(&node, &mut leader).await, (0, 12));
+        let mut leader = lose_events(&mut node, lost.clone());
+        assert_eq!(round(&node, &mut leader).await, (0, 14), "{lost:?}");
+        assert_eq!(offsets_from(&node, 0).await, (0..14).collect::<Vec<_>>(), "{lost:?}");
+        assert_eq!(states(&node), [SegmentState::CopyFinished; 4], "{lost:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn read_does_not_skip_a_segment_that_is_only_unlisted() {
+    let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
+    round(&node, &mut leader).await;
+    lose_events(&mut node, 2..4);
+    let read = node.read(4, 250, Isolation::HighWatermark).await;
+    assert!(matches!(read, Err(Error::OutOfRange { offset: 4 })), "{read:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn log_start_does_not_pass_an_unlisted_segment_that_is_damaged() {
+    let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
+    round(&node, &mut leader).await;
+    let (first, _) = node.feed.catalogue.segments(&partition()).remove(0);
+    let [_, indexes, _] = partition().object_keys(&first);
+    node.world.store.delete(&indexes).await.unwrap();
+    let mut leader = lose_events(&mut node, 0..6);
+    let outcome = leader.seed(&node.handle()).await;
+    assert!(matches!(outcome, Err(Error::Unreadable { .. })), "{outcome:?}");
+    assert_eq!(node.log(|log| log.log_start_offset()), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn local_segments_whose_listed_copies_are_gone_are_copied_again() {
+    let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
+    leader.copy(&node.handle()).await.unwrap();
+    for (segment, _) in node.feed.catalogue.segments(&partition()) {
+        for key in partition().object_keys(&segment) {
+            node.world.store.delete(&key).await.unwrap();
+        }
+    }
+    let mut leader = lose_events(&mut node, 0..0);
+    assert_eq!(round(&node, &mut leader).await, (0, 12));
+    assert_eq!(offsets_from(&node, 0).await, (0..14).collect::<Vec<_>>());
+}

@@ -1,0 +1,87 @@
+//! Differences between `__remote_log_metadata` and the store.
+//!
+//! The topic is stored on the brokers' disks, so it can be lost with them or restored from an older backup. An offset
+//! that it does not cover is therefore no proof that the records were deleted. Before a leader raises the log start
+//! offset over such a gap, and before a read skips one, the store is searched.
+//!
+//! A segment whose objects all exist is complete: a copy writes the manifest last, after it has confirmed that the
+//! bytes came from a leader, and a deletion is recorded before it removes anything.
+//!
+//! A backup of the topic may also list segments that were deleted after it was taken. A new leader checks for those
+//! before it lets local retention and snapshots rely on the list.
+use std::collections::HashSet;
+use std::ops::Range;
+
+use ottla_object_store::{StoreError, list_all};
+use ottla_wire::Uuid;
+
+use crate::error::{Error, Result};
+use crate::found::FoundSegments;
+use crate::lineage::Lineage;
+use crate::metadata::{Change, Entry, PartitionId, RemoteSegment, SegmentState, Writer};
+use crate::objects::Keys;
+use crate::storage::RemoteStorage;
+
+impl RemoteStorage {
+    /// Searches the store for unlisted segments that hold records of the log within `gaps`. The catalogue must be up to
+    /// date.
+    pub(crate) async fn find_unlisted(
+        &self,
+        partition: &PartitionId,
+        lineage: &Lineage,
+        gaps: &[Range<i64>],
+    ) -> Result<FoundSegments> {
+        // An unfinished copy is included, because the event that finished it may be the one that was lost.
+        let listed: HashSet<Uuid> = self.catalogue().with_index(partition, |index| {
+            let entries = index.entries().filter(|entry| entry.state != SegmentState::CopyStarted);
+            entries.map(|entry| entry.segment.id).collect()
+        });
+        let store = self.parts.store.as_ref();
+        let mut found =
+            FoundSegments::list_where(store, partition, &[], |id| !listed.contains(&id)).await?;
+        found.whole.retain(|found| gaps.iter().any(|gap| lineage.holds_any(&found.segment, gap)));
+        Ok(found)
+    }
+
+    /// Returns the segments that are listed as copied and have no objects, among those whose records are all still on the
+    /// local disk. Segments are deleted oldest first, so one request is enough when the oldest one exists.
+    pub(crate) async fn find_vanished(
+        &self,
+        partition: &PartitionId,
+        lineage: &Lineage,
+    ) -> Result<Vec<Entry>> {
+        let is_local = |segment: &RemoteSegment| {
+            segment.start_offset.max(lineage.log_start) >= lineage.local_start
+                && lineage.holds_any(segment, &(lineage.local_start..lineage.log_end))
+        };
+        let mut entries: Vec<Entry> = self.catalogue().with_index(partition, |index| {
+            let copied = index.entries().filter(|entry| entry.state == SegmentState::CopyFinished);
+            copied.filter(|entry| is_local(&entry.segment)).cloned().collect()
+        });
+        let Some(oldest) = entries.first() else { return Ok(entries) };
+        let store = self.parts.store.as_ref();
+        let key = Keys::of(partition, &oldest.segment).records;
+        match self.request(&key, store.size(&key)).await {
+            Err(Error::Store(StoreError::NotFound { .. })) => {}
+            outcome => return outcome.map(|_| Vec::new()),
+        }
+        let objects = list_all(store, &partition.folder()).await?;
+        let present: HashSet<String> = objects.into_iter().map(|object| object.key).collect();
+        entries.retain(|entry| !present.contains(&Keys::of(partition, &entry.segment).records));
+        Ok(entries)
+    }
+
+    /// Lists a complete segment as copied. This has no effect on a segment that is already being deleted.
+    pub(crate) async fn list_again(
+        &self,
+        partition: &PartitionId,
+        segment: RemoteSegment,
+        leader_epoch: i32,
+    ) -> Result<()> {
+        let writer = Writer { leader_epoch, spares_finished: false };
+        let finished =
+            Change::Updated { segment_id: segment.id, state: SegmentState::CopyFinished };
+        self.append(partition, Change::Added(segment), writer).await?;
+        self.append(partition, finished, writer).await
+    }
+}
