@@ -32,14 +32,17 @@ impl<'a> Leaders<'a> {
         Self { partitions, image, listener, nodes: BTreeMap::new() }
     }
 
-    /// The leader and its epoch; −1 where unknown. Notes the leader's endpoint for the response.
+    /// The leader and its epoch. Notes the leader's endpoint for the response.
+    ///
+    /// Without a leader both are −1, which omits the tagged field. librdkafka can crash on a response that has this field
+    /// with leader −1 next to the endpoint of another partition's leader (its issue 5280).
     pub(super) fn leader(&mut self, topic: &str, index: i32) -> (i32, i32) {
         let hosted = self.partitions.get(topic, index).map(|partition| partition.leader());
         let leader = hosted.or_else(|| {
             let partition = self.image.topics.by_name(topic)?.partition(index)?;
             Some((partition.leader, partition.leader_epoch))
         });
-        let (id, epoch) = leader.unwrap_or((-1, -1));
+        let (id, epoch) = leader.filter(|(id, _)| *id >= 0).unwrap_or((-1, -1));
         if let Some(broker) = self.image.broker(id).filter(|broker| !broker.fenced)
             && let Some(endpoint) = broker.endpoint(self.listener)
         {
