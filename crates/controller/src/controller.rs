@@ -13,6 +13,7 @@ use crate::draw::Draw;
 use crate::index::Index;
 use crate::mutation_quota::{MutationQuota, Mutations};
 use crate::partitions::leaders::LookDue;
+use crate::partitions::raise_epochs::RAISE_EPOCHS_VERSION;
 use crate::partitions::take_over::TAKE_OVER_VERSION;
 use crate::request::{Request, RequestBody, Response, Settings};
 
@@ -163,6 +164,9 @@ impl Controller {
             R::AlterConfigs(request) => self.alter_configs(*request),
             R::ElectLeaders(request) => self.elect_leaders(*request),
             R::AlterPartition(request) if version == TAKE_OVER_VERSION => self.take_over(*request),
+            R::AlterPartition(request) if version == RAISE_EPOCHS_VERSION => {
+                self.raise_leader_epochs(*request)
+            }
             R::AlterPartition(request) => self.alter_partition(*request, version),
             R::AlterPartitionReassignments(request) => self.alter_reassignments(*request),
             R::ListPartitionReassignments(request) => self.list_reassignments(*request),
@@ -172,7 +176,7 @@ impl Controller {
             R::UnregisterBroker(request) => self.unregister_broker(*request),
             R::ControllerRegistration(request) => self.register_controller(*request),
             R::UnregisterController(request) => self.unregister_controller(*request),
-            R::AllocateProducerIds(request) => self.allocate_producer_ids(*request),
+            R::AllocateProducerIds(request) => self.allocate_producer_ids(*request, now),
             R::UpdateFeatures(request) => self.update_features(*request, version),
             R::CreateAcls(request) => self.create_acls(*request, draw),
             R::DeleteAcls(request) => self.delete_acls(*request),

@@ -36,5 +36,6 @@ mod model;
 
 pub use controller::{Controller, Touch};
 pub use mutation_quota::MutationQuota;
+pub use partitions::raise_epochs::RAISE_EPOCHS_VERSION;
 pub use partitions::take_over::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
 pub use request::{Request, RequestBody, Response, Settings};

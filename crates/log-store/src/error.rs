@@ -35,6 +35,11 @@ pub enum Error {
         "the store has replaced {url} in spite of If-None-Match: diskless topics need a server with conditional writes"
     )]
     Unconditional { url: String },
+    /// The controller has read a claim of the partition, and this broker finds none.
+    #[error(
+        "this broker finds no snapshot that claims the partition in {url}*, although the controller has read one: both must use the same bucket and prefix"
+    )]
+    ClaimMissing { url: String },
     /// Another broker wrote at the same time, again and again.
     #[error("another broker has changed the partition's objects meanwhile")]
     Contended,

@@ -64,8 +64,12 @@ impl PartitionKey {
         format!("{}{number:020}", self.manifests())
     }
 
+    pub(crate) fn pieces(self) -> String {
+        format!("{SNAPSHOTS}{self}/piece-")
+    }
+
     pub(crate) fn piece(self, id: PieceId) -> String {
-        format!("{SNAPSHOTS}{self}/piece-{:020}-{:016x}", id.number, id.random)
+        format!("{}{:020}-{:016x}", self.pieces(), id.number, id.random)
     }
 
     pub(crate) fn parse(key: &str) -> Option<(Self, SnapshotName)> {

@@ -13,6 +13,10 @@ use crate::snapshot::{
 };
 use crate::storage::{LogStore, TRIES_MAX, locked};
 
+/// The step by which leader epochs are raised after a restore. A snapshot that is at least this far below its leader is
+/// from before the restore, and may have other records under the same leader epochs.
+pub const LEADER_EPOCH_GAP: i32 = 1_000;
+
 /// One leader epoch of a partition that gets snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
@@ -32,6 +36,8 @@ pub struct Snapshotted {
     pub bytes: u64,
     /// End of the records in the snapshot.
     pub end: i64,
+    /// True if the snapshot leaves the oldest records to remote segments.
+    pub needs_remote_segments: bool,
 }
 
 /// The writer of a partition's snapshots. Dropping it takes the partition out of the journal; a claim stays in the
@@ -45,6 +51,8 @@ pub struct Leader<L: LeaderLog> {
     rank: Rank,
     ticket: u64,
     is_claiming: bool,
+    /// The controller has read a claim, so a store without one is not the whole truth.
+    requires_claim: bool,
     /// The last manifest of this leader, unless a commit was begun since.
     own: Option<Arc<Manifest>>,
     /// State of the log when the pieces of `own` were known to equal it.
@@ -80,6 +88,7 @@ impl<L: LeaderLog> Leader<L> {
             leadership,
             key,
             is_claiming: false,
+            requires_claim: false,
             own: None,
             compared: None,
             must_compare: false,
@@ -90,6 +99,11 @@ impl<L: LeaderLog> Leader<L> {
     /// Has the next fence of this node name the partition too, so that its take-over needs none of its own.
     pub fn expect_take_over(&mut self) {
         self.store.takers.lock().expect(self.key, self.ticket, self.rank);
+    }
+
+    /// Makes [`Leader::take_over`] fail with [`Error::ClaimMissing`] for as long as the store shows no claim.
+    pub fn require_claim(&mut self) {
+        self.requires_claim = true;
     }
 
     /// Fences the former leader, gives the log all that the store has, and claims this node's journal. The log must
@@ -181,6 +195,15 @@ impl<L: LeaderLog> Leader<L> {
     }
 
     async fn bring_up(&mut self, newest: &Newest) -> Result<()> {
+        if self.requires_claim && newest.snapshot().is_none_or(|manifest| manifest.claim.is_none())
+        {
+            return Err(Error::ClaimMissing {
+                url: self.store.parts.store.url(&self.key.manifests()),
+            });
+        }
+        if matches!(newest, Newest::None) {
+            self.store.check_never_written(self.key).await?;
+        }
         if let Some(manifest) = newest.snapshot() {
             let tail = self.store.fenced_tail(self.key, self.ticket, manifest).await?;
             let (log, building_from) = (self.log.as_ref(), &mut self.building_from);
@@ -218,10 +241,11 @@ impl<L: LeaderLog> Leader<L> {
         let compared = plan.is_exact.then(|| plan.compactions.clone());
         let bytes = self.fill(&mut manifest, plan, previous).await?;
         let Manifest { log_start, end, .. } = manifest;
+        let needs_remote_segments = manifest.remote.is_some();
         let is_needed = seat.is_some_and(|seat| seat.is_waiting || seat.pins_objects);
         if !is_needed && self.own.as_ref().is_some_and(|own| is_same_log(own, &manifest)) {
             self.compared = compared.or(self.compared.take());
-            return Ok(Snapshotted { is_written: false, bytes, end });
+            return Ok(Snapshotted { is_written: false, bytes, end, needs_remote_segments });
         }
         let journal = self.journal.id;
         manifest.claim =
@@ -237,7 +261,7 @@ impl<L: LeaderLog> Leader<L> {
             self.journal.cover(self.key, self.ticket, seat.first, Journaled { end, log_start })?;
         }
         self.store.delete_replaced(self.key, previous, &manifest).await;
-        Ok(Snapshotted { is_written: true, bytes, end })
+        Ok(Snapshotted { is_written: true, bytes, end, needs_remote_segments })
     }
 
     fn plan(
@@ -250,13 +274,16 @@ impl<L: LeaderLog> Leader<L> {
         let is_restarted = previous.is_some_and(|previous| {
             previous.rank < self.rank && previous.rank.leader_epoch == self.rank.leader_epoch
         });
+        let is_restored = previous.is_some_and(|previous| {
+            self.rank.leader_epoch.saturating_sub(previous.rank.leader_epoch) >= LEADER_EPOCH_GAP
+        });
         let wish = Wish {
             previous,
             is_own: self.own.is_some(),
             leader_epoch: self.rank.leader_epoch,
             reaches_log_end: self.is_claiming || is_take_over,
             compared: self.compared.as_ref(),
-            must_compare: self.must_compare || (is_restarted && !is_take_over),
+            must_compare: self.must_compare || ((is_restarted || is_restored) && !is_take_over),
             is_urgent,
             piece_bytes: self.store.object_bytes,
         };

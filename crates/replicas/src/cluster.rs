@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::handovers::Handovers;
-use crate::log_store::LogStoreManager;
+use crate::log_store::{Failovers, LogStoreManager};
 use crate::remote::RemoteLogManager;
 use crate::throttles::Throttles;
 
@@ -28,6 +28,7 @@ pub(crate) struct Cluster {
     pub lag_max: Duration,
     pub throttles: Throttles,
     pub handovers: Handovers,
+    pub failovers: Failovers,
     /// Tiered storage, while it runs.
     pub remote: ArcSwapOption<RemoteLogManager>,
     /// Snapshots and the journal in the store, while they run.
@@ -60,6 +61,7 @@ impl Cluster {
             lag_max,
             throttles: Throttles::default(),
             handovers: Handovers::default(),
+            failovers: Failovers::default(),
             remote: ArcSwapOption::empty(),
             log_store: ArcSwapOption::empty(),
             joined: AtomicU64::new(0),
@@ -74,7 +76,10 @@ impl Cluster {
 
     /// Takes the latest metadata over.
     pub fn publish(&self, image: &Arc<MetadataImage>) {
-        self.image.store(Arc::clone(image));
+        let before = self.image.swap(Arc::clone(image));
+        if self.has_store() {
+            self.failovers.update(self.broker_id, &before, image);
+        }
     }
 
     /// The latest metadata.

@@ -5,8 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_remote_log::{Deleter, Error, METADATA_TOPIC, PartitionId, RemoteStorage};
+use ottla_supervision::JobKind;
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
@@ -19,12 +21,21 @@ use crate::forward::Requester;
 /// A version of AlterPartition in which topics have ids.
 const ALTER_PARTITION_VERSION: i16 = 3;
 
+const DELETED_TOPICS: JobKind = JobKind {
+    name: "remote-delete-topic",
+    summary: "Remote segments of deleted topics cannot be deleted",
+    hint: "Their records stay in object storage. Check the bucket and the broker's permission to delete objects.",
+    // Longer than the default interval between two attempts, so that a single failure is not listed.
+    grace: Duration::from_secs(40),
+};
+
 /// Runs until it is dropped.
 pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
     let interval =
         broker.values().duration("remote.log.manager.task.interval.ms").unwrap_or_default();
     let mut deleters: BTreeMap<PartitionId, Deleter> = BTreeMap::new();
     let mut has_warned = false;
+    let job = broker.replicas.jobs().job(&DELETED_TOPICS);
     loop {
         tokio::time::sleep(interval).await;
         let unknown = of_unknown_topics(&broker, &storage);
@@ -42,17 +53,18 @@ pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
                 Deleter::of_deleted_topic(Arc::clone(&storage), partition),
             );
         }
-        let mut failure = None;
+        let mut failures = Vec::new();
         for (partition, deleter) in &mut deleters {
             match deleter.delete_all().await {
                 Ok(()) | Err(Error::Over) => {}
-                Err(error) => failure = Some((partition, error)),
+                Err(error) => failures.push((partition, error)),
             }
         }
-        if let Some((partition, error)) = failure.as_ref().filter(|_| !has_warned) {
+        if let Some((partition, error)) = failures.last().filter(|_| !has_warned) {
             tracing::warn!(%partition, %error, "cannot delete remote segments of a deleted topic yet");
         }
-        has_warned = failure.is_some();
+        has_warned = !failures.is_empty();
+        job.finish_round(failures);
     }
 }
 

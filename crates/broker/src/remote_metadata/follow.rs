@@ -8,6 +8,7 @@ use ottla_metadata::config::tiering;
 use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
 use ottla_remote_log::METADATA_TOPIC;
 use ottla_replicas::timestamp;
+use ottla_supervision::{Job, JobKind};
 use ottla_wire::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -27,6 +28,14 @@ const CREATION_PAUSE: Duration = Duration::from_secs(1);
 /// Time for which the topic may be missing or unreadable before the log says so, and says it again.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+const REMOTE_METADATA: JobKind = JobKind {
+    name: "remote-metadata",
+    summary: "The topic __remote_log_metadata cannot be created or read",
+    hint: "Tiered topics cannot copy segments, and consumers of remote records may wait. Check that the topic's \
+           partitions have leaders, and that the cluster has enough brokers for its replication factor.",
+    grace: PATIENCE,
+};
+
 /// Runs until it is dropped.
 pub(super) async fn run(
     broker: Arc<Broker>,
@@ -34,16 +43,25 @@ pub(super) async fn run(
     snapshots: Arc<SnapshotFile>,
 ) {
     let mut known_id = None;
+    // The followers are replaced at every change of the topic, and their failures outlast that.
+    let job = Arc::new(broker.replicas.jobs().job(&REMOTE_METADATA));
     loop {
         let topic = created(&broker).await;
         if known_id.replace(topic.id) != Some(topic.id) {
             snapshots.load(topic.id).await;
         }
         let mut followers = JoinSet::new();
-        for (leader, partitions) in by_leader(&topic) {
+        let leaders = by_leader(&topic);
+        job.retain(|failing| leaders.keys().any(|leader| subject(*leader) == failing));
+        for (leader, partitions) in leaders {
             let (broker, progress) = (Arc::clone(&broker), Arc::clone(&progress));
-            let follower =
-                Follower { broker, progress, leader, partition_count: partition_count(&topic) };
+            let follower = Follower {
+                broker,
+                progress,
+                job: Arc::clone(&job),
+                leader,
+                partition_count: partition_count(&topic),
+            };
             followers.spawn(follower.run(partitions));
         }
         while current(&broker).is_some_and(|now| Arc::ptr_eq(&now, &topic)) {
@@ -73,6 +91,7 @@ async fn created(broker: &Broker) -> Arc<TopicImage> {
     let (mut trouble, mut attempt_due) = (Trouble::default(), Instant::now());
     // The offset of the last metadata without a tiered topic.
     let mut untiered_at = None;
+    let job = broker.replicas.jobs().job(&REMOTE_METADATA);
     loop {
         if let Some(topic) = current(broker) {
             return topic;
@@ -82,6 +101,7 @@ async fn created(broker: &Broker) -> Arc<TopicImage> {
             if has_tiered_topics(&broker.image()) {
                 broker.topics.create_missing(METADATA_TOPIC, Requester::BROKER).await;
                 attempt_due = Instant::now() + CREATION_PAUSE;
+                job.failed("", format_args!("{METADATA_TOPIC} could not be created"));
                 if trouble.has_lasted() {
                     tracing::warn!(
                         "cannot create {METADATA_TOPIC}, so no segment is copied to remote storage; hint: the cluster \
@@ -90,6 +110,7 @@ async fn created(broker: &Broker) -> Arc<TopicImage> {
                 }
             } else {
                 untiered_at = offset;
+                job.succeeded("");
             }
         }
         sleep(PAUSE).await;
@@ -111,10 +132,20 @@ fn by_leader(topic: &TopicImage) -> BTreeMap<i32, Vec<Led>> {
     led
 }
 
+/// The job monitor's name for the partitions of one leader.
+fn subject(leader: i32) -> String {
+    if leader < 0 {
+        "partitions without a leader".to_owned()
+    } else {
+        format!("partitions on broker {leader}")
+    }
+}
+
 /// Reads the partitions of one leader.
 struct Follower {
     broker: Arc<Broker>,
     progress: Arc<Progress>,
+    job: Arc<Job>,
     leader: i32,
     partition_count: i32,
 }
@@ -125,12 +156,15 @@ impl Follower {
         let mut loading: Vec<(Led, Option<i64>)> =
             partitions.iter().map(|led| (*led, None)).collect();
         let mut trouble = Trouble::default();
+        let subject = subject(self.leader);
         loop {
             let noted = self.note_loaded(&mut loading).await;
             let Err(code) = self.fetch(&partitions).await.and(noted) else {
                 trouble = Trouble::default();
+                self.job.succeeded(&subject);
                 continue;
             };
+            self.job.failed(&subject, code.name());
             if trouble.has_lasted() {
                 tracing::warn!(
                     leader = self.leader,

@@ -1,4 +1,4 @@
-//! Refusals about diskless topics and snapshots, and the new leader epochs with which a topic stops being diskless.
+//! Refusals about diskless topics and snapshots, and the new leader epochs with which a topic is switched.
 
 use ottla_metadata::config::Values;
 use ottla_metadata::config::tiering::{
@@ -9,7 +9,7 @@ use ottla_metadata::{LeaderRecovery, PartitionImage};
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 
 use super::rules::invalid_config;
-use crate::controller::Controller;
+use crate::controller::{Controller, RECORDS_PER_REQUEST_MAX};
 use crate::refusal::Refusal;
 
 /// The topics that brokers write themselves.
@@ -89,18 +89,28 @@ impl Controller {
     }
 
     /// A new leader epoch for each partition, if the topic stops being diskless. The claims in the store are stale by that,
-    /// and no partition is given away for them.
+    /// and no partition is given away for them. Switching on again begins another leader epoch, which
+    /// [`crate::is_whole_in_store`] relies on.
     pub(super) fn end_claims(
         &self,
         topic: &str,
         before: &Values,
         after: &Values,
     ) -> Vec<MetadataRecord> {
-        let is_switched_off = is_diskless(before) && !is_diskless(after);
-        let Some(topic) = self.image.topics.by_name(topic).filter(|_| is_switched_off) else {
+        let is_switched = is_diskless(before) != is_diskless(after);
+        let Some(topic) = self.image.topics.by_name(topic).filter(|_| is_switched) else {
             return Vec::new();
         };
-        let changes = topic.partitions.iter().map(|(index, partition)| PartitionChangeRecord {
+        // A partition that was once switched off has left its first epoch, and its topic fitted into one request then.
+        let may_have_claim = |index: i32, partition: &PartitionImage| {
+            is_diskless(before)
+                || (partition.leader_epoch > 0
+                    && usize::try_from(index)
+                        .is_ok_and(|index| index + 1 < RECORDS_PER_REQUEST_MAX))
+        };
+        let partitions =
+            topic.partitions.iter().filter(|(index, partition)| may_have_claim(**index, partition));
+        let changes = partitions.map(|(index, partition)| PartitionChangeRecord {
             topic_id: topic.id,
             partition_id: *index,
             leader: partition.leader,

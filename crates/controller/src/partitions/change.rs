@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::{LeaderRecovery, MetadataVersion, NO_LEADER, PartitionImage, directory};
 use ottla_wire::Uuid;
 use ottla_wire::messages::PartitionChangeRecord;
@@ -40,6 +41,7 @@ pub(crate) struct PartitionChange<'a> {
     may_lead: Box<dyn Fn(i32) -> bool + 'a>,
     is_online: Box<dyn Fn(i32, Uuid) -> bool + 'a>,
     default_directory: Box<dyn Fn(i32) -> Uuid + 'a>,
+    is_diskless: Box<dyn Fn() -> bool + 'a>,
     pub election: Election,
     pub isr: Vec<i32>,
     pub replicas: Vec<i32>,
@@ -89,6 +91,11 @@ impl Controller {
                 broker.is_some_and(|broker| broker.has_online_directory(directory))
             }),
             default_directory: Box::new(|broker| self.default_directory(broker)),
+            is_diskless: Box::new(move || {
+                let topic = self.image.topics.by_id(key.0);
+                let own = topic.and_then(|topic| self.image.configs.topic(&topic.name));
+                own.is_some_and(|own| is_diskless(own))
+            }),
             election: Election::Online,
             isr: partition.isr.clone(),
             replicas: partition.replicas.clone(),
@@ -157,7 +164,10 @@ impl PartitionChange<'_> {
         if !self.elr_enabled {
             return;
         }
-        if self.isr.len() >= self.min_isr {
+        // As on the leader, replicas that a reassignment is still adding do not raise the minimum.
+        let replication_factor =
+            self.replicas.iter().filter(|id| !self.adding.contains(id)).count();
+        if self.isr.len() >= self.min_isr.min(replication_factor.max(1)) {
             self.elr.clear();
             self.last_known_elr.clear();
             return;
@@ -188,6 +198,9 @@ impl PartitionChange<'_> {
         if unclean {
             // Records may be lost here: followers truncate to the new leader's log.
             record.isr = Some(vec![leader]);
+        }
+        // Even an in-sync replica of a diskless partition may lack records that object storage has acknowledged.
+        if unclean || (leader != NO_LEADER && (self.is_diskless)()) {
             if self.partition.leader_recovery != LeaderRecovery::Recovering {
                 record.leader_recovery_state = LeaderRecovery::Recovering.code();
             }

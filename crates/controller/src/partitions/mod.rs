@@ -4,6 +4,7 @@ mod directories;
 mod elect;
 mod isr;
 pub(crate) mod leaders;
+pub(crate) mod raise_epochs;
 mod reassign;
 pub(crate) mod take_over;
 

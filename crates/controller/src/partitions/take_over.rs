@@ -26,18 +26,19 @@ pub const TAKE_OVER_VERSION: i16 = -1;
 /// True if the store has every acknowledged record of a diskless partition without a leader, given that it had them
 /// in `claimed_epoch`.
 ///
-/// Records are acknowledged without the store only after diskless was switched off. That begins a leader epoch, as does
-/// the loss of a leader by fencing, shutdown or a failed directory, and each election. So there must be no room for it:
-/// - one epoch has begun since, which is that of the loss;
-/// - or three, and the partition is RECOVERING: a loss, an election whose leader never served, and its loss. A switch
-///   among the three would leave one for an unclean election right from one leader to the next, which gives records up.
+/// Records are acknowledged without the store only after diskless was switched off. Switching it off and on again begins
+/// two leader epochs. The loss of a leader by fencing, shutdown or a failed directory begins one, as does each election.
+/// The epochs since the claim must leave no room for the switches:
+/// - one epoch has begun, which is that of the loss;
+/// - or two or three, and the partition is RECOVERING. A topic cannot be switched off in that state, so the switches
+///   would have needed an election and a loss beside them, which makes four.
 ///
 /// RECOVERING alone proves nothing: a leader that comes back from a crash is in that state too.
 #[must_use]
 pub fn is_whole_in_store(partition: &PartitionImage, claimed_epoch: i32) -> bool {
     let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
     let begun_since = partition.leader_epoch.wrapping_sub(claimed_epoch);
-    !partition.has_leader() && (begun_since == 1 || begun_since == 3 && is_recovering)
+    !partition.has_leader() && (begun_since == 1 || (matches!(begun_since, 2 | 3) && is_recovering))
 }
 
 /// True for a broker that diskless partitions may be given to.

@@ -1,5 +1,6 @@
 //! AllocateProducerIds: blocks of a thousand ids that no other broker gets.
 
+use ottla_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, MetadataRecord, ProducerIdsRecord,
@@ -11,7 +12,11 @@ use crate::controller::{Controller, Outcome};
 const BLOCK_SIZE: i32 = 1_000;
 
 impl Controller {
-    pub(crate) fn allocate_producer_ids(&self, request: AllocateProducerIdsRequest) -> Outcome {
+    pub(crate) fn allocate_producer_ids(
+        &self,
+        request: AllocateProducerIdsRequest,
+        now: Millis,
+    ) -> Outcome {
         let refuse = |code: ErrorCode| {
             let error_code = code.code();
             Outcome::answer(AllocateProducerIdsResponse { error_code, ..Default::default() })
@@ -19,7 +24,7 @@ impl Controller {
         if let Err(refusal) = self.check_broker_epoch(request.broker_id, request.broker_epoch) {
             return refuse(refusal.code);
         }
-        let first = self.image.next_producer_id;
+        let first = self.first_free_producer_id(now);
         let Some(next) = first.checked_add(i64::from(BLOCK_SIZE)) else {
             return refuse(ErrorCode::UnknownServerError);
         };
@@ -35,5 +40,16 @@ impl Controller {
             ..Default::default()
         };
         Outcome::new(vec![record], response)
+    }
+
+    /// Diskless topics keep their records when the metadata is restored from a backup. A producer that received an ID
+    /// for the second time would have its first batches acknowledged as duplicates, and dropped. So in a cluster with
+    /// such topics the IDs also follow the wall clock, which no backup sets back.
+    fn first_free_producer_id(&self, now: Millis) -> i64 {
+        let next = self.image.next_producer_id;
+        if self.image.diskless_topics().next().is_none() {
+            return next;
+        }
+        next.max(self.wall_time(now).saturating_mul(i64::from(BLOCK_SIZE)))
     }
 }

@@ -11,6 +11,7 @@ use super::gather::{Gathered, encode, gather};
 use super::members::{Members, Phase, Seat, Turn};
 use super::object::Index;
 use crate::error::{Error, Result};
+use crate::hedging::hedged;
 use crate::keys::{JournalId, PartitionKey};
 use crate::seams::{Journaled, LeaderLog};
 use crate::snapshot::Rank;
@@ -104,8 +105,9 @@ impl<L: LeaderLog> Journal<L> {
         let Some(object) = &flight.object else { return Ok(None) };
         let key = self.id.object(object.number);
         let mut other = None;
-        if !self.store.put_if_absent(&key, object.bytes.clone()).await? {
-            let found = self.store.get(&key).await?.ok_or(Error::Contended)?;
+        let size = object.bytes.len();
+        if !hedged(size, || self.store.put_if_absent(&key, object.bytes.clone())).await? {
+            let found = hedged(size, || self.store.get(&key)).await?.ok_or(Error::Contended)?;
             other = (found != object.bytes).then(|| Index::decode(&found));
         }
         let Some(object) = flight.object.take() else { return Ok(None) };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::Manifest;
 use crate::error::{Error, Result};
 use crate::format::Flaw;
+use crate::hedging::hedged;
 use crate::keys::{PartitionKey, SnapshotName};
 use crate::storage::{LogStore, TRIES_MAX};
 
@@ -70,7 +71,8 @@ impl LogStore {
         partition: PartitionKey,
         number: u64,
     ) -> Result<Option<Newest>> {
-        let bytes = self.get(&partition.manifest(number)).await?;
+        let key = partition.manifest(number);
+        let bytes = hedged(0, || self.get(&key)).await?;
         Ok(bytes.map(|bytes| match Manifest::decode(&bytes) {
             Ok(manifest) if manifest.number == number => Newest::Whole(Arc::new(manifest)),
             Ok(_) => Newest::Flawed { number, flaw: Flaw::Damaged("it was renamed".to_owned()) },
@@ -80,12 +82,27 @@ impl LogStore {
 
     /// 0 without a manifest.
     pub(crate) async fn newest_number(&self, partition: PartitionKey) -> Result<u64> {
-        let listed = self.list(&partition.manifests()).await?;
+        let prefix = partition.manifests();
+        let listed = hedged(0, || self.list(&prefix)).await?;
         let numbers = listed.iter().filter_map(|object| match PartitionKey::parse(&object.key)? {
             (_, SnapshotName::Manifest(number)) => Some(number),
             (_, SnapshotName::Piece(_)) => None,
         });
         Ok(numbers.max().unwrap_or(0))
+    }
+
+    /// Confirms that a partition without a manifest never had one.
+    ///
+    /// # Errors
+    /// [`Error::Unreadable`] if a piece exists that was written after a manifest.
+    pub(crate) async fn check_never_written(&self, partition: PartitionKey) -> Result<()> {
+        let pieces = self.list(&partition.pieces()).await?;
+        let follows_manifest = |key: &str| matches!(PartitionKey::parse(key), Some((_, SnapshotName::Piece(id))) if id.number > 1);
+        if pieces.iter().any(|piece| follows_manifest(&piece.key)) {
+            let detail = "the partition has snapshot data, but its manifest is missing";
+            return Err(self.unreadable(&partition.manifests(), detail));
+        }
+        Ok(())
     }
 
     /// Makes a manifest the newest: every later one is written by a broker that has read it.
@@ -94,7 +111,7 @@ impl LogStore {
     /// [`Error::Contended`] when another was first. After any error it may be in the chain all the same.
     pub(crate) async fn commit(&self, partition: PartitionKey, manifest: &Manifest) -> Result<()> {
         let (key, bytes) = (partition.manifest(manifest.number), manifest.encode());
-        let is_written = self.put_if_absent(&key, bytes.clone()).await?
+        let is_written = hedged(bytes.len(), || self.put_if_absent(&key, bytes.clone())).await?
             || self.get(&key).await?.is_some_and(|found| found == bytes);
         // The number is also free when later manifests have replaced the one that had it.
         if is_written && self.newest_number(partition).await? == manifest.number {

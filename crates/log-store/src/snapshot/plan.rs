@@ -86,7 +86,9 @@ impl Plan {
             Ok((piece, compares.then(|| Batches::of(log, offsets)).transpose()?))
         };
 
-        let at_end = previous.filter(|previous| previous.end <= shared);
+        // Producer state cannot be compared, so it is not taken from another leader's snapshot that is in doubt.
+        let is_trusted = wish.is_own || !wish.must_compare;
+        let at_end = previous.filter(|previous| is_trusted && previous.end <= shared);
         let at_end = at_end.map(|previous| (previous.end, &previous.producers));
         let at_start = previous.filter(|previous| previous.start <= shared);
         let at_start = at_start.and_then(|it| Some((it.start, &it.remote.as_ref()?.producers)));

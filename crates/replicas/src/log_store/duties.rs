@@ -11,6 +11,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::LogStoreManager;
+use super::jobs::{FENCED, LeaderJobs};
 use super::leader::LeaderTask;
 use super::progress::{Phase, Progress};
 use crate::cluster::PartitionId;
@@ -36,6 +37,7 @@ struct Task {
     duty: StoreDuty,
     progress: Arc<Mutex<Progress>>,
     handle: AbortHandle,
+    _jobs: Arc<LeaderJobs>,
 }
 
 impl Drop for Task {
@@ -71,6 +73,27 @@ impl Duties {
         }
     }
 
+    /// Requests the snapshots that replace the remote segments of topics whose tiering has ended, and waits for those that
+    /// do not fail. The next leader would drop the records that the last snapshot leaves to these segments.
+    pub async fn replace_remote_segments(&self) {
+        let is_due = |(partition, progress): &(Arc<Partition>, Progress)| {
+            !progress.is_failing && partition.awaits_full_snapshot()
+        };
+        for (partition, _) in self.progress().into_iter().filter(is_due) {
+            self.request_snapshot(&partition);
+        }
+        while self.progress().iter().any(is_due) {
+            sleep(REVIEW_PAUSE).await;
+        }
+    }
+
+    /// Makes the task of a partition write a snapshot without waiting for the interval.
+    pub fn request_snapshot(&self, partition: &Partition) {
+        if let Some(task) = self.tasks.lock().get(&(partition.topic_id(), partition.index())) {
+            task.log.wants_snapshot();
+        }
+    }
+
     /// The number of partitions that have changed since their last snapshot, and have neither a journal nor another leader.
     pub fn count_behind(&self) -> usize {
         let is_behind = |(partition, progress): &(Arc<Partition>, Progress)| {
@@ -86,9 +109,14 @@ impl LogStoreManager {
     /// Reviews the tasks after changes and by a timer.
     pub(super) async fn supervise(self: Arc<Self>, replicas: Weak<ReplicaManager>) {
         let mut warned_at = None;
+        let fenced_job = self.remote.jobs.job(&FENCED);
         loop {
             let Some(replicas) = replicas.upgrade() else { return };
             self.review(&replicas);
+            let fenced = replicas.all().into_iter().filter(|partition| partition.is_fenced());
+            let error =
+                "object storage has a leader with a higher epoch than this broker's metadata";
+            fenced_job.finish_round(fenced.map(|partition| (partition.remote_id(), error)));
             drop(replicas);
             self.warn_of_stalls(&mut warned_at);
             sleep(REVIEW_PAUSE).await;
@@ -121,12 +149,16 @@ impl LogStoreManager {
         let metadata_offset = replicas.cluster.image().provenance.offset;
         // All are known before the first one runs, so that take-overs from one journal share their fence.
         let new: Vec<_> = (due.iter())
-            .map(|(_, partition, duty)| LeaderTask::new(self, partition, *duty, metadata_offset))
+            .map(|(id, partition, duty)| {
+                let is_failover = duty.is_diskless && replicas.cluster.failovers.contains(*id);
+                LeaderTask::new(self, partition, *duty, metadata_offset, is_failover)
+            })
             .collect();
         for ((id, _, duty), task) in due.into_iter().zip(new) {
             let (log, progress) = (task.log(), task.progress());
+            let jobs = task.jobs();
             let handle = self.remote.spawn(task.run(self.is_ending.subscribe()));
-            tasks.insert(id, Task { log, duty, progress, handle });
+            tasks.insert(id, Task { log, duty, progress, handle, _jobs: jobs });
         }
     }
 }

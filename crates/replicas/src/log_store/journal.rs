@@ -8,6 +8,7 @@ use ottla_log_store::{Journal, PartitionId};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::LogStoreManager;
+use super::jobs::{JOURNAL_TRIM, JOURNAL_UPLOAD};
 use super::retries::Retries;
 use crate::partition::LedLog;
 
@@ -50,6 +51,7 @@ impl LogStoreManager {
 
     async fn upload(self: Arc<Self>) {
         let mut retries = Retries::new(UPLOAD_PAUSE_MAX);
+        let job = self.remote.jobs.job(&JOURNAL_UPLOAD);
         loop {
             self.journal.wait().await;
             let due = loop {
@@ -63,6 +65,7 @@ impl LogStoreManager {
                     Err(failure) => failure,
                 };
                 self.counts.lock().upload_errors += 1;
+                job.failed("", &failure);
                 if retries.is_warning_due() {
                     tracing::warn!(
                         error = &failure as &dyn std::error::Error,
@@ -71,6 +74,7 @@ impl LogStoreManager {
                 }
                 retries.pause().await;
             };
+            job.succeeded("");
             if retries.succeeded() {
                 tracing::info!("the journal is uploaded again");
             }
@@ -83,9 +87,12 @@ impl LogStoreManager {
 
     async fn trim(self: Arc<Self>) {
         let mut retries = Retries::new(TRIM_INTERVAL);
+        let job = self.remote.jobs.job(&JOURNAL_TRIM);
         loop {
             sleep(TRIM_INTERVAL).await;
-            match self.journal.trim().await {
+            let outcome = self.journal.trim().await;
+            job.report("", &outcome);
+            match outcome {
                 Ok(()) => _ = retries.succeeded(),
                 Err(failure) if retries.is_warning_due() => tracing::warn!(
                     error = &failure as &dyn std::error::Error,

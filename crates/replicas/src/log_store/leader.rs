@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::LogStoreManager;
+use super::jobs::LeaderJobs;
 use super::progress::{Extent, Phase, Progress};
 use super::retries::Retries;
 use crate::partition::{LedLog, Partition, StoreDuty};
@@ -31,6 +32,9 @@ pub(super) struct LeaderTask {
     leader: Leader<LedLog>,
     progress: Arc<Mutex<Progress>>,
     retries: Retries,
+    jobs: Arc<LeaderJobs>,
+    /// True if the controller has moved the partition here because it read a claim.
+    is_failover: bool,
 }
 
 impl LeaderTask {
@@ -39,6 +43,7 @@ impl LeaderTask {
         partition: &Arc<Partition>,
         duty: StoreDuty,
         metadata_offset: i64,
+        is_failover: bool,
     ) -> Self {
         let leader_epoch = duty.leader_epoch;
         let log = Arc::new(LedLog::in_epoch(partition, leader_epoch));
@@ -54,10 +59,29 @@ impl LeaderTask {
         if phase == Phase::TakingOver {
             leader.expect_take_over();
         }
+        if is_failover {
+            leader.require_claim();
+        }
+        let jobs = Arc::new(LeaderJobs::new(&manager.remote.jobs));
         let progress =
             Progress { phase, as_of: Instant::now(), extent: Extent::default(), is_failing: false };
         let (progress, retries) = (Arc::new(Mutex::new(progress)), Retries::new(PAUSE_MAX));
-        Self { manager: Arc::clone(manager), leadership, duty, log, leader, progress, retries }
+        Self {
+            manager: Arc::clone(manager),
+            leadership,
+            duty,
+            log,
+            leader,
+            progress,
+            retries,
+            jobs,
+            is_failover,
+        }
+    }
+
+    /// The failures stay listed for as long as this is held, even after the task has given up.
+    pub fn jobs(&self) -> Arc<LeaderJobs> {
+        Arc::clone(&self.jobs)
     }
 
     pub fn log(&self) -> Arc<LedLog> {
@@ -91,14 +115,15 @@ impl LeaderTask {
     /// Returns when nothing is left to do in this leader epoch.
     async fn lead(&mut self) {
         loop {
-            let outcome = match self.phase() {
+            let phase = self.phase();
+            let outcome = match phase {
                 Phase::TakingOver => self.take_over().await,
                 Phase::Switching => self.switch().await,
                 Phase::Snapshots if !self.duty.gets_snapshots => return,
                 Phase::Snapshots | Phase::Diskless => self.round().await,
             };
             match outcome {
-                Ok(()) => self.succeeded(),
+                Ok(()) => self.succeeded(phase),
                 Err(failure) => {
                     if !self.may_retry(failure).await {
                         return;
@@ -129,6 +154,7 @@ impl LeaderTask {
         }
         // No leader has finished the switch, so the disks have everything. Clients should not wait until all that is uploaded.
         if self.is_large()
+            && !self.is_failover
             && !self.log.waits_for_journal()
             && self.manager.store.claimed_epoch(&self.leadership.partition).await?.is_none()
         {
@@ -170,7 +196,7 @@ impl LeaderTask {
             let _ = timeout(interval, accounts.copy_turn()).await;
         }
         self.snapshot().await?;
-        self.succeeded();
+        self.succeeded(self.phase());
         loop {
             let due = begun + intervals.borrow_and_update().snapshot;
             tokio::select! {
@@ -185,6 +211,7 @@ impl LeaderTask {
     async fn snapshot(&mut self) -> Result<u64, Error> {
         let (as_of, extent) = (Instant::now(), self.log.with_log(Extent::of).ok_or(Error::Over)?);
         let mut bytes = 0;
+        let mut needs_remote_segments = false;
         // A log that never had a record is restored without a snapshot.
         if self.duty.is_diskless || extent != Extent::default() {
             let pool = match self.phase() {
@@ -193,17 +220,22 @@ impl LeaderTask {
             };
             let snapshot = pool.run(self.leader.snapshot()).await?;
             bytes = snapshot.bytes;
+            needs_remote_segments = snapshot.needs_remote_segments;
             self.manager.remote.accounts.count_copied(bytes);
             let mut counts = self.manager.counts.lock();
             counts.snapshots += u64::from(snapshot.is_written);
             counts.snapshot_bytes += bytes;
+        }
+        if !needs_remote_segments {
+            self.log.snapshot_has_all_records();
         }
         let mut progress = self.progress.lock();
         (progress.as_of, progress.extent, progress.is_failing) = (as_of, extent, false);
         Ok(bytes)
     }
 
-    fn succeeded(&mut self) {
+    fn succeeded(&mut self, phase: Phase) {
+        self.jobs.of(phase).succeeded(&self.leadership.partition);
         if self.retries.succeeded() {
             tracing::info!(partition = %self.leadership.partition, "the store works again for a partition");
         }
@@ -229,6 +261,7 @@ impl LeaderTask {
                 if phase == Phase::TakingOver || self.log.waits_for_journal() {
                     self.log.fenced();
                 } else {
+                    self.jobs.of(phase).failed(partition, failure);
                     tracing::warn!(
                         %partition, error,
                         "no more snapshots in this leader epoch: the store has one of a later leader; \
@@ -242,6 +275,7 @@ impl LeaderTask {
                     self.log.partition.report(error);
                 }
                 self.manager.counts.lock().failed(phase);
+                self.jobs.of(phase).failed(partition, other);
                 match phase {
                     _ if !self.retries.is_warning_due() => {}
                     Phase::TakingOver => tracing::warn!(

@@ -14,9 +14,9 @@ use tokio::time::timeout;
 
 use super::LogStoreCounts;
 use super::duties::Duties;
-use crate::ReplicaManager;
 use crate::partition::LedLog;
 use crate::remote::{Pool, RemoteLogManager};
+use crate::{Partition, ReplicaManager};
 
 /// Snapshots that are written at one time, of partitions that have claimed the journal and of the others.
 const SNAPSHOTS_MAX: usize = 16;
@@ -93,11 +93,19 @@ impl ReplicaManager {
     }
 
     /// Writes the snapshots that are behind, for three seconds at most. Call it before leaderships are handed over: when a whole
-    /// cluster stops, the next leader may end before it knows which records are committed.
+    /// cluster stops, the next leader may end before it knows which records are committed. Snapshots that replace remote
+    /// segments get ten more seconds.
     pub async fn catch_up_snapshots(&self) {
         let Some(manager) = self.cluster.log_store.load_full() else { return };
         manager.review(self);
         let _ = timeout(HANDOVER_SNAPSHOTS_TIMEOUT, manager.duties.catch_up()).await;
+        let replaced = manager.duties.replace_remote_segments();
+        if timeout(LAST_SNAPSHOTS_TIMEOUT, replaced).await.is_err() {
+            tracing::warn!(
+                "shutting down before the local records of a topic whose tiering has ended are in a snapshot: another \
+                 leader keeps only the records after the last remote segment"
+            );
+        }
     }
 
     /// Writes the last snapshots of the partitions that no other broker has led after this one, for ten seconds at most. Call it
@@ -123,6 +131,11 @@ impl LogStoreManager {
     pub fn configure(&self, values: &BrokerValues) {
         let intervals = Intervals::of(values);
         self.intervals.send_if_modified(|known| std::mem::replace(known, intervals) != intervals);
+    }
+
+    /// Makes the leader of a partition write a snapshot without waiting for the interval.
+    pub fn request_snapshot(&self, partition: &Partition) {
+        self.duties.request_snapshot(partition);
     }
 
     /// Has the tasks compared with the roles and settings of the partitions.

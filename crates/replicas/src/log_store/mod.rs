@@ -7,9 +7,12 @@
 //! - `manager`: start, configuration and stop
 //! - `duties`: a task for each partition and leader epoch; `leader`: the work of one; `progress`: its state
 //! - `journal`: the task that uploads the records of all diskless partitions
-//! - `retries`: pauses and log lines after failures
+//! - `failovers`: partitions that must not be served without their claim
+//! - `retries`: pauses and log lines after failures; `jobs`: their names in the job monitor
 //! - `report`: all figures, for the metrics
 mod duties;
+mod failovers;
+mod jobs;
 mod journal;
 mod leader;
 mod manager;
@@ -22,5 +25,6 @@ mod tests;
 pub use manager::LogStoreParts;
 pub use report::{LogStoreCounts, LogStoreReport, StoredTopicReport};
 
+pub(crate) use failovers::Failovers;
 pub(crate) use journal::Uploads;
 pub(crate) use manager::LogStoreManager;

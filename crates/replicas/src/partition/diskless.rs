@@ -28,6 +28,11 @@ impl Partition {
         self.is_withheld.load(Ordering::Acquire)
     }
 
+    /// True while the metadata names this broker as the leader, and object storage has a later one.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.is_withheld() && matches!(self.state.lock().leadership.role, Role::Fenced)
+    }
+
     /// Waits until [`Partition::is_withheld`] is false.
     pub async fn released(&self) {
         while self.is_withheld() {
@@ -158,6 +163,14 @@ impl LedLog {
         Ok(())
     }
 
+    /// Records that the snapshot which was just committed needs no remote segment.
+    pub fn snapshot_has_all_records(&self) {
+        if let Ok(mut state) = self.state() {
+            let is_untiered = state.log.as_ref().is_some_and(|log| log.tiering().is_none());
+            state.stored.has_full_snapshot = is_untiered;
+        }
+    }
+
     /// Ends the take-over: the leader epoch begins at the present end of the log.
     ///
     /// # Errors
@@ -243,7 +256,8 @@ impl LeaderLog for LedLog {
         tracing::warn!(
             topic = %partition.topic(), partition = partition.index(), leader_epoch = self.leader_epoch,
             "a later leader has taken a diskless partition over in the store: this broker serves it no more; \
-             hint: if the metadata does not follow, check the way to the controller, and that no other cluster uses the store"
+             hint: if the metadata does not follow, check the connection to the controller, and that no other cluster uses \
+             the store; after a restore from a backup, the controller's log says how the partition returns"
         );
         partition.waiters.changed();
         partition.cluster.review_duties();

@@ -27,7 +27,7 @@ pub(crate) struct Assignment {
     pub partition_epoch: i32,
     pub replicas: Vec<i32>,
     pub isr: Vec<i32>,
-    /// True after an unclean election, until the leader has reported that it serves (KIP-704).
+    /// True after an unclean election, and after any election of a diskless partition, until the leader has reported that it serves (KIP-704).
     pub is_recovering: bool,
 }
 
@@ -49,6 +49,8 @@ pub(super) struct Leadership {
     pub(super) role: Role,
     /// The leader epoch in which this broker began to lead, if it leads. Later ones are elections of the same leader.
     led_since: i32,
+    /// The number of replicas that a reassignment is still adding.
+    adding_count: usize,
 }
 
 /// The controller's decision on a proposed in-sync set.
@@ -66,7 +68,7 @@ pub enum InSyncDecision {
 impl Default for Leadership {
     fn default() -> Self {
         let assignment = Assignment { leader: -1, leader_epoch: -1, ..Assignment::default() };
-        Self { assignment, role: Role::Follower, led_since: -1 }
+        Self { assignment, role: Role::Follower, led_since: -1, adding_count: 0 }
     }
 }
 
@@ -152,9 +154,11 @@ impl Leadership {
 }
 
 impl State {
-    /// `min.insync.replicas`, or the number of replicas if that is less.
+    /// `min.insync.replicas`, or the number of replicas if that is less. Replicas that a reassignment is still adding do not
+    /// count: a partition with one replica would otherwise reject producers until its whole log is copied.
     pub(super) fn min_isr(&self) -> usize {
-        let replicas = self.leadership.assignment.replicas.len();
+        let Leadership { assignment, adding_count, .. } = &self.leadership;
+        let replicas = assignment.replicas.len().saturating_sub(*adding_count).max(1);
         usize::try_from(self.settings.min_insync_replicas).unwrap_or(1).min(replicas)
     }
 
@@ -236,6 +240,7 @@ impl Partition {
             let is_unbroken = assignment.leader_epoch <= known.leader_epoch.saturating_add(1);
             let (leader, is_recovering) = (assignment.leader, assignment.is_recovering);
             let leads = leader == self.identity.broker_id;
+            state.leadership.adding_count = self.count_adding(&assignment);
             state.leadership.assignment = assignment;
             let State { leadership, stored, .. } = &mut *state;
             match leadership {
@@ -275,6 +280,14 @@ impl Partition {
         }
         self.waiters.changed();
         Ok(())
+    }
+
+    /// Counts the replicas of an assignment that a reassignment is still adding.
+    fn count_adding(&self, assignment: &Assignment) -> usize {
+        let image = self.cluster.image();
+        let partition = image.partition(self.identity.topic_id, self.identity.index);
+        let adding = partition.map(|partition| partition.adding.as_slice()).unwrap_or_default();
+        adding.iter().filter(|replica| assignment.replicas.contains(replica)).count()
     }
 
     /// Begins a leader epoch. The whole log stays: what is above the high watermark may commit in this epoch.

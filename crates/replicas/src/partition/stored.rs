@@ -39,6 +39,9 @@ pub(super) struct Stored {
     pub lacks_records: bool,
     /// True after a take-over may have replaced committed records, until the cleaner has heard of it.
     pub is_rebuilt: bool,
+    /// True once this leader has committed a snapshot that needs no remote segment, and the log has not been tiered since.
+    /// No snapshot in progress needs one either, because a leader writes one snapshot at a time.
+    pub has_full_snapshot: bool,
     /// The last epoch in which this broker has led, as long as no other has led since. It outlasts the leadership, because an
     /// orderly stop gives that up before the last snapshot.
     pub led_epoch: Option<i32>,
@@ -66,6 +69,7 @@ impl Stored {
         if self.lacks_records || !self.keys.is_diskless {
             self.journaling = None;
         }
+        self.has_full_snapshot = false;
         (self.is_new, self.led_epoch) = (false, Some(election.leader_epoch));
         self.lacks_records
     }

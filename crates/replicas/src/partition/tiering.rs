@@ -92,6 +92,7 @@ impl Partition {
     pub(crate) fn set_tiering(&self, topic: TopicTiering) {
         let mut state = self.state.lock();
         state.deletes_on_disable = topic.deletes_on_disable;
+        state.stored.has_full_snapshot &= topic.tiering.is_none();
         let changed = state.log.as_mut().filter(|log| log.tiering() != topic.tiering.as_ref());
         let outcome = changed.map(|log| log.set_tiering(topic.tiering));
         drop(state);
@@ -111,6 +112,23 @@ impl Partition {
             is_leader: state.leadership.is_leader(self.identity.broker_id),
             is_tiered,
         })
+    }
+
+    /// True if this broker leads, the topic's remote segments are to be deleted, and the newest snapshot may still leave
+    /// local records to them.
+    pub(crate) fn awaits_full_snapshot(&self) -> bool {
+        let state = self.state.lock();
+        state.deletes_on_disable
+            && state.log.as_ref().is_some_and(|log| log.tiering().is_none())
+            && state.stored.duty().is_some_and(|duty| duty.gets_snapshots)
+            && !state.stored.has_full_snapshot
+    }
+
+    /// Makes this leader write a snapshot without waiting for the interval.
+    pub(crate) fn request_snapshot(&self) {
+        if let Some(log_store) = self.cluster.log_store.load_full() {
+            log_store.request_snapshot(self);
+        }
     }
 
     /// The partition as remote storage knows it.

@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use ottla_metadata::config::BrokerValues;
 use ottla_object_store::ObjectStore;
 use ottla_remote_log::{Catalogue, MetadataLog, Parts, RemoteStorage};
+use ottla_supervision::JobMonitor;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -34,6 +35,7 @@ pub(crate) struct RemoteLogManager {
     pub storage: Arc<RemoteStorage>,
     pub config: ArcSwap<RemoteConfig>,
     pub accounts: Arc<Accounts>,
+    pub jobs: JobMonitor,
     pub starts: Pool,
     pub(super) copiers: Pool,
     pub(super) expirers: Pool,
@@ -84,6 +86,7 @@ impl ReplicaManager {
             storage: Arc::clone(&storage),
             config: ArcSwap::default(),
             accounts,
+            jobs: self.jobs().clone(),
             starts: Pool::new(STARTS_MAX),
             copiers: Pool::new(0),
             expirers: Pool::new(0),

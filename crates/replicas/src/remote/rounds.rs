@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_remote_log::{Error, Leader, LockedLog, PartitionId, Status};
+use ottla_supervision::{Job, JobKind};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -12,6 +13,25 @@ use crate::partition::{Partition, ReplicaLog};
 
 /// Time without progress, beyond the interval of the rounds, after which a warning is logged and repeated.
 const STALL: Duration = Duration::from_secs(5 * 60);
+
+/// Longer than the default interval between two rounds, so that a single failure is not listed.
+const GRACE: Duration = Duration::from_secs(40);
+
+const COPY: JobKind = JobKind {
+    name: "remote-copy",
+    summary: "Segments cannot be copied to object storage",
+    hint: "They stay on the disk, which fills up. Check the bucket, the broker's credentials and the topic \
+           __remote_log_metadata.",
+    grace: GRACE,
+};
+
+const DELETE: JobKind = JobKind {
+    name: "remote-delete",
+    summary: "Remote segments cannot be deleted",
+    hint: "Records stay in object storage beyond their retention. Check the bucket and the broker's permission to \
+           delete objects.",
+    grace: GRACE,
+};
 
 /// The state of a task, for metrics and warnings.
 #[derive(Debug)]
@@ -47,6 +67,8 @@ pub(super) struct Rounds {
     duty: Duty,
     pub progress: Arc<Mutex<Progress>>,
     is_failing: bool,
+    copy_job: Job,
+    delete_job: Job,
 }
 
 impl Rounds {
@@ -59,6 +81,8 @@ impl Rounds {
             highest_remote_offset: None,
         };
         Self {
+            copy_job: remote.jobs.job(&COPY),
+            delete_job: remote.jobs.job(&DELETE),
             remote,
             id: partition.remote_id(),
             log: ReplicaLog::in_epoch(partition, duty.leader_epoch),
@@ -74,7 +98,10 @@ impl Rounds {
         let mut leader = Leader::new(storage, self.id.clone(), self.duty.leader_epoch);
         loop {
             let outcome = match self.duty {
-                Duty { is_tiered: false, .. } => self.delete_all(&mut leader).await.map(|()| false),
+                Duty { is_tiered: false, .. } => {
+                    let deleted = self.delete_all(&mut leader).await;
+                    self.report(&self.delete_job, deleted).map(|()| false)
+                }
                 Duty { is_leader: true, .. } => self.lead(&mut leader).await,
                 _ => self.remote.storage.follow(&self.id, &self.log).await.map(|()| false),
             };
@@ -90,25 +117,42 @@ impl Rounds {
     /// Copies and expires. Returns true if more segments may be due.
     async fn lead(&self, leader: &mut Leader) -> Result<bool, Error> {
         // Outside of the pools: local retention and ListOffsets wait for it.
-        leader.seed(&self.log).await?;
+        if let Err(error) = leader.seed(&self.log).await {
+            return self.report(&self.copy_job, Err(error));
+        }
         self.measure(leader);
         let copied = self.remote.copiers.run(leader.copy(&self.log)).await;
+        let copied = self.report(&self.copy_job, copied);
         let expired = self.remote.expirers.run(leader.expire(&self.log)).await;
+        let expired = self.report(&self.delete_job, expired);
         self.measure(leader);
         copied.and_then(|copied| expired.map(|()| copied.has_more))
     }
 
-    /// Drops the remote records of a log whose tiering was turned off. The leader deletes their segments.
+    /// Drops the remote records of a log whose tiering was turned off. The leader deletes their segments, but only after
+    /// a snapshot has the local records: earlier snapshots leave those that were copied to the remote segments.
     async fn delete_all(&self, leader: &mut Leader) -> Result<(), Error> {
         let forgotten =
             self.log.with_log(|log| log.tiering().is_none().then(|| log.forget_remote_records()));
         forgotten.flatten().ok_or(Error::Over)??;
+        if self.log.partition.awaits_full_snapshot() {
+            self.log.partition.request_snapshot();
+            return Ok(());
+        }
         let catalogue = self.remote.storage.catalogue();
         catalogue.loaded(&self.id).await;
         if self.duty.is_leader && catalogue.segment_count(&self.id) > 0 {
             self.remote.expirers.run(leader.delete_disabled(&self.log)).await?;
         }
         Ok(())
+    }
+
+    /// Reports an outcome to the job monitor, and passes it on.
+    fn report<T>(&self, job: &Job, outcome: Result<T, Error>) -> Result<T, Error> {
+        if !matches!(outcome, Err(Error::Over)) {
+            job.report(&self.id, &outcome);
+        }
+        outcome
     }
 
     fn measure(&self, leader: &Leader) {

@@ -95,7 +95,7 @@ fn diskless_topics_have_one_replica_unless_they_name_more() {
 fn switching_off_begins_leader_epochs() {
     let mut lab = Lab::with_store(&[1, 2], true);
     lab.topic("t", &[&[1, 2], &[2, 1]]);
-    for (epoch, values) in [(1, &[OFF][..]), (2, &[])] {
+    for (epoch, values) in [(1, &[OFF][..]), (3, &[])] {
         assert_eq!(replace(&mut lab, &[ON]), "");
         assert_eq!(replace(&mut lab, values), "");
         assert_eq!(replace(&mut lab, &[]), "");
@@ -116,4 +116,14 @@ fn switching_off_waits_until_all_partitions_are_served() {
         assert!(replace(&mut lab, &[]).contains(state));
         lab.heartbeat(2, false);
     }
+}
+
+#[test]
+fn switching_off_waits_for_a_follower_that_was_elected_cleanly() {
+    let mut lab = Lab::with_store(&[1, 2], true);
+    lab.topic("t", &[&[1, 2]]);
+    assert_eq!(replace(&mut lab, &[ON]), "");
+    lab.heartbeat(1, true);
+    assert_eq!(lab.partition("t", 0).leader, 2);
+    assert!(replace(&mut lab, &[OFF]).contains("t-0 is being recovered"));
 }

@@ -224,3 +224,31 @@ fn reassignment_under_way_keeps_its_target() {
     let PartitionImage { replicas, adding, removing, .. } = given(&mut lab);
     assert_eq!((replicas, adding, removing), (vec![1, 2], vec![1], vec![2]));
 }
+
+#[test]
+fn follower_that_never_served_passes_the_claim_on_unless_the_topic_was_switched() {
+    for is_switched in [false, true] {
+        let mut lab = lab_with(&[1, 2, 3], &[&[1, 2]], true);
+        if is_switched {
+            lab.set_topic_config("t", DISKLESS_ENABLE, "false");
+            lab.set_topic_config("t", DISKLESS_ENABLE, "true");
+        }
+        silence(&mut lab, 1, &[2, 3]);
+        silence(&mut lab, 2, &[3]);
+        assert_eq!(is_whole_in_store(&lab.partition("t", 0), 0), !is_switched);
+    }
+}
+
+#[test]
+fn replica_that_is_being_added_does_not_raise_the_minimum_for_eligibility() {
+    let mut lab = lab_with(&[1, 2, 3], &[&[1]], true);
+    lab.set_topic_config("t", "min.insync.replicas", "2");
+    reassign(&mut lab, Some(&[2, 3]));
+    for isr in [&[1, 2][..], &[1]] {
+        let change = wanted(&lab, isr);
+        alter(&mut lab, 1, change);
+    }
+    // The leader goes on acknowledging alone, so broker 2 falls behind.
+    let partition = lab.partition("t", 0);
+    assert_eq!((partition.isr, partition.elr), (vec![1], vec![]));
+}

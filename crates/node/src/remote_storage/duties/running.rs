@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 
 use super::sweep::Sweeper;
 use super::take_over::TakeOvers;
+use super::take_over::leader_epochs::LeaderEpochs;
 use crate::metadata_log::Publish;
 use crate::node::{NodeContext, millis};
 use crate::quorum::QuorumHandle;
@@ -35,6 +36,7 @@ impl ControllerDuties {
         store: Arc<dyn ObjectStore>,
     ) -> Self {
         let NodeContext { config, environment, node_id, membership } = node;
+        let objects = Arc::clone(&store);
         let store = Arc::new(LogStore::new(Parts {
             store,
             clock: Arc::clone(&environment.clock),
@@ -44,8 +46,18 @@ impl ControllerDuties {
         }));
         let images = watch::Sender::default();
         let mut tasks = JoinSet::new();
+        let leader_epochs = LeaderEpochs {
+            node_id,
+            cluster_id: cluster_id.to_owned(),
+            objects,
+            store: Arc::clone(&store),
+            quorum: Arc::clone(quorum),
+            jobs: environment.jobs.clone(),
+        };
+        tasks.spawn(leader_epochs.run());
         if membership.may_have_peers {
-            let take_overs = TakeOvers::new(node_id, Arc::clone(&store), Arc::clone(quorum));
+            let take_overs =
+                TakeOvers::new(node_id, Arc::clone(&store), Arc::clone(quorum), &environment.jobs);
             let grace = millis(config.whole("broker.session.timeout.ms")).min(GRACE_MAX);
             tasks.spawn(take_overs.run(images.subscribe(), grace));
         }

@@ -4,6 +4,8 @@
 //! record. It wakes only for changes of a cluster that has diskless topics, and has a timer only while one of their
 //! partitions has no leader.
 
+pub(super) mod leader_epochs;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use std::time::Duration;
 use ottla_controller::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
 use ottla_log_store::{LogStore, PartitionId};
 use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
+use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
@@ -31,6 +34,13 @@ const CLAIM_PAUSE: Duration = Duration::from_secs(20);
 
 const NO_BROKER: &str = "no broker can take over; hint: start or uncordon one that has the store";
 
+const FAILOVER: JobKind = JobKind {
+    name: "diskless-failover",
+    summary: "Diskless partitions without a leader cannot fail over",
+    hint: "These partitions are unavailable until their broker returns or the cause is removed.",
+    grace: JobKind::GRACE,
+};
+
 /// A partition by topic id and index.
 type Key = (Uuid, i32);
 
@@ -44,6 +54,7 @@ pub(super) struct TakeOvers {
     given: BTreeMap<Key, i32>,
     /// True once the log has said that no broker is left, until one is back.
     lacks_brokers: bool,
+    job: Job,
 }
 
 /// A diskless partition without a leader.
@@ -54,6 +65,8 @@ struct Waiting {
     due: Instant,
     /// The obstacle that was logged last.
     told: Option<Obstacle>,
+    /// The reason why the last attempt failed.
+    failure: Option<String>,
 }
 
 /// The reason for which a partition is not taken over now.
@@ -65,9 +78,22 @@ enum Obstacle {
 }
 
 impl TakeOvers {
-    pub(super) fn new(node_id: i32, store: Arc<LogStore>, quorum: Arc<QuorumHandle>) -> Self {
+    pub(super) fn new(
+        node_id: i32,
+        store: Arc<LogStore>,
+        quorum: Arc<QuorumHandle>,
+        jobs: &JobMonitor,
+    ) -> Self {
         let (waiting, given) = (BTreeMap::new(), BTreeMap::new());
-        Self { node_id, store, quorum, waiting, given, lacks_brokers: false }
+        Self {
+            node_id,
+            store,
+            quorum,
+            waiting,
+            given,
+            lacks_brokers: false,
+            job: jobs.job(&FAILOVER),
+        }
     }
 
     /// `grace`: time for which nothing moves after a start. The first broker of a cluster that starts would otherwise get
@@ -93,6 +119,7 @@ impl TakeOvers {
             } else {
                 self.waiting.clear();
             }
+            self.report();
             let due = self.waiting.values().map(|waiting| waiting.due).min();
             let has_ended = tokio::select! {
                 changed = images.changed() => changed.is_err(),
@@ -103,6 +130,16 @@ impl TakeOvers {
                 return;
             }
         }
+    }
+
+    /// Reports the partitions that cannot fail over to the job monitor.
+    fn report(&self) {
+        let shared = self.lacks_brokers.then_some(NO_BROKER);
+        let failures = self
+            .waiting
+            .values()
+            .filter_map(|waiting| Some((&waiting.id, shared.or(waiting.failure.as_deref())?)));
+        self.job.finish_round(failures);
     }
 
     /// Notes the partitions that have no leader in this image.
@@ -129,6 +166,7 @@ impl TakeOvers {
                     partition: PartitionImage::clone(partition),
                     due,
                     told: None,
+                    failure: None,
                 });
                 self.waiting.insert((topic.id, *index), waiting);
             }
@@ -209,9 +247,6 @@ impl Waiting {
     fn hold(&mut self, obstacle: Obstacle, detail: &str) {
         let pause = if obstacle == Obstacle::NoClaim { CLAIM_PAUSE } else { RETRY_PAUSE };
         self.due = Instant::now() + pause;
-        if self.told.replace(obstacle) == Some(obstacle) {
-            return;
-        }
         let reason = match obstacle {
             Obstacle::NoBroker => NO_BROKER,
             Obstacle::Store => "its claim in the store cannot be read; hint: check the store",
@@ -220,6 +255,11 @@ impl Waiting {
                  gone for good, reassign the partition and elect its leader uncleanly"
             }
         };
+        self.failure =
+            Some(if detail.is_empty() { reason.to_owned() } else { format!("{detail}: {reason}") });
+        if self.told.replace(obstacle) == Some(obstacle) {
+            return;
+        }
         tracing::warn!(
             partition = %self.id,
             replicas = ?self.partition.replicas,

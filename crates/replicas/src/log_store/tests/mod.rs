@@ -2,6 +2,8 @@
 //!
 //! # Layout
 //! - `snapshots`: their times; `journal`: acknowledgements and switches; `take_over`: new leaders and fences
+//! - `failures`: missing objects, deletions that have to wait, and the job monitor
+mod failures;
 mod journal;
 mod snapshots;
 mod take_over;
@@ -114,6 +116,12 @@ impl Host {
     fn report(&self) -> StoredTopicReport {
         let report = self.fixture.partitions().log_store_report().expect("there is a store");
         report.by_topic.get("t").copied().unwrap_or_default()
+    }
+
+    /// The names of the jobs that the monitor lists once their grace periods have passed.
+    fn failing_jobs(&self) -> Vec<&'static str> {
+        self.fixture.clock.advance(Duration::from_secs(60));
+        self.fixture.partitions().jobs().failing().iter().map(|job| job.kind.name).collect()
     }
 
     /// The newest snapshot.

@@ -1,0 +1,88 @@
+//! Raises leader epochs above those in object storage, after the cluster was restored from a backup of its disks.
+//!
+//! The node asks for it with an AlterPartition in [`RAISE_EPOCHS_VERSION`]. For each partition the request has the new
+//! leader epoch, and the partition epoch on which the node based its decision.
+
+use ottla_metadata::PartitionImage;
+use ottla_wire::messages::alter_partition_request::PartitionData;
+use ottla_wire::messages::alter_partition_response::TopicData;
+use ottla_wire::messages::{AlterPartitionRequest, AlterPartitionResponse, MetadataRecord};
+use ottla_wire::{ErrorCode, Uuid};
+
+use super::isr::answer;
+use crate::controller::{Controller, Outcome};
+
+/// The version of an AlterPartition that raises leader epochs. No connection accepts it.
+pub const RAISE_EPOCHS_VERSION: i16 = -2;
+
+impl Controller {
+    pub(crate) fn raise_leader_epochs(&self, request: AlterPartitionRequest) -> Outcome {
+        let mut records = Vec::new();
+        let mut topics = Vec::new();
+        for topic in request.topics {
+            let topic_id = topic.topic_id;
+            let mut partitions = Vec::new();
+            for requested in &topic.partitions {
+                let index = requested.partition_index;
+                let outcome = self.with_raised_epoch(topic_id, requested);
+                if let Ok(raised) = &outcome {
+                    // A PartitionChangeRecord can only add one to the epoch.
+                    records.push(MetadataRecord::Partition(raised.to_record(topic_id, index)));
+                }
+                partitions.push(answer(index, outcome));
+            }
+            topics.push(TopicData { topic_id, partitions, ..Default::default() });
+        }
+        Outcome::new(records, AlterPartitionResponse { topics, ..Default::default() })
+    }
+
+    fn with_raised_epoch(
+        &self,
+        topic_id: Uuid,
+        requested: &PartitionData,
+    ) -> Result<PartitionImage, ErrorCode> {
+        let partition = self.image.partition(topic_id, requested.partition_index);
+        let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        if requested.partition_epoch != partition.partition_epoch {
+            return Err(ErrorCode::InvalidUpdateVersion);
+        }
+        if requested.leader_epoch <= partition.leader_epoch {
+            return Err(ErrorCode::FencedLeaderEpoch);
+        }
+        Ok(PartitionImage {
+            leader_epoch: requested.leader_epoch,
+            partition_epoch: partition.partition_epoch.wrapping_add(1),
+            ..PartitionImage::clone(partition)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_wire::messages::alter_partition_request;
+
+    use super::*;
+    use crate::fixture::Lab;
+
+    fn raise(lab: &mut Lab, leader_epoch: i32, partition_epoch: i32) -> PartitionImage {
+        let topic = alter_partition_request::TopicData {
+            topic_id: lab.controller.image.topics.id_of("t").expect("the topic exists"),
+            partitions: vec![PartitionData { leader_epoch, partition_epoch, ..Default::default() }],
+            ..Default::default()
+        };
+        let request = AlterPartitionRequest { topics: vec![topic], ..Default::default() };
+        lab.call(request, RAISE_EPOCHS_VERSION);
+        lab.partition("t", 0)
+    }
+
+    #[test]
+    fn only_the_epochs_change_and_only_upwards_from_the_state_that_was_seen() {
+        let mut lab = Lab::with_store(&[1, 2], true);
+        lab.topic("t", &[&[1, 2]]);
+        let raised =
+            PartitionImage { leader_epoch: 1_004, partition_epoch: 1, ..lab.partition("t", 0) };
+        assert_eq!(raise(&mut lab, 1_004, 0), raised);
+        assert_eq!(raise(&mut lab, 2_000, 0), raised);
+        assert_eq!(raise(&mut lab, 7, 1), raised);
+    }
+}

@@ -1,0 +1,53 @@
+//! The leaders that wrote the newest snapshots, for comparison with the cluster's metadata.
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use ottla_wire::Uuid;
+
+use super::Newest;
+use crate::error::Result;
+use crate::keys::{PartitionKey, SNAPSHOTS};
+use crate::storage::{LogStore, REQUESTS_MAX};
+
+/// The writer of a partition's newest manifest. A leader with a lower leader epoch cannot write, and neither can one
+/// with the same leader epoch and a lower broker epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredLeader {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    pub leader_epoch: i32,
+    pub broker_epoch: i64,
+    /// Offset of the metadata that this leader had read.
+    pub metadata_offset: i64,
+}
+
+impl LogStore {
+    /// Reads the newest manifest of each partition of the topics that `is_wanted` accepts. Damaged manifests and those of
+    /// other clusters are left out.
+    ///
+    /// # Errors
+    /// Failures of the store.
+    pub async fn stored_leaders(
+        &self,
+        is_wanted: impl Fn(Uuid) -> bool,
+    ) -> Result<Vec<StoredLeader>> {
+        let objects = self.list(SNAPSHOTS).await?;
+        let mut keys: BTreeSet<PartitionKey> =
+            objects.iter().filter_map(|object| Some(PartitionKey::parse(&object.key)?.0)).collect();
+        keys.retain(|key| is_wanted(key.topic_id));
+        let reads: Vec<_> = keys.into_iter().map(|key| self.stored_leader(key)).collect();
+        let leaders: Vec<_> = stream::iter(reads).buffered(REQUESTS_MAX).try_collect().await?;
+        Ok(leaders.into_iter().flatten().collect())
+    }
+
+    async fn stored_leader(&self, key: PartitionKey) -> Result<Option<StoredLeader>> {
+        let Newest::Whole(manifest) = self.newest(key).await? else { return Ok(None) };
+        Ok((manifest.cluster_id == self.parts.cluster_id).then_some(StoredLeader {
+            topic_id: key.topic_id,
+            partition: key.index,
+            leader_epoch: manifest.rank.leader_epoch,
+            broker_epoch: manifest.rank.broker_epoch,
+            metadata_offset: manifest.metadata_offset,
+        }))
+    }
+}

@@ -1,0 +1,176 @@
+//! Raises leader epochs that are below those in object storage, as they are after a restore from a backup of the disks.
+//!
+//! A leader cannot write to object storage while a manifest there has a later leader. Normally the metadata then has that
+//! leader too. Metadata from a backup never will, so diskless partitions would stay fenced, and other partitions would get
+//! no snapshots. A restored cluster always elects a controller, so each active controller compares the epochs once.
+//!
+//! The epochs are raised only while no metadata image in object storage is ahead of this controller's metadata. A copy of
+//! a cluster that was started by mistake therefore does not take the partitions away from the original.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_controller::RAISE_EPOCHS_VERSION;
+use ottla_log_store::{LEADER_EPOCH_GAP, LogStore, StoredLeader};
+use ottla_metadata::MetadataImage;
+use ottla_object_store::ObjectStore;
+use ottla_supervision::{JobKind, JobMonitor};
+use ottla_wire::ErrorCode;
+use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
+use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
+use tokio::time::sleep;
+
+use crate::quorum::{QuorumHandle, QuorumState};
+use crate::remote_storage::images::{RESTORE_GAP, StoredImage};
+
+/// Pause before the first attempt. It doubles after each failure to read object storage.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+const PARTITIONS_PER_REQUEST_MAX: usize = 1_000;
+
+const LEADER_EPOCHS: JobKind = JobKind {
+    name: "leader-epoch-check",
+    summary: "Leader epochs cannot be reconciled with object storage",
+    hint: "After a restore from a backup, diskless topics stay unavailable and other topics get no snapshots until \
+           this succeeds.",
+    grace: JobKind::GRACE,
+};
+
+#[derive(Debug, thiserror::Error)]
+enum RaiseError {
+    #[error(transparent)]
+    Store(#[from] ottla_log_store::Error),
+    #[error(
+        "object storage is ahead of this cluster's metadata for {partitions} partitions; hint: if the cluster was \
+         restored from a backup and no other cluster uses the bucket, delete {folder}"
+    )]
+    ImagesAhead { partitions: usize, folder: String },
+    #[error("the controller answered {}", .0.name())]
+    Controller(ErrorCode),
+}
+
+/// The task that compares the leader epochs.
+pub(crate) struct LeaderEpochs {
+    pub node_id: i32,
+    pub cluster_id: String,
+    pub objects: Arc<dyn ObjectStore>,
+    pub store: Arc<LogStore>,
+    pub quorum: Arc<QuorumHandle>,
+    pub jobs: JobMonitor,
+}
+
+impl LeaderEpochs {
+    /// Compares the epochs each time this node becomes the active controller.
+    pub(crate) async fn run(self) {
+        let mut state = self.quorum.state();
+        let is_active = |state: &QuorumState| {
+            let active = state.controller.as_ref().map(|active| active.id);
+            state.first_image.is_some() && active == Some(self.node_id)
+        };
+        while state.wait_for(is_active).await.is_ok() {
+            let work = async {
+                self.reconcile().await;
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                biased;
+                has_ended = async { state.wait_for(|now| !is_active(now)).await.is_err() } => {
+                    if has_ended {
+                        return;
+                    }
+                }
+                () = work => {}
+            }
+        }
+    }
+
+    /// Returns once no partition's leader epoch is below that in object storage.
+    async fn reconcile(&self) {
+        let job = self.jobs.job(&LEADER_EPOCHS);
+        let mut pause = FIRST_PAUSE;
+        let stored = loop {
+            sleep(pause).await;
+            let image = self.quorum.image();
+            if image.topics.is_empty() {
+                return;
+            }
+            match self.store.stored_leaders(|id| image.topics.by_id(id).is_some()).await {
+                Ok(stored) => break stored,
+                Err(error) => job.failed("", error),
+            }
+            pause = PAUSE_MAX.min(pause * 2);
+        };
+        let mut has_warned = false;
+        while let Err(error) = self.raise(&stored).await {
+            if matches!(error, RaiseError::ImagesAhead { .. }) && !has_warned {
+                tracing::warn!(%error, "diskless topics and snapshots wait");
+                has_warned = true;
+            }
+            job.failed("", error);
+            sleep(FIRST_PAUSE).await;
+        }
+    }
+
+    async fn raise(&self, stored: &[StoredLeader]) -> Result<(), RaiseError> {
+        // This image is read after the manifests, so it has every leader of this cluster that wrote one.
+        let image = self.quorum.image();
+        let changes: Vec<TopicData> =
+            stored.iter().filter_map(|leader| change_for(leader, &image)).collect();
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let partitions = changes.len();
+        let images = StoredImage::list(self.objects.as_ref()).await;
+        let is_ahead = |stored: &StoredImage| {
+            stored.cluster_id == self.cluster_id
+                && stored.id.offset > self.quorum.image().provenance.offset + 1
+        };
+        if images.map_err(ottla_log_store::Error::from)?.iter().any(is_ahead) {
+            return Err(RaiseError::ImagesAhead {
+                partitions,
+                folder: self.objects.url("metadata/"),
+            });
+        }
+        for topics in changes.chunks(PARTITIONS_PER_REQUEST_MAX) {
+            self.request(topics.to_vec()).await.map_err(RaiseError::Controller)?;
+        }
+        tracing::warn!(
+            partitions,
+            "raised leader epochs above those in object storage, as needed after a restore from a backup; diskless \
+             topics keep the records that were written after the backup"
+        );
+        Ok(())
+    }
+
+    async fn request(&self, topics: Vec<TopicData>) -> Result<(), ErrorCode> {
+        let request = AlterPartitionRequest { topics, ..Default::default() };
+        let response = self.quorum.decide(request.into(), RAISE_EPOCHS_VERSION).await?;
+        let ResponseBody::AlterPartition(response) = response else {
+            return Err(ErrorCode::UnknownServerError);
+        };
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let mut codes = partitions.map(|partition| ErrorCode::from_code(partition.error_code));
+        codes.find(|code| *code != ErrorCode::None).map_or(Ok(()), Err)
+    }
+}
+
+/// Returns the change that a partition needs, if its stored leader is later than the one in `image`.
+fn change_for(stored: &StoredLeader, image: &MetadataImage) -> Option<TopicData> {
+    let partition = image.partition(stored.topic_id, stored.partition)?;
+    let broker_epoch = image.broker(partition.leader).map_or(i64::MAX, |leader| leader.epoch);
+    let is_later =
+        (stored.leader_epoch, stored.broker_epoch) > (partition.leader_epoch, broker_epoch);
+    // A cluster that was restored from object storage has replaced this one, and keeps its partitions.
+    let is_successor = stored.metadata_offset - image.provenance.offset >= RESTORE_GAP / 2;
+    (is_later && !is_successor).then(|| TopicData {
+        topic_id: stored.topic_id,
+        partitions: vec![PartitionData {
+            partition_index: stored.partition,
+            leader_epoch: stored.leader_epoch.saturating_add(LEADER_EPOCH_GAP),
+            partition_epoch: partition.partition_epoch,
+            ..Default::default()
+        }],
+        ..Default::default()
+    })
+}

@@ -1,0 +1,45 @@
+//! The diskless partitions that the controller has moved to this broker in a failover.
+//!
+//! The controller does that only after it has read the partition's claim in object storage. If this broker then finds no
+//! claim, it must not serve the partition as an empty one. The metadata shows such a failover as a single change that
+//! makes a broker both a replica and the recovering leader.
+
+use std::collections::BTreeSet;
+
+use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
+use parking_lot::Mutex;
+
+use crate::cluster::PartitionId;
+
+/// The failovers to this broker that it has not completed yet.
+#[derive(Debug, Default)]
+pub(crate) struct Failovers(Mutex<BTreeSet<PartitionId>>);
+
+impl Failovers {
+    /// Adds the failovers that happened between two images, and removes those that have ended.
+    pub fn update(&self, broker_id: i32, before: &MetadataImage, after: &MetadataImage) {
+        let is_recovering_here = |partition: &PartitionImage| {
+            partition.leader_recovery == LeaderRecovery::Recovering
+                && partition.replicas.contains(&broker_id)
+        };
+        let mut pending = self.0.lock();
+        pending.retain(|(topic_id, index)| {
+            after.partition(*topic_id, *index).is_some_and(is_recovering_here)
+        });
+        for topic in after.diskless_topics() {
+            for (index, partition) in &topic.partitions {
+                if partition.leader == broker_id
+                    && is_recovering_here(partition)
+                    && let Some(earlier) = before.partition(topic.id, *index)
+                    && !earlier.replicas.contains(&broker_id)
+                {
+                    pending.insert((topic.id, *index));
+                }
+            }
+        }
+    }
+
+    pub fn contains(&self, partition: PartitionId) -> bool {
+        self.0.lock().contains(&partition)
+    }
+}

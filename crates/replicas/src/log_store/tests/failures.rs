@@ -1,0 +1,139 @@
+//! Missing objects, deletions that have to wait, and the job monitor.
+
+use ottla_object_store::{ObjectStore, list_all};
+use ottla_remote_log::SegmentState;
+use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
+use ottla_world::memory::MemoryDisk;
+use tokio::time::sleep;
+
+use super::{DISKLESS, Host, OUTAGE};
+use crate::fixture::remote::{TIERED, until};
+use crate::fixture::{BROKER, config};
+
+impl Host {
+    /// Deletes the objects whose keys contain `part`.
+    async fn lose_objects(&self, part: &str) {
+        let store = self.bucket.store.as_ref();
+        for object in list_all(store, "").await.expect("listed") {
+            if object.key.contains(part) {
+                store.delete(&object.key).await.expect("deleted");
+            }
+        }
+    }
+
+    /// Makes a broker the only replica and the recovering leader, as a failover does.
+    fn fail_over_to(&mut self, broker: i32) {
+        self.fixture.apply([MetadataRecord::PartitionChange(PartitionChangeRecord {
+            topic_id: self.id,
+            partition_id: 0,
+            leader: broker,
+            replicas: Some(vec![broker]),
+            isr: Some(vec![broker]),
+            leader_recovery_state: 1,
+            ..PartitionChangeRecord::default()
+        })]);
+    }
+
+    fn copied_segments(&self) -> usize {
+        let segments = self.bucket.catalogue.segments(&self.partition.remote_id());
+        segments.iter().filter(|(_, state)| *state == SegmentState::CopyFinished).count()
+    }
+
+    /// A leader whose snapshot leaves records to remote segments, and whose disk still has all 30 records.
+    async fn tiered() -> Self {
+        let host = Self::new(&[&TIERED[..], &DISKLESS].concat());
+        host.produce(30).await;
+        sleep(OUTAGE).await;
+        assert!(host.copied_segments() > 0);
+        host
+    }
+
+    fn end_tiering(&mut self) {
+        self.fixture.apply([
+            config("t", "remote.storage.enable", Some("false")),
+            config("t", "remote.log.delete.on.disable", Some("true")),
+        ]);
+    }
+
+    /// The log start offset and the high watermark of a next leader with an empty disk.
+    async fn offsets_after_failover(&self) -> (i64, i64) {
+        self.fixture.partitions().stop_remote_storage().await;
+        let next = self.successor(MemoryDisk::new(2), &[]);
+        next.served().await;
+        let offsets = next.partition.log_offsets().expect("open");
+        (offsets.log_start, offsets.high_watermark)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failover_does_not_serve_without_its_claim() {
+    for loses_claim in [false, true] {
+        let mut host = Host::new(&DISKLESS);
+        host.produce(3).await;
+        host.fail_over_to(BROKER + 1);
+        sleep(OUTAGE).await;
+        if loses_claim {
+            host.lose_objects("").await;
+        }
+        host.fail_over_to(BROKER);
+        host.partition = host.fixture.partition("t", 0);
+        sleep(OUTAGE).await;
+        assert_eq!(host.partition.is_withheld(), loses_claim);
+        assert_eq!(host.failing_jobs().contains(&"partition-recovery"), loses_claim);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn partition_whose_manifest_is_missing_is_not_served_empty() {
+    let host = Host::new(&DISKLESS);
+    host.produce(3).await;
+    sleep(OUTAGE).await;
+    host.lose_objects("manifest-").await;
+    let next = host.successor(MemoryDisk::new(2), &[]);
+    sleep(OUTAGE).await;
+    assert!(next.partition.is_withheld());
+}
+
+#[tokio::test(start_paused = true)]
+async fn remote_segments_are_deleted_only_after_a_snapshot_has_their_local_records() {
+    let mut host = Host::tiered().await;
+    host.end_tiering();
+    until(|| host.copied_segments() == 0).await;
+    assert_eq!(host.offsets_after_failover().await, (0, 30));
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_right_after_the_end_of_tiering_writes_the_snapshot_first() {
+    let mut host = Host::tiered().await;
+    host.end_tiering();
+    host.fixture.partitions().catch_up_snapshots().await;
+    assert_eq!(host.offsets_after_failover().await, (0, 30));
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_jobs_are_listed_until_the_store_is_back() {
+    let host = Host::tiered().await;
+    host.bucket.store.go_away(OUTAGE);
+    host.append();
+    sleep(OUTAGE / 2).await;
+    assert_eq!(host.failing_jobs(), ["journal-upload", "partition-snapshot"]);
+    sleep(OUTAGE).await;
+    assert_eq!(host.failing_jobs(), [""; 0]);
+
+    let tiered = Host::new(&TIERED);
+    tiered.bucket.store.go_away(OUTAGE);
+    tiered.produce(30).await;
+    sleep(OUTAGE / 2).await;
+    assert!(tiered.failing_jobs().contains(&"remote-copy"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn fenced_partition_is_listed() {
+    let host = Host::new(&DISKLESS);
+    host.produce(1).await;
+    let next = host.successor(MemoryDisk::new(2), &[]);
+    next.served().await;
+    host.append();
+    sleep(OUTAGE).await;
+    assert_eq!(host.failing_jobs(), ["diskless-fenced"]);
+}
