@@ -94,6 +94,11 @@ impl Writer {
 }
 
 impl Acknowledged {
+    /// The offsets and values of the records, for a topic with one partition.
+    pub fn records(&self) -> impl Iterator<Item = (i64, String)> {
+        self.numbers.iter().map(|((_, offset), number)| (*offset, value(*number)))
+    }
+
     /// Checks that the topic has each record once, where it was acknowledged and in its order. Returns the offsets of
     /// stray ones.
     #[track_caller]

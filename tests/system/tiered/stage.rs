@@ -108,13 +108,14 @@ pub fn offloaded(client: &mut Client, end: i64) {
 }
 
 /// The files below a folder, by their paths from there. Hidden ones are left out, and the folders that are
-/// there for a restore.
+/// there for a restore, and the identity and the heartbeat of the cluster.
 pub fn files(folder: &Path) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         match entry.file_type() {
             _ if name.starts_with('.') => {}
+            _ if name.ends_with("identity.json") || name.ends_with("heartbeat.json") => {}
             _ if name.ends_with("metadata") || name.ends_with("snapshots") => {}
             Ok(kind) if kind.is_dir() => {
                 found.extend(
