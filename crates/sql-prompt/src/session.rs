@@ -1,6 +1,7 @@
 //! Statements on their way to the server, with the settings and variables of the session.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::time::Duration;
 
 use ottla_http_client::Method;
@@ -30,6 +31,8 @@ pub(crate) struct Session {
     command: Option<i64>,
     /// Number of scripts that run now, each one within the one before.
     scripts: usize,
+    /// The latest warning of the running query, which is printed after its rows.
+    warning: Option<String>,
 }
 
 fn members(members: &BTreeMap<String, String>) -> Json {
@@ -48,6 +51,7 @@ impl Session {
             properties: arguments.properties.iter().cloned().collect(),
             command: None,
             scripts: 0,
+            warning: None,
         }
     }
 
@@ -89,6 +93,7 @@ impl Session {
                 outcome = self.statement(statement) => outcome?,
                 _ = tokio::signal::ctrl_c() => {
                     print("\n");
+                    self.print_warning();
                     return match goes_on {
                         true => Ok(()),
                         false => Err(Failure("interrupted".to_owned())),
@@ -184,7 +189,8 @@ impl Session {
     /// Begins a query, whose results come line by line.
     async fn open(&self, statement: &str) -> Result<Lines, Failure> {
         let body = self.body(statement);
-        let mut lines = open(&self.server, Method::POST, "/query", Some(&body)).await?;
+        let mut lines =
+            open(&self.server, Method::POST, "/query?warnings=true", Some(&body)).await?;
         if lines.status < 300 {
             return Ok(lines);
         }
@@ -203,6 +209,19 @@ impl Session {
     }
 
     async fn query(&mut self, statement: &str) -> Result<(), Failure> {
+        let outcome = self.print_rows(statement).await;
+        self.print_warning();
+        outcome
+    }
+
+    fn print_warning(&mut self) {
+        if let Some(warning) = self.warning.take() {
+            // Standard error may be closed.
+            let _ = writeln!(std::io::stderr(), "warning: {warning}");
+        }
+    }
+
+    async fn print_rows(&mut self, statement: &str) -> Result<(), Failure> {
         let mut lines = self.open(statement).await?;
         let mut printer: Option<RowPrinter> = None;
         let mut first: Option<Vec<Vec<Json>>> = Some(Vec::new());
@@ -241,6 +260,8 @@ impl Session {
                         }
                     }
                 }
+            } else if let Some(warning) = json.get("warning") {
+                self.warning = warning.get("message").and_then(Json::as_str).map(str::to_owned);
             } else if let Some(error) = json.get("errorMessage") {
                 finish(&mut printer, &mut first);
                 return Err(refusal(error));
@@ -297,7 +318,7 @@ fn flush(printer: &mut Option<RowPrinter>, first: &mut Option<Vec<Vec<Json>>>) {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+    use std::io::{BufRead as _, BufReader, Read as _};
     use std::net::TcpListener;
 
     use super::*;

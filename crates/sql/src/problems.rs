@@ -67,18 +67,6 @@ pub(crate) struct ReportUnreadable {
     pub reporter: Reporter,
 }
 
-/// Passes over records that cannot be read, but not over those whose schema cannot be asked for: a client would miss them.
-pub(crate) struct PassOverUnreadable;
-
-impl ErrorHandler for PassOverUnreadable {
-    fn handle(&self, failure: &Failure<'_>) -> HandlerResponse {
-        match failure.error.kind() {
-            ErrorKind::Timeout => HandlerResponse::fail(),
-            _ => HandlerResponse::resume(),
-        }
-    }
-}
-
 /// Name of the handler in the settings of Kafka Streams.
 pub(crate) const HANDLER: &str = "ottla.ReportUnreadable";
 

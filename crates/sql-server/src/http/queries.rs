@@ -23,15 +23,18 @@ const WHOLE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Interval of keep-alive messages to another server whose answer is not complete.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
 
-/// Runs the query of a request.
+/// Runs the query of a request. With `sends_warnings`, the result also tells of skipped records and failed expressions.
 pub(super) async fn run(
     server: &Arc<Server>,
     statement: &str,
     session: Session,
     style: Style,
+    sends_warnings: bool,
 ) -> Result<Response, Refusal> {
     match select::run(server, statement, session).await? {
-        Selected::Rows(answer) => Ok(respond(200, style.content_type(), rows(style, answer).await)),
+        Selected::Rows(answer) => {
+            Ok(respond(200, style.content_type(), rows(style, answer, sends_warnings).await))
+        }
         Selected::Printed(printed) => {
             let lines = unfold(printed.lines, |mut lines| async move {
                 let line = lines.recv().await?;
@@ -43,8 +46,8 @@ pub(super) async fn run(
 }
 
 /// Writes a result as its rows come. That of a table goes out as a whole if it is short.
-async fn rows(style: Style, answer: Answer) -> Body {
-    let (encoder, begin) = Encoder::begin(style, &answer);
+async fn rows(style: Style, answer: Answer, sends_warnings: bool) -> Body {
+    let (encoder, begin) = Encoder::begin(style, &answer, sends_warnings);
     let is_table = matches!(answer.rows, Rows::Table(_)) && style != Style::Stored;
     let rows = answer.rows;
     let mut written = Written { encoder, rows, text: begin, has_ended: false, failure: None };
@@ -61,7 +64,7 @@ async fn rows(style: Style, answer: Answer) -> Body {
         }
     }
     Body::from_stream(unfold(written, |mut written| async move {
-        if written.text.is_empty() && !written.has_ended {
+        while written.text.is_empty() && !written.has_ended {
             written.add().await;
         }
         if !written.text.is_empty() {
@@ -98,7 +101,7 @@ impl Written {
             if let (Item::Error(problem), Style::Stored) = (item, self.encoder.style()) {
                 self.failure = Some(problem.clone());
             }
-            self.has_ended |= !matches!(item, Item::Row(_));
+            self.has_ended |= matches!(item, Item::Final(_) | Item::Error(_));
         }
         self.has_ended |= items.is_none();
         if self.has_ended {

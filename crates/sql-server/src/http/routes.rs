@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 use axum::response::Response;
-use ottla_http_server::read_json;
+use ottla_http_server::{parameters, read_json};
 use ottla_sql::json::Json;
 use percent_encoding::percent_decode_str;
 
@@ -47,19 +47,21 @@ pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response,
                 true => Style::Stored,
                 false => Style::Objects,
             };
+            let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "ksql")?;
             let session =
                 Session::read(&body, "streamsProperties", &server.config)?.of_user(&headers);
-            queries::run(server, statement, session, style).await
+            queries::run(server, statement, session, style, sends_warnings).await
         }
         (Method::POST, ["query-stream"]) => {
             let server = app.server().await?;
             let style = style(&request);
+            let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "sql")?;
             let session = Session::read(&body, "properties", &server.config)?.of_user(&headers);
-            queries::run(server, statement, session, style).await
+            queries::run(server, statement, session, style, sends_warnings).await
         }
         (Method::POST, ["inserts-stream"]) => inserts::run(app.server().await?, request).await,
         (Method::POST, ["close-query"]) => {
@@ -104,6 +106,12 @@ async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), Refusal
 fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, Refusal> {
     let text = body.get(member).and_then(Json::as_str);
     text.ok_or_else(|| Refusal::new(BAD_REQUEST, format!("The body has no member {member}")))
+}
+
+/// True if the request has the parameter `warnings=true`.
+fn wants_warnings(request: &Request) -> bool {
+    let parameters = parameters(request.uri().query().unwrap_or_default());
+    parameters.iter().any(|(name, value)| name == "warnings" && value == "true")
 }
 
 /// Form of the answer that a client of the newer interface asks for.

@@ -143,6 +143,7 @@ fn messages(items: &[Item]) -> (Vec<u8>, Option<Result<(), Refusal>>) {
             Item::Row(result) => {
                 bytes.extend(frame(TEXT, row(&result.columns).to_string().as_bytes()));
             }
+            Item::Warning(_) | Item::KeyFound(_) => {}
             Item::Final(_) => return (bytes, Some(Ok(()))),
             Item::Error(problem) => {
                 return (bytes, Some(Err(Refusal::new(BAD_REQUEST, problem))));

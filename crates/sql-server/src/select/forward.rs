@@ -8,11 +8,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ottla_http_client::OpenBody;
-use ottla_sql::datum::Row;
 use ottla_sql::json::Json;
 use ottla_sql::stored::read_row;
 
 use super::output::STORED;
+use super::problems::{Problems, Warning};
+use super::table::FoundRows;
 use crate::json::{map, object, text};
 use crate::lines::Lines;
 use crate::server::Server;
@@ -73,19 +74,16 @@ impl ForwardedRows {
         Ok(Self { host: host.to_owned(), body, lines: Lines::default() })
     }
 
-    /// Next rows; none after the last.
-    pub async fn next(&mut self) -> Result<Option<Vec<Row>>, String> {
+    /// Next rows; none after the last. The problems that the other server reports are added to `problems`.
+    pub async fn next(&mut self, problems: &Problems) -> Result<Option<FoundRows>, String> {
         loop {
-            let mut rows = Vec::new();
+            let mut found = FoundRows::default();
             while let Some(line) = self.lines.next() {
-                let row = STANDARD.decode(line.trim_ascii()).ok();
-                let row = row.and_then(|row| read_row(&row.into()));
-                rows.push(
-                    row.ok_or_else(|| format!("cannot decode the answer of server {}", self.host))?,
-                );
+                decode(line.trim_ascii(), &mut found, problems)
+                    .ok_or_else(|| format!("cannot decode the answer of server {}", self.host))?;
             }
-            if !rows.is_empty() {
-                return Ok(Some(rows));
+            if !found.rows.is_empty() || !found.keys.is_empty() {
+                return Ok(Some(found));
             }
             let bytes = tokio::time::timeout(SILENCE_MAX, self.body.next()).await;
             let bytes =
@@ -96,4 +94,18 @@ impl ForwardedRows {
             }
         }
     }
+}
+
+/// Decodes a line, which is either a row in Base64 or a JSON object about the result.
+fn decode(line: &[u8], found: &mut FoundRows, problems: &Problems) -> Option<()> {
+    if !line.starts_with(b"{") {
+        found.rows.push(read_row(&STANDARD.decode(line).ok()?.into())?);
+        return Some(());
+    }
+    let json = Json::parse_exact(line).ok()?;
+    match json.get("warning") {
+        Some(warning) => problems.add(Warning::from_json(warning)?),
+        None => found.keys.push(usize::try_from(json.get("keyFound")?.as_i64()?).ok()?),
+    }
+    Some(())
 }

@@ -4,18 +4,22 @@
 //! - `push`: runs a topology over topics, without a group or topics of its own
 //! - `pull`: rows of tables as they are now; `table`: those of this server; `forward`: those of others
 //! - `print`: `PRINT`
+//! - `problems`: counts the records that a query skips
 //! - `output`: rows as clients want them written
 
 mod forward;
 pub(crate) mod output;
 mod print;
+mod problems;
 mod pull;
 mod push;
 mod table;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use ottla_client::{Cluster, TopicPartition};
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::types::Column;
@@ -27,14 +31,21 @@ use crate::keys;
 use crate::server::Server;
 use crate::statements::Session;
 pub(crate) use print::PrintedTopic;
+use problems::Warning;
 
 /// Rows that wait for a client at most.
 const WAITING_MAX: usize = 1000;
+/// Time for the brokers to learn of a topic that was just created.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A part of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Item {
     Row(ottla_sql::engine::ResultRow),
+    /// All problems of the query so far. It replaces earlier warnings.
+    Warning(Warning),
+    /// Rows were found for the key with this index in a pull query. Only other servers receive it.
+    KeyFound(usize),
     /// The query has ended, and why.
     Final(&'static str),
     /// The query has failed.
@@ -188,6 +199,15 @@ async fn select(
         return pull::run(server, asked, text, own).await;
     }
     push::run(server, asked, own).await
+}
+
+/// Partitions of a topic that a statement may just have created; empty if it does not exist.
+async fn partitions_of(
+    cluster: &Cluster,
+    topic: &str,
+) -> Result<Vec<TopicPartition>, ottla_client::Error> {
+    let known = cluster.metadata_once_known(&[topic], CREATION_TIMEOUT).await?;
+    Ok(known.partitions_of(topic))
 }
 
 /// Number of push queries that may run at a time.

@@ -15,7 +15,7 @@ use ottla_sql::types::{Column, SqlType, column_list};
 
 use super::{Answer, Item, Rows};
 use crate::error::{Refusal, SERVER_ERROR};
-use crate::json::{datum, object, text, texts};
+use crate::json::{datum, number, object, text, texts};
 
 /// Form of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,15 +52,17 @@ pub(crate) struct Encoder {
     style: Style,
     /// True if a separator follows each part at once: whoever reads line by line gets it without waiting for the next.
     is_live: bool,
+    /// True if the client has asked for warnings. ksqlDB's clients reject parts that they do not know.
+    sends_warnings: bool,
     protobuf: Option<CodecRef>,
     has_ended: bool,
 }
 
 impl Encoder {
     /// Encoder, and the beginning of the result.
-    pub fn begin(style: Style, answer: &Answer) -> (Self, String) {
+    pub fn begin(style: Style, answer: &Answer, sends_warnings: bool) -> (Self, String) {
         let is_live = matches!(answer.rows, Rows::Live(_));
-        let mut encoder = Self { style, is_live, protobuf: None, has_ended: false };
+        let mut encoder = Self { style, is_live, sends_warnings, protobuf: None, has_ended: false };
         let id = text(&answer.id);
         let head = match style {
             Style::Objects => {
@@ -104,7 +106,9 @@ impl Encoder {
         if self.style == Style::Stored {
             return match item {
                 Item::Row(row) => format!("{}\n", STANDARD.encode(write_row(&row.columns))),
-                _ => String::new(),
+                Item::Warning(warning) => format!("{}\n", object([("warning", warning.to_json())])),
+                Item::KeyFound(index) => format!("{}\n", object([("keyFound", number(index))])),
+                Item::Final(_) | Item::Error(_) => String::new(),
             };
         }
         let json = match (item, self.style) {
@@ -128,7 +132,10 @@ impl Encoder {
             (Item::Final(message), Style::Objects | Style::Protobuf) => {
                 return self.last(&object([("finalMessage", text(*message))]));
             }
-            (Item::Final(_), _) => return String::new(),
+            (Item::Warning(warning), _) if self.sends_warnings => {
+                object([("warning", warning.to_json())])
+            }
+            (Item::Final(_) | Item::Warning(_) | Item::KeyFound(_), _) => return String::new(),
             (Item::Error(message), style) => {
                 let error = Refusal::new(SERVER_ERROR, message).json();
                 if matches!(style, Style::Objects | Style::Protobuf) {
@@ -175,7 +182,7 @@ mod tests {
     fn written(style: Style, rows: Rows, items: &[Item]) -> String {
         let columns = vec![Column::key("K", SqlType::String), Column::value("N", SqlType::Bigint)];
         let answer = Answer { id: "q".to_owned(), columns, rows };
-        let (mut encoder, mut text) = Encoder::begin(style, &answer);
+        let (mut encoder, mut text) = Encoder::begin(style, &answer, false);
         items.iter().for_each(|item| text += &encoder.item(item));
         text + encoder.end()
     }

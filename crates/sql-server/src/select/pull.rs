@@ -19,7 +19,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::forward::ForwardedRows;
-use super::table::StoredRows;
+use super::problems::Problems;
+use super::table::{FoundRows, StoredRows};
 use super::{Answer, Item, Rows};
 use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
 use crate::neighbours::is_alive;
@@ -47,13 +48,16 @@ pub(super) async fn run(
 ) -> Result<Answer, Refusal> {
     let known = server.known();
     let own = session.clone();
+    let id = format!("query_{}", server.next_number());
+    let problems = Problems::default();
+    let reporter = problems.reporter(&id, known.engine.reporter.clone());
     let prepare = move || {
         let pull = match own.properties.is_empty() {
-            true => known.engine.pull_query(&query),
+            true => known.engine.pull_query(&query, &reporter),
             false => {
                 let mut engine = known.engine.clone();
                 own.apply_to(&mut engine);
-                engine.pull_query(&query)
+                engine.pull_query(&query, &reporter)
             }
         };
         pull.map_err(|error| error.message)
@@ -67,8 +71,14 @@ pub(super) async fn run(
     };
     let (rows, receiver) = mpsc::channel(WAITING_MAX);
     let (begun, has_begun) = oneshot::channel();
-    let result =
-        ResultRows { rows, begun: Some(begun), left: query.limit.unwrap_or(usize::MAX), sent: 0 };
+    let result = ResultRows {
+        rows,
+        begun: Some(begun),
+        left: query.limit.unwrap_or(usize::MAX),
+        sent: 0,
+        found_keys: BTreeSet::new(),
+        problems,
+    };
     let pull = Pull {
         server: Arc::clone(server),
         running,
@@ -79,7 +89,6 @@ pub(super) async fn run(
     tokio::spawn(pull.run(result));
     let outcome = has_begun.await.unwrap_or_else(|_| Err("The reader has failed".to_owned()));
     outcome.map_err(|problem| Refusal::new(SERVER_ERROR, problem))?;
-    let id = format!("query_{}", server.next_number());
     Ok(Answer { id, columns: query.columns.clone(), rows: Rows::Table(receiver) })
 }
 
@@ -91,6 +100,9 @@ struct ResultRows {
     /// Rows that the client still wants.
     left: usize,
     sent: usize,
+    /// Indexes of the query's keys for which rows were found.
+    found_keys: BTreeSet<usize>,
+    problems: Problems,
 }
 
 impl ResultRows {
@@ -99,7 +111,9 @@ impl ResultRows {
     }
 
     /// Hands rows on. A client that has gone ends the whole work.
-    async fn send(&mut self, mut rows: Vec<Row>) {
+    async fn send(&mut self, found: FoundRows) {
+        let FoundRows { mut rows, keys } = found;
+        self.found_keys.extend(&keys);
         if rows.is_empty() {
             return;
         }
@@ -108,10 +122,15 @@ impl ResultRows {
         self.sent += rows.len();
         self.begin();
         let row = |columns: Row| Item::Row(ResultRow { columns, is_tombstone: false });
-        let _ = self.rows.send(rows.into_iter().map(row).collect()).await;
+        let items = rows.into_iter().map(row).chain(keys.into_iter().map(Item::KeyFound));
+        let _ = self.rows.send(items.collect()).await;
     }
 
     async fn end(mut self, outcome: Result<(), String>) {
+        if let Some(warning) = self.problems.take_update() {
+            // The channel has room if the client is still waiting for the first row.
+            let _ = self.rows.send(vec![Item::Warning(warning)]).await;
+        }
         match (self.begun.take(), outcome) {
             (Some(begun), outcome) => drop(begun.send(outcome)),
             (None, Err(problem)) => drop(self.rows.send(vec![Item::Error(problem)]).await),
@@ -194,16 +213,11 @@ impl Pull {
             tokio::time::sleep(PAUSE).await;
         }
         match &self.query.keys {
-            Some(keys) if result.left > 0 && result.sent < self.rows_of(keys) => {
+            Some(keys) if result.left > 0 && result.found_keys.len() < keys.len() => {
                 self.read_strays(&progress, result).await
             }
             _ => Ok(()),
         }
-    }
-
-    /// Least number of rows if all keys are there.
-    fn rows_of(&self, keys: &[Row]) -> usize {
-        if self.query.materialization.window.is_none() { keys.len() } else { 1 }
     }
 
     /// Instance of the query behind the table, or why there is none that can be read.
@@ -367,7 +381,7 @@ impl Pull {
         let query = (&self.text[..], &self.session);
         let mut rows = ForwardedRows::read(&self.server, host, query, partitions, timeout).await?;
         while result.left > 0
-            && let Some(rows) = rows.next().await?
+            && let Some(rows) = rows.next(&result.problems).await?
         {
             result.send(rows).await;
         }

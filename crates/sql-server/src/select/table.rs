@@ -25,8 +25,16 @@ pub(super) struct StoredRows {
     batches: Option<Batches>,
 }
 
-/// Rows of stores that are read together.
-type Batches = Box<dyn Iterator<Item = ottla_streams::Result<Vec<Stored>>> + Send>;
+/// Rows of stores that are read together, with the index of their key if they were looked up by key.
+type Batches = Box<dyn Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<Stored>)>> + Send>;
+
+/// Result rows that were found together.
+#[derive(Default)]
+pub(super) struct FoundRows {
+    pub rows: Vec<Row>,
+    /// Indexes of the query's keys for which rows were found.
+    pub keys: Vec<usize>,
+}
 
 /// Key, window, state and time of a row in a store.
 type Stored = (Row, Option<Window>, Row, i64);
@@ -45,13 +53,13 @@ impl StoredRows {
 
     /// Next rows; none after the last. The list is empty if a batch has none, and the first time, when all partitions are
     /// found.
-    pub async fn next(self) -> Result<Option<(Self, Vec<Row>)>, String> {
+    pub async fn next(self) -> Result<Option<(Self, FoundRows)>, String> {
         // Waits for the thread that writes, but never for the client: there are not threads enough for that.
         let read = tokio::task::spawn_blocking(move || self.read().map_err(problem));
         read.await.map_err(|error| format!("the reader has failed: {error}"))?
     }
 
-    fn read(mut self) -> ottla_streams::Result<Option<(Self, Vec<Row>)>> {
+    fn read(mut self) -> ottla_streams::Result<Option<(Self, FoundRows)>> {
         let Some(batches) = &mut self.batches else {
             let name = &self.query.materialization.store;
             let stores = stores(&self.streams, name, self.partitions.as_ref(), self.takes_copies)?;
@@ -60,16 +68,17 @@ impl StoredRows {
                 .map(|store| batches(store, &self.query))
                 .collect::<Result<_, _>>()?;
             self.batches = Some(Box::new(stores.into_iter().flatten()));
-            return Ok(Some((self, Vec::new())));
+            return Ok(Some((self, FoundRows::default())));
         };
-        let Some(batch) = batches.next().transpose()? else { return Ok(None) };
+        let Some((key_index, batch)) = batches.next().transpose()? else { return Ok(None) };
         let result = |(key, window, state, time): Stored| {
             let row = self.query.materialization.row(&key, window, &state, time)?;
             self.query.result(&row)
         };
         let rows = batch.into_iter().filter_map(result);
-        let rows = rows.take(self.query.limit.unwrap_or(usize::MAX)).collect();
-        Ok(Some((self, rows)))
+        let rows: Vec<_> = rows.take(self.query.limit.unwrap_or(usize::MAX)).collect();
+        let keys = key_index.filter(|_| !rows.is_empty()).into_iter().collect();
+        Ok(Some((self, FoundRows { rows, keys })))
     }
 }
 
@@ -109,7 +118,8 @@ fn problem(error: Error) -> String {
 fn batches(store: ReadOnlyStore, query: &Arc<PullQuery>) -> ottla_streams::Result<Batches> {
     if let Some(keys) = &query.keys {
         let (keys, window) = (keys.clone(), query.materialization.window);
-        return Ok(Box::new(keys.into_iter().map(move |key| look_up(&store, key, window))));
+        let batch = move |(index, key)| Ok((Some(index), look_up(&store, key, window)?));
+        return Ok(Box::new(keys.into_iter().enumerate().map(batch)));
     }
     Ok(match query.materialization.window {
         None => Box::new(all(store.iter()?, plain_row)),
@@ -121,9 +131,9 @@ fn batches(store: ReadOnlyStore, query: &Arc<PullQuery>) -> ottla_streams::Resul
 fn all<T>(
     mut rows: StoreIterator<T>,
     stored: fn(T) -> Stored,
-) -> impl Iterator<Item = ottla_streams::Result<Vec<Stored>>> {
+) -> impl Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<Stored>)>> {
     let batches = std::iter::from_fn(move || rows.next_batch());
-    batches.map(move |batch| Ok(batch?.into_iter().map(stored).collect()))
+    batches.map(move |batch| Ok((None, batch?.into_iter().map(stored).collect())))
 }
 
 /// Rows of a key.

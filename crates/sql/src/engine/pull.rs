@@ -11,6 +11,7 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, Typed, is_on};
 use crate::parser::syntax::{Comparison, Expr, Query, SourceKind};
 use crate::plan::{Planner, Step, value_or_null};
+use crate::problems::{Reporter, reported};
 use crate::topology::Builder;
 use crate::types::{Column, ColumnRole, SqlType};
 
@@ -50,8 +51,8 @@ impl PullQuery {
 }
 
 impl Engine {
-    /// Checks a query for rows of a table.
-    pub fn pull_query(&self, query: &Query) -> Result<PullQuery> {
+    /// Checks a query for rows of a table. Expressions that fail are passed to the `reporter`, without a query id.
+    pub fn pull_query(&self, query: &Query, reporter: &Reporter) -> Result<PullQuery> {
         self.check_pull_clauses(query)?;
         let planner = Planner {
             catalog: &self.catalog,
@@ -85,8 +86,9 @@ impl Engine {
         for (column, place) in columns.iter_mut().zip(&planned.key_places) {
             column.role = if place.is_some() { ColumnRole::Key } else { ColumnRole::Value };
         }
+        let with_reports = |typed: &Typed| reported(typed, &planned.rows.columns, ("", reporter));
         let filter = match &*planned.rows.step {
-            Step::Filter(_, test) => Some(test.clone()),
+            Step::Filter(_, test) => Some(with_reports(test)),
             _ => None,
         };
         Ok(PullQuery {
@@ -97,7 +99,7 @@ impl Engine {
             keys,
             limit: query.limit.map(|limit| usize::try_from(limit).unwrap_or(0)),
             filter,
-            values: planned.values,
+            values: planned.values.iter().map(with_reports).collect(),
         })
     }
 
@@ -278,6 +280,8 @@ impl Engine {
         if alternatives.len() > DISJUNCTS_MAX {
             return refused("The WHERE clause has too many alternatives".to_owned());
         }
+        let can_scan_range = alternatives.len() == 1 && self.can_scan_range(source);
+        let mut has_range = false;
         for conjuncts in alternatives {
             let mut seen: Vec<&str> = Vec::new();
             for conjunct in &conjuncts {
@@ -309,9 +313,14 @@ impl Engine {
                             .to_owned(),
                     );
                 }
-                let is_range = !matches!(operator, Comparison::Equal | Comparison::NotEqual)
-                    && keys.len() == 1
-                    && is_on(&self.settings, "ksql.query.pull.range.scan.enabled");
+                let is_range = matches!(
+                    operator,
+                    Comparison::Less
+                        | Comparison::LessOrEqual
+                        | Comparison::Greater
+                        | Comparison::GreaterOrEqual
+                );
+                has_range |= is_range;
                 if *operator != Comparison::Equal && !is_range {
                     let keys: Vec<_> = keys.iter().map(|key| key.to_string()).collect();
                     return refused(format!(
@@ -336,7 +345,21 @@ impl Engine {
                 ));
             }
         }
+        if has_range && !can_scan_range {
+            refuse!(
+                "Query requires table scan to be enabled. Table scans can be enabled by setting \
+                 ksql.query.pull.table.scan.enabled=true"
+            );
+        }
         Ok(())
+    }
+
+    /// True if a range of the table's keys counts as a range scan, which is allowed without table scans.
+    fn can_scan_range(&self, source: &Source) -> bool {
+        let keys: Vec<_> = source.key().map(|key| &key.kind).collect();
+        matches!(keys[..], [SqlType::String | SqlType::Bytes])
+            && source.format.window.is_none()
+            && is_on(&self.settings, "ksql.query.pull.range.scan.enabled")
     }
 }
 

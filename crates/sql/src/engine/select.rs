@@ -12,8 +12,8 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::is_on;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
-use crate::plan::Planner;
-use crate::problems::{HANDLER, PassOverUnreadable};
+use crate::plan::{Planner, Relation, Step};
+use crate::problems::{HANDLER, ReportUnreadable};
 use crate::topology::{Builder, Numbers, Resets, RowReceiver};
 use crate::types::Column;
 
@@ -51,7 +51,21 @@ pub struct ClientQuery {
 }
 
 impl Engine {
-    /// Query with `EMIT`, or one over all records of a stream.
+    /// Id of a push query or a query over all records of a stream, with a `number` that no other query has.
+    pub fn client_query_id(&self, query: &Query, number: u64) -> String {
+        let source = self.catalog.sources.get(&query.from.name);
+        let resets = Resets::new(&self.settings).ok();
+        let prefix = match (source, resets) {
+            (Some(source), Some(resets)) if self.is_scalable(query, source, resets) => {
+                "SCALABLE_PUSH_QUERY"
+            }
+            _ if query.emit.is_some() => "transient",
+            _ => "query",
+        };
+        format!("{prefix}_{}_{number}", source.map_or("", |source| &source.format.topic))
+    }
+
+    /// Query with `EMIT`, or one over all records of a stream. It reports its problems without a query id.
     pub fn client_query(&self, query: &Query, receiver: RowReceiver) -> Result<ClientQuery> {
         let is_push = query.emit.is_some();
         if !is_push {
@@ -63,15 +77,20 @@ impl Engine {
             settings: &self.settings,
         };
         let planned = planner.plan_for_client(query)?;
+        check_foreign_joins(&planned.rows)?;
         let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let handler = ("default.deserialization.exception.handler", HANDLER);
         let mut config = StreamsConfig::new([("application.id", "push"), handler]);
         for (key, value) in self.application_settings() {
             config.set(key, value);
         }
-        config.register_handler(HANDLER, Arc::new(PassOverUnreadable));
+        let reporter = self.reporter.clone().unwrap_or_else(|| Arc::new(|_| {}));
+        let handler = ReportUnreadable { query: String::new(), reporter };
+        config.register_handler(HANDLER, Arc::new(handler));
         let streams = StreamsBuilder::new(config.clone()).map_err(refused)?;
-        let builder = self.builder(&streams, "")?;
+        let mut builder = self.builder(&streams, "")?;
+        // The query writes to no topic, so no topic's limits apply.
+        builder.limits = None;
         builder.deliver(&planned, receiver).map_err(refused)?;
         let topology = streams.build().map_err(refused)?;
         let resets = Resets::new(&self.settings)?;
@@ -157,10 +176,10 @@ impl Engine {
         source.is_some_and(|source| source.kind == SourceKind::Table)
     }
 
-    /// Builder for the nodes of a query; one without an id reports no problems.
+    /// Builder for the nodes of a query.
     pub(super) fn builder<'b>(&self, streams: &'b StreamsBuilder, id: &str) -> Result<Builder<'b>> {
         let throws = self.setting("ksql.timestamp.throw.on.invalid");
-        let reporter = self.reporter.clone().filter(|_| !id.is_empty());
+        let reporter = self.reporter.clone();
         let has_extractor = |(key, _): (&str, &str)| key == "default.timestamp.extractor";
         Ok(Builder {
             streams,
@@ -174,5 +193,17 @@ impl Engine {
             reports: reporter.map(|own| (id.to_owned(), own)),
             numbers: RefCell::new(Numbers::new(self.numbers.clone())),
         })
+    }
+}
+
+/// Rejects a foreign-key join of windowed tables: a foreign key names no window, so it would never find a row.
+fn check_foreign_joins(relation: &Relation) -> Result<()> {
+    match &*relation.step {
+        Step::ForeignJoin { right, .. } if right.window.is_some() => {
+            refuse!("Foreign-key table-table joins are not supported on windowed tables.")
+        }
+        Step::Filter(input, _) | Step::Join { left: input, .. } => check_foreign_joins(input),
+        Step::Aggregate(step) => check_foreign_joins(&step.input),
+        _ => Ok(()),
     }
 }

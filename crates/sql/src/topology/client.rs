@@ -26,7 +26,10 @@ pub type RowReceiver = Arc<dyn Fn(ResultRow) + Send + Sync>;
 impl Builder<'_> {
     /// Nodes of a query whose rows a function receives.
     pub fn deliver(&self, planned: &Planned, receiver: RowReceiver) -> Result<()> {
-        let (values, key_places) = (planned.values.clone(), planned.key_places.clone());
+        let columns = &planned.rows.columns;
+        let values: Vec<_> =
+            planned.values.iter().map(|value| self.reported(value, columns)).collect();
+        let key_places = planned.key_places.clone();
         let used = self.used_by(&planned.rows, &values);
         let (stream, is_table) = match self.rows(&planned.rows, &used)? {
             Rows::Stream(mut flow) => {

@@ -57,6 +57,8 @@ pub(super) struct Queue {
     /// Source that reads the topic.
     pub node: usize,
     pub topic: Arc<str>,
+    /// The only partition that the queue takes, if the task merges the partitions of the topic.
+    pub partition: Option<i32>,
     pub waiting: VecDeque<InputRecord>,
     pub head: Option<Head>,
     pub partition_time: i64,
@@ -71,12 +73,23 @@ impl Queue {
         Self {
             node,
             topic,
+            partition: None,
             waiting: VecDeque::new(),
             head: None,
             partition_time: -1,
             lag: Some(0),
             deadline: None,
         }
+    }
+
+    /// Number of records in the queue.
+    pub fn len(&self) -> usize {
+        self.waiting.len() + usize::from(self.head.is_some())
+    }
+
+    /// True if the records of a partition belong in this queue.
+    pub fn takes(&self, topic: &str, partition: i32) -> bool {
+        self.partition.is_none_or(|own| own == partition) && *self.topic == *topic
     }
 
     /// Reads waiting records until one can be processed.

@@ -121,8 +121,26 @@ impl Task {
 
     /// Number of records of a topic that wait.
     pub fn waiting_records(&self, topic: &str) -> usize {
-        let queue = self.queue_of(topic).map(|queue| &self.queues[queue]);
-        queue.map_or(0, |queue| queue.waiting.len() + usize::from(queue.head.is_some()))
+        self.queues.iter().filter(|queue| *queue.topic == *topic).map(Queue::len).sum()
+    }
+
+    /// Number of waiting records in the queue that takes the records of a partition.
+    pub fn waiting_records_of(&self, topic: &str, partition: i32) -> usize {
+        self.queues.iter().find(|queue| queue.takes(topic, partition)).map_or(0, Queue::len)
+    }
+
+    /// Gives each of the `count` partitions of a topic its own queue, so that the task merges them by timestamp.
+    ///
+    /// # Panics
+    /// If records have been added to the task.
+    pub fn merge_partitions(&mut self, topic: &str, count: i32) {
+        assert!(self.last_topic.is_none(), "partitions are merged before the first record");
+        let Some(index) = self.queue_of(topic) else { return };
+        let whole = self.queues.remove(index);
+        self.queues.extend((0..count).map(|partition| Queue {
+            partition: Some(partition),
+            ..Queue::new(whole.node, Arc::clone(&whole.topic))
+        }));
     }
 
     /// Takes note how many records of a topic were not fetched yet: the task waits for them before it processes later
@@ -254,6 +272,17 @@ impl Task {
                 queue
             }
         };
+        let queue = match self.queues[queue].partition {
+            None => queue,
+            Some(_) => self
+                .queues
+                .iter()
+                .position(|queue| queue.takes(&record.topic, record.partition))
+                .ok_or_else(|| {
+                    let InputRecord { topic, partition, .. } = &record;
+                    Error::argument(format!("Unknown partition: {topic}-{partition}"))
+                })?,
+        };
         let was_empty = self.queues[queue].head.is_none();
         self.queues[queue].waiting.push_back(record);
         self.read_head(queue)?;
@@ -276,6 +305,11 @@ impl Task {
     /// True if a record waits.
     pub fn has_records(&self) -> bool {
         !self.next.is_empty()
+    }
+
+    /// Timestamp of the record that would be processed next; -1 if that record cannot be read.
+    pub fn next_timestamp(&self) -> Option<i64> {
+        self.next.peek_time()
     }
 
     /// True unless the task should wait for records of topics that have none.

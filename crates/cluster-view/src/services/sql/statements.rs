@@ -169,18 +169,24 @@ impl Session<'_> {
         }
         let body =
             json!({ "sql": text, "properties": properties, "sessionVariables": self.variables });
-        let mut lines = Lines::new(self.service.open("/query-stream", &body).await?, time);
+        let answer = self.service.open("/query-stream?warnings=true", &body).await?;
+        let mut lines = Lines::new(answer, time);
         let mut table = Table::default();
         let mut failure = None;
+        let mut warning = None;
         while let Some(line) = self.next_row(&mut lines, &table, time, outcome).await? {
             let json = Json::parse_exact(&line).map_err(|error| self.service.unreadable(error))?;
             match (&json, json.get("columnNames"), json.get("message")) {
                 (Json::Array(row), ..) => table.rows.push(row.iter().map(cell).collect()),
                 (_, Some(names), _) => table.columns = names.elements().iter().map(cell).collect(),
                 (_, _, Some(message)) => failure = Some(self.refusal(cell(message))),
-                _ => {}
+                _ => {
+                    let latest = json.get("warning").and_then(|warning| warning.get("message"));
+                    warning = latest.map(cell).or(warning);
+                }
             }
         }
+        outcome.remarks.extend(warning);
         outcome.tables.push(table);
         failure.map_or(Ok(()), Err)
     }

@@ -1,0 +1,213 @@
+//! The formats in which `PRINT` shows keys and values.
+
+use std::fmt;
+
+use ottla_java::number::double_text;
+use ottla_registry::framing::{Framed, SchemaId};
+use ottla_registry::schema::SchemaType;
+use ottla_sql::catalog::{KeyWindow, Source};
+use ottla_sql::datum::Datum;
+use ottla_sql::formats::{FormatKind, avro, protobuf};
+use ottla_sql::json::Json;
+use ottla_sql::schemas::Schemas;
+use ottla_sql::types::{Column, SqlType};
+
+/// Window bounds that are plausible in a key of unknown format: the years 2000 to 2100.
+const PLAUSIBLE_TIMES_MS: std::ops::Range<i64> = 946_684_800_000..4_102_444_800_000;
+
+/// A key or a value of a record.
+#[derive(Clone, Copy)]
+pub(super) struct Data<'a> {
+    pub bytes: &'a [u8],
+    /// Value of the record's header with the schema id.
+    pub id_header: Option<&'a [u8]>,
+    pub schemas: &'a dyn Schemas,
+}
+
+/// The format of a topic's keys or values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Format {
+    encoding: Encoding,
+    window: Option<WindowKind>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Encoding {
+    Avro,
+    Protobuf,
+    JsonSr,
+    Json,
+    Integer,
+    Bigint,
+    Double,
+    /// Eight bytes of unknown meaning, which are shown as a `BIGINT`.
+    BigintOrDouble,
+    String,
+    Bytes,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WindowKind {
+    Session,
+    Hopping,
+    Tumbling,
+    HoppingOrTumbling,
+}
+
+impl Format {
+    /// The format that a stream or table declares for its keys, if it has key columns.
+    pub fn of_keys(source: &Source) -> Option<Self> {
+        let window = source.format.window.map(|window| match window {
+            KeyWindow::Session => WindowKind::Session,
+            KeyWindow::Hopping(_) => WindowKind::Hopping,
+            KeyWindow::Tumbling(_) => WindowKind::Tumbling,
+        });
+        let encoding = Encoding::declared(source.format.key.kind, source.key().next()?)?;
+        Some(Self { encoding, window })
+    }
+
+    /// The format that a stream or table declares for its values.
+    pub fn of_values(source: &Source) -> Option<Self> {
+        let encoding = Encoding::declared(source.format.value.kind, source.value().next()?)?;
+        Some(Self { encoding, window: None })
+    }
+
+    pub fn guess_value(data: Data<'_>) -> Self {
+        Self { encoding: Encoding::guess(data), window: None }
+    }
+
+    pub fn guess_key(data: Data<'_>) -> Self {
+        let plausible = |bytes| split_time(bytes).filter(|(_, ms)| PLAUSIBLE_TIMES_MS.contains(ms));
+        let Some((rest, start)) = plausible(data.bytes) else { return Self::guess_value(data) };
+        let (bytes, window) = match plausible(rest) {
+            Some((key, end)) if start <= end => (key, WindowKind::Session),
+            _ => (rest, WindowKind::HoppingOrTumbling),
+        };
+        Self { encoding: Encoding::guess(Data { bytes, ..data }), window: Some(window) }
+    }
+
+    /// Returns the text of a key or a value, or none if it is not in this format.
+    pub fn show(self, data: Data<'_>) -> Option<String> {
+        let Some(window) = self.window else { return self.encoding.show(data) };
+        let (rest, start) = split_time(data.bytes)?;
+        // Only the key of a session contains the end of its window.
+        let (bytes, end) = match window {
+            WindowKind::Session => split_time(rest).map(|(key, end)| (key, end.to_string()))?,
+            _ => (rest, "-".to_owned()),
+        };
+        let key = self.encoding.show(Data { bytes, ..data })?;
+        Some(format!("[{key}@{start}/{end}]"))
+    }
+
+    /// True if every record fits the format, so that it says nothing about the next record.
+    pub fn is_unrecognized(self) -> bool {
+        self.encoding == Encoding::Bytes
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.encoding.name();
+        match self.window {
+            None => f.write_str(name),
+            Some(WindowKind::Session) => write!(f, "SESSION({name})"),
+            Some(WindowKind::Hopping) => write!(f, "HOPPING({name})"),
+            Some(WindowKind::Tumbling) => write!(f, "TUMBLING({name})"),
+            Some(WindowKind::HoppingOrTumbling) => write!(f, "HOPPING({name}) or TUMBLING({name})"),
+        }
+    }
+}
+
+impl Encoding {
+    fn declared(format: FormatKind, first: &Column) -> Option<Self> {
+        Some(match (format, &first.kind) {
+            (FormatKind::None, _) => return None,
+            (FormatKind::Avro, _) => Self::Avro,
+            (FormatKind::Protobuf, _) => Self::Protobuf,
+            (FormatKind::JsonSr, _) => Self::JsonSr,
+            (FormatKind::Json, _) => Self::Json,
+            (FormatKind::Kafka, SqlType::Integer) => Self::Integer,
+            (FormatKind::Kafka, SqlType::Bigint) => Self::Bigint,
+            (FormatKind::Kafka, SqlType::Double) => Self::Double,
+            (FormatKind::Kafka, SqlType::Bytes) | (FormatKind::ProtobufNosr, _) => Self::Bytes,
+            (FormatKind::Kafka | FormatKind::Delimited, _) => Self::String,
+        })
+    }
+
+    fn guess(data: Data<'_>) -> Self {
+        if let Some(encoding) = Self::registered(data) {
+            return encoding;
+        }
+        match printable(data.bytes) {
+            Some(text) if text.starts_with(['{', '[']) && Json::parse_exact(text).is_ok() => {
+                Self::Json
+            }
+            Some(_) => Self::String,
+            None if data.bytes.len() == 8 => Self::BigintOrDouble,
+            None if data.bytes.len() == 4 => Self::Integer,
+            None => Self::Bytes,
+        }
+    }
+
+    /// The encoding of the schema that the data refers to.
+    fn registered(data: Data<'_>) -> Option<Self> {
+        let schema = match Framed::read(data.id_header, data.bytes)?.id {
+            SchemaId::Id(id) => data.schemas.by_id(id.cast_unsigned())?,
+            SchemaId::Guid(guid) => data.schemas.ask_by_guid(guid).ok()??,
+        };
+        Some(match schema.kind {
+            SchemaType::Avro => Self::Avro,
+            SchemaType::Protobuf => Self::Protobuf,
+            SchemaType::Json => Self::JsonSr,
+        })
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Protobuf => "PROTOBUF",
+            Self::JsonSr => "JSON_SR",
+            Self::Json => "JSON",
+            Self::Integer => "KAFKA_INT",
+            Self::Bigint => "KAFKA_BIGINT",
+            Self::Double => "KAFKA_DOUBLE",
+            Self::BigintOrDouble => "KAFKA_BIGINT or KAFKA_DOUBLE",
+            Self::String => "KAFKA_STRING",
+            Self::Bytes => "BYTES",
+        }
+    }
+
+    fn show(self, data: Data<'_>) -> Option<String> {
+        let bytes = data.bytes;
+        let framed = || Framed::read(data.id_header, bytes);
+        let decoded = |value: Result<Datum, String>| match value {
+            Ok(value) => format!("{:#}", crate::json::datum(&value)),
+            Err(error) => format!("<{error}>"),
+        };
+        Some(match self {
+            Self::Avro => decoded(avro::decode_with(data.schemas, framed()?)),
+            Self::Protobuf => decoded(protobuf::decode_with(data.schemas, framed()?)),
+            Self::JsonSr => String::from_utf8_lossy(framed()?.data()).into_owned(),
+            Self::Json | Self::String if bytes.contains(&0) => return None,
+            Self::Json | Self::String => String::from_utf8_lossy(bytes).into_owned(),
+            Self::Integer => i32::from_be_bytes(bytes.try_into().ok()?).to_string(),
+            Self::Bigint | Self::BigintOrDouble => {
+                i64::from_be_bytes(bytes.try_into().ok()?).to_string()
+            }
+            Self::Double => double_text(f64::from_be_bytes(bytes.try_into().ok()?)),
+            Self::Bytes => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+        })
+    }
+}
+
+/// Splits off the timestamp at the end of a windowed key. The key itself is never empty.
+fn split_time(bytes: &[u8]) -> Option<(&[u8], i64)> {
+    let (rest, time) = bytes.split_last_chunk()?;
+    (!rest.is_empty()).then_some((rest, i64::from_be_bytes(*time)))
+}
+
+/// The text of bytes that are valid UTF-8 without binary data.
+fn printable(bytes: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    text.chars().all(|c| !c.is_control() || c.is_whitespace()).then_some(text)
+}

@@ -1,0 +1,121 @@
+//! Counts the records that a client's query skips and the values that it cannot compute.
+
+use std::fmt;
+use std::sync::Arc;
+
+use ottla_sql::json::Json;
+use ottla_sql::problems::{Problem, RecordPlace, Reporter, UNKNOWN};
+use parking_lot::Mutex;
+
+use crate::json::{number, object, text};
+
+/// The problems of a query so far.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Warning {
+    unreadable_records: i64,
+    failed_values: i64,
+    /// The position and the cause of the first problem.
+    first: String,
+}
+
+/// Collects the problems of one query. Clones share their state.
+#[derive(Clone, Default)]
+pub(super) struct Problems(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    total: Warning,
+    has_changed: bool,
+}
+
+impl Problems {
+    /// Returns a reporter that counts each problem and passes it to the processing `log` under the id of the query.
+    pub fn reporter(&self, query_id: &str, log: Option<Reporter>) -> Reporter {
+        let problems = self.clone();
+        let query_id = query_id.to_owned();
+        Arc::new(move |problem| {
+            problems.add(Warning::from(&problem));
+            if let Some(log) = &log {
+                log(Problem { query: query_id.clone(), ..problem });
+            }
+        })
+    }
+
+    /// Adds problems that have been logged already.
+    pub fn add(&self, more: Warning) {
+        let mut state = self.0.lock();
+        state.has_changed = true;
+        let total = &mut state.total;
+        total.unreadable_records = total.unreadable_records.saturating_add(more.unreadable_records);
+        total.failed_values = total.failed_values.saturating_add(more.failed_values);
+        if total.first.is_empty() {
+            total.first = more.first;
+        }
+    }
+
+    /// Returns all problems so far, if there are new ones since the last call.
+    pub fn take_update(&self) -> Option<Warning> {
+        let mut state = self.0.lock();
+        std::mem::take(&mut state.has_changed).then(|| state.total.clone())
+    }
+}
+
+impl Warning {
+    pub fn to_json(&self) -> Json {
+        object([
+            ("message", text(self.to_string())),
+            ("unreadableRecords", number(self.unreadable_records)),
+            ("failedValues", number(self.failed_values)),
+            ("first", text(&self.first)),
+        ])
+    }
+
+    pub fn from_json(json: &Json) -> Option<Self> {
+        Some(Self {
+            unreadable_records: json.get("unreadableRecords")?.as_i64()?,
+            failed_values: json.get("failedValues")?.as_i64()?,
+            first: json.get("first")?.as_str()?.to_owned(),
+        })
+    }
+}
+
+impl From<&Problem> for Warning {
+    fn from(problem: &Problem) -> Self {
+        let first = match &problem.place {
+            Some(place) => format!("{}: {}", position(place), problem.message),
+            None => problem.message.clone(),
+        };
+        Self {
+            unreadable_records: i64::from(problem.unreadable.is_some()),
+            failed_values: i64::from(problem.unreadable.is_none()),
+            first,
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kinds = [
+            (self.unreadable_records, "record", "could not be read"),
+            (self.failed_values, "value", "could not be computed"),
+        ];
+        let counts: Vec<_> = kinds
+            .into_iter()
+            .filter(|(count, ..)| *count > 0)
+            .map(|(count, noun, failure)| {
+                format!("{count} {noun}{} {failure}", if count == 1 { "" } else { "s" })
+            })
+            .collect();
+        write!(f, "{}; first: {}", counts.join(" and "), self.first)
+    }
+}
+
+fn position(place: &RecordPlace) -> String {
+    let RecordPlace { topic, partition, offset } = place;
+    match (topic, *partition) {
+        (Some(topic), UNKNOWN) => format!("{topic} offset {offset}"),
+        (Some(topic), partition) => format!("{topic}-{partition} offset {offset}"),
+        (None, UNKNOWN) => format!("offset {offset}"),
+        (None, partition) => format!("partition {partition} offset {offset}"),
+    }
+}

@@ -1,0 +1,239 @@
+//! The source partitions of a push query. This module knows offsets and lag, but not what happens to the records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::admin::IsolationLevel;
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
+use ottla_sql::engine::{ClientQuery, ReadTopic};
+use ottla_streams::topology::PartitionCounts;
+use tokio::time::Instant;
+
+use crate::error::{BAD_REQUEST, Refusal};
+use crate::select::partitions_of;
+use crate::server::Server;
+
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
+const POLL_RECORDS_MAX: usize = 2000;
+/// Default of `buffered.records.per.partition`.
+const BUFFERED_RECORDS: i64 = 1000;
+
+/// A consumer of all source partitions of a query.
+pub(super) struct Inputs {
+    consumer: Consumer,
+    partitions: BTreeMap<TopicPartition, Input>,
+    counts: PartitionCounts,
+    /// True if the query ends with the records that existed at its start.
+    is_bounded: bool,
+    /// True to skip records without a key or a value.
+    skips_nulls: bool,
+    /// Number of unprocessed records at which a partition is paused.
+    buffered_max: usize,
+    /// Time for which a task waits for a partition without lag: `max.task.idle.ms`. None if it never waits.
+    idle: Option<Duration>,
+}
+
+struct Input {
+    /// End offset at the start of the query, until the consumer has reached it.
+    backlog_end: Option<i64>,
+    /// True for a stream that starts at the latest offset. Its records are read after the backlog of the tables, because
+    /// they were written later.
+    follows_backlog: bool,
+    /// Time since which the tasks have had no records of the partition.
+    empty_since: Option<Instant>,
+}
+
+impl Inputs {
+    /// Positions a consumer at the first record that the query reads in each partition.
+    pub async fn open(
+        server: &Server,
+        query: &ClientQuery,
+        is_bounded: bool,
+    ) -> Result<Self, Refusal> {
+        let setting = |key| {
+            query.config.number(key).map_err(|error| Refusal::new(BAD_REQUEST, error.message()))
+        };
+        let buffered_max = setting("buffered.records.per.partition")?.unwrap_or(BUFFERED_RECORDS);
+        let idle_ms = u64::try_from(setting("max.task.idle.ms")?.unwrap_or(0)).ok();
+        let is_join = query.topics.len() > 1;
+        let isolation = if server.config.is_exactly_once() {
+            IsolationLevel::ReadCommitted
+        } else {
+            IsolationLevel::ReadUncommitted
+        };
+        let mut client = server.config.client.clone();
+        if let Some(age_ms) = setting("metadata.max.age.ms")? {
+            client.metadata_max_age = Duration::from_millis(u64::try_from(age_ms).unwrap_or(0));
+        }
+        // The consumer has its own connections, because other requests would have to wait for its long polls.
+        let consumer = Consumer::new(ConsumerConfig {
+            client,
+            offset_reset: OffsetReset::Earliest,
+            isolation,
+            poll_records_max: POLL_RECORDS_MAX,
+            create_topics: false,
+            fetch_wait_max: POLL_TIMEOUT,
+            ..ConsumerConfig::new("", None)
+        })?;
+        let mut inputs = Self {
+            consumer,
+            partitions: BTreeMap::new(),
+            counts: PartitionCounts::new(),
+            is_bounded,
+            skips_nulls: query.is_scalable && query.has_key,
+            buffered_max: usize::try_from(buffered_max).unwrap_or(0).max(1),
+            idle: idle_ms.map(|ms| Duration::from_millis(if is_join { ms } else { 0 })),
+        };
+        let mut starts = Vec::new();
+        for topic in &query.topics {
+            starts.extend(inputs.add_topic(topic).await?);
+        }
+        inputs.assign().await?;
+        for (partition, offset) in &starts {
+            inputs.consumer.seek(partition, *offset)?;
+        }
+        Ok(inputs)
+    }
+
+    /// Adds the partitions of a topic, and returns their start offsets.
+    async fn add_topic(
+        &mut self,
+        topic: &ReadTopic,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Refusal> {
+        let partitions = partitions_of(self.consumer.cluster(), &topic.name).await?;
+        if partitions.is_empty() {
+            let message = format!("Topic '{}' does not exist.", topic.name);
+            return Err(Refusal::new(BAD_REQUEST, message));
+        }
+        let ends = self.consumer.end_offsets(&partitions).await?;
+        let starts = if topic.is_from_beginning {
+            self.consumer.beginning_offsets(&partitions).await?
+        } else {
+            ends.clone()
+        };
+        let starts: BTreeMap<_, _> = starts.into_iter().collect();
+        for (partition, end) in ends {
+            let has_backlog = starts.get(&partition).is_none_or(|start| *start < end);
+            let input = Input {
+                backlog_end: has_backlog.then_some(end),
+                follows_backlog: !topic.is_table && !topic.is_from_beginning,
+                empty_since: None,
+            };
+            self.partitions.insert(partition, input);
+        }
+        let count = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
+        self.counts.insert(Arc::from(topic.name.as_str()), count);
+        Ok(starts)
+    }
+
+    async fn assign(&mut self) -> Result<(), Error> {
+        let partitions: Vec<_> = self.partitions.keys().cloned().collect();
+        self.consumer.assign(&partitions).await
+    }
+
+    /// Number of partitions that are read, by topic.
+    pub fn partition_counts(&self) -> PartitionCounts {
+        self.counts.clone()
+    }
+
+    /// Starts to read partitions that were added to the topics, from their first record. Returns true if there are any.
+    pub async fn read_added_partitions(&mut self) -> Result<bool, Error> {
+        if self.is_bounded {
+            return Ok(false);
+        }
+        let image = self.consumer.cluster().metadata();
+        let known = self.partitions.len();
+        for (topic, count) in &mut self.counts {
+            let current = image.topic(topic).map_or(0, |topic| topic.partitions.len());
+            let current = i32::try_from(current).unwrap_or(i32::MAX);
+            for partition in *count..current {
+                let input = Input { backlog_end: None, follows_backlog: false, empty_since: None };
+                self.partitions.insert(TopicPartition::new(Arc::clone(topic), partition), input);
+            }
+            *count = current.max(*count);
+        }
+        if self.partitions.len() == known {
+            return Ok(false);
+        }
+        self.assign().await?;
+        Ok(true)
+    }
+
+    /// Takes note of the number of unprocessed records of each partition, and pauses the partitions that have enough.
+    pub fn note_buffered(
+        &mut self,
+        buffered: impl Fn(&TopicPartition) -> usize,
+    ) -> Result<(), Error> {
+        let has_backlog = self.has_backlog();
+        let mut paused = Vec::new();
+        let mut resumed = Vec::new();
+        for (partition, input) in &mut self.partitions {
+            let buffered = buffered(partition);
+            if buffered == 0 {
+                input.empty_since.get_or_insert_with(Instant::now);
+            }
+            let is_finished = self.is_bounded && input.backlog_end.is_none();
+            let is_held = input.follows_backlog && has_backlog;
+            if is_finished || is_held || buffered >= self.buffered_max {
+                paused.push(partition.clone());
+            } else {
+                resumed.push(partition.clone());
+            }
+        }
+        self.consumer.pause(&paused)?;
+        self.consumer.resume(&resumed)
+    }
+
+    /// Returns the next records, or none after a short wait.
+    pub async fn poll(&mut self) -> Result<Vec<ConsumerRecord>, Error> {
+        let mut records = self.consumer.poll(POLL_TIMEOUT).await?;
+        records.retain(|record| {
+            let Some(input) = self.partitions.get_mut(&record.topic_partition()) else {
+                return false;
+            };
+            input.empty_since = None;
+            let is_in_backlog = input.backlog_end.is_some_and(|end| record.offset < end);
+            let has_null = record.key.is_none() || record.value.is_none();
+            (is_in_backlog || !self.is_bounded) && !(self.skips_nulls && has_null)
+        });
+        for (partition, input) in &mut self.partitions {
+            if let Some(end) = input.backlog_end
+                && self.consumer.position(partition).await? >= end
+            {
+                input.backlog_end = None;
+            }
+        }
+        Ok(records)
+    }
+
+    /// Partitions whose next record must be fetched before records of other partitions may overtake it (KIP-695).
+    pub fn awaited(&self) -> BTreeSet<TopicPartition> {
+        let Some(idle) = self.idle.filter(|_| !self.is_bounded) else { return BTreeSet::new() };
+        let has_backlog = self.has_backlog();
+        let is_awaited = |partition: &TopicPartition, input: &Input| {
+            if input.follows_backlog && has_backlog {
+                return false;
+            }
+            let idle_for = input.empty_since.map_or(Duration::ZERO, |since| since.elapsed());
+            input.backlog_end.is_some()
+                || self.consumer.lag(partition).is_some_and(|lag| lag > 0)
+                || idle_for < idle
+        };
+        self.partitions
+            .iter()
+            .filter(|(partition, input)| is_awaited(partition, input))
+            .map(|(partition, _)| partition.clone())
+            .collect()
+    }
+
+    /// True if the query is bounded and all its records have been returned.
+    pub fn is_complete(&self) -> bool {
+        self.is_bounded && !self.has_backlog()
+    }
+
+    fn has_backlog(&self) -> bool {
+        self.partitions.values().any(|input| input.backlog_end.is_some())
+    }
+}
