@@ -27,6 +27,7 @@
 //! - `kept`: state that the last release has written
 //! - `life`: a company of all parts, and what happens to it in a hundred days
 //! - `schemas`: registries that end, hang and lose their brokers
+//! - `sql_queries`: results of generated and particular SQL queries, with several partitions
 //! - `permissions`: ACLs
 //! - `quotas`: rates of clients, partitions and connections; `credentials`: users and tokens of a cluster
 //! - `client_metrics`: metrics of clients, on the page and at a collector
@@ -76,6 +77,7 @@ mod server;
 mod shutdown;
 mod signals;
 mod slow;
+mod sql_queries;
 mod startup;
 mod tiered;
 mod transactions;

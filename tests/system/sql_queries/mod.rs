@@ -1,0 +1,12 @@
+//! Results of SQL queries on a real node, with several partitions.
+//!
+//! # Layout
+//! - `server`: a node with SQL and a schema registry, and requests to it
+//! - `generated`: seeded queries, compared with a model
+//! - `push`, `pull`: particular cases of these kinds of query; `output`: warnings and `PRINT`
+
+mod generated;
+mod output;
+mod pull;
+mod push;
+mod server;

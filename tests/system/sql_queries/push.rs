@@ -1,0 +1,146 @@
+//! Push queries over backlogs that span many polls, and over topics that change.
+
+use std::collections::BTreeMap;
+
+use ottla_client::ProducerRecord;
+use ottla_client::admin::NewPartitions;
+use serde_json::json;
+
+use super::server::{START_MS, SqlNode, record};
+
+const RECORDS: i64 = 6000;
+
+async fn create(sql: &SqlNode, kind: &str, name: &str, partitions: i32) {
+    let key = if kind == "TABLE" { "PRIMARY KEY" } else { "KEY" };
+    let statement = format!(
+        "CREATE {kind} {name} (k STRING {key}, v BIGINT) \
+         WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='DELIMITED', PARTITIONS={partitions});"
+    );
+    sql.execute(&statement).await.expect("created");
+}
+
+/// One record per second, with twelve keys.
+fn backlog(topic: &str, partitions: i32) -> Vec<ProducerRecord> {
+    let numbered = |n: i64| {
+        let key = (n % 12) as i32;
+        record(topic, key % partitions, START_MS + n * 1000, format!("k{key}"), n.to_string())
+    };
+    (0..RECORDS).map(numbered).collect()
+}
+
+/// Joins two backlogs in which each record has exactly one match.
+async fn join_backlogs(left_partitions: i32, right_partitions: i32, column: &str) {
+    let sql = SqlNode::start().await;
+    for (name, partitions) in [("l", left_partitions), ("r", right_partitions)] {
+        create(&sql, "STREAM", name, partitions).await;
+        sql.produce(backlog(name, partitions)).await.expect("written");
+    }
+    let query = format!(
+        "SELECT l.v, r.v FROM l JOIN r WITHIN 1 SECOND GRACE PERIOD 0 SECONDS \
+         ON l.{column} = r.{column} EMIT CHANGES LIMIT {RECORDS};"
+    );
+    let mut rows = sql.rows(&query).await.expect("all matches");
+    rows.sort_by_key(|row| row[0].as_i64());
+    assert!(rows.into_iter().eq((0..RECORDS).map(|n| vec![json!(n), json!(n)])));
+}
+
+#[tokio::test]
+async fn join_of_streams_finds_every_match_in_a_backlog() {
+    join_backlogs(1, 1, "k").await;
+}
+
+#[tokio::test]
+async fn repartitioned_join_of_streams_finds_every_match_in_a_backlog() {
+    join_backlogs(3, 3, "v").await;
+}
+
+#[tokio::test]
+async fn join_of_streams_with_different_partition_counts_finds_every_match_in_a_backlog() {
+    join_backlogs(2, 3, "k").await;
+}
+
+#[tokio::test]
+async fn windows_count_every_record_of_a_backlog_in_several_partitions() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "s", 4).await;
+    sql.produce(backlog("s", 4)).await.expect("written");
+    for group in ["k", "v % 5"] {
+        let query = format!(
+            "SELECT {group}, WINDOWSTART, COUNT(*) FROM s \
+             WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) GROUP BY {group} EMIT CHANGES;"
+        );
+        let mut result = sql.select(&query).await.expect("started");
+        let mut counts = BTreeMap::new();
+        let mut total = 0;
+        while total < RECORDS {
+            let row = result.next().await.expect("all records are counted").expect("a row").columns;
+            let count = row[2].as_i64().expect("a count");
+            total += count - counts.insert(json!(row[..2]).to_string(), count).unwrap_or(0);
+        }
+        assert_eq!(total, RECORDS);
+    }
+}
+
+#[tokio::test]
+async fn partition_that_lags_in_event_time_keeps_its_windows_open() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "s", 2).await;
+    let query = "SELECT k, COUNT(*) FROM s WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) \
+                 GROUP BY k EMIT CHANGES;";
+    let mut result = sql.select(query).await.expect("started");
+    for (partition, key, timestamp) in [(0, "ahead", START_MS + 3_600_000), (1, "late", START_MS)] {
+        sql.produce(vec![record("s", partition, timestamp, key, "1")]).await.expect("written");
+        let change = result.next().await.expect("the record is counted").expect("a row");
+        assert_eq!(change.columns, [json!(key), json!(1)]);
+    }
+}
+
+#[tokio::test]
+async fn stream_record_meets_the_table_as_of_its_time_unless_it_is_read_from_the_latest_offset() {
+    let sql = SqlNode::start().await;
+    create(&sql, "TABLE", "prices", 1).await;
+    create(&sql, "STREAM", "orders", 1).await;
+    let order = || record("orders", 0, START_MS + 10_500, "tea", "1");
+    let price = |n: i64| record("prices", 0, START_MS + n * 1000, "tea", n.to_string());
+    sql.produce((0..RECORDS).map(price).chain([order()]).collect()).await.expect("written");
+    let query = "SELECT p.v FROM orders o JOIN prices p ON o.k = p.k EMIT CHANGES LIMIT 1;";
+    assert_eq!(sql.rows(query).await, Ok(vec![vec![json!(10)]]));
+
+    // Without the setting, streams start at the latest offset and tables at the earliest.
+    let sql = SqlNode::start_with("").await;
+    create(&sql, "TABLE", "prices", 1).await;
+    create(&sql, "STREAM", "orders", 1).await;
+    sql.produce((0..RECORDS).map(price).collect()).await.expect("written");
+    let mut result = sql.select(query).await.expect("started");
+    sql.produce(vec![order()]).await.expect("written");
+    let change = result.next().await.expect("a match").expect("a row");
+    assert_eq!(change.columns, [json!(RECORDS - 1)]);
+}
+
+#[tokio::test]
+async fn partition_that_is_added_while_the_query_runs_is_read() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "s", 1).await;
+    let query = "SET 'metadata.max.age.ms' = '100'; SELECT k FROM s EMIT CHANGES;";
+    let mut result = sql.select(query).await.expect("started");
+    let addition = NewPartitions { topic: "s".to_owned(), total: 2, assignments: None };
+    sql.admin.create_partitions(&[addition], false).await.expect("added");
+    sql.produce(vec![record("s", 1, START_MS, "new", "1")]).await.expect("written");
+    let change = result.next().await.expect("the record is read").expect("a row");
+    assert_eq!(change.columns, [json!("new")]);
+}
+
+#[tokio::test]
+async fn foreign_key_join_of_windowed_tables_is_rejected() {
+    let sql = SqlNode::start().await;
+    for name in ["l", "r"] {
+        let statement = format!(
+            "CREATE TABLE {name} (k STRING PRIMARY KEY, f STRING) WITH (KAFKA_TOPIC='{name}', \
+             VALUE_FORMAT='JSON', PARTITIONS=1, WINDOW_TYPE='TUMBLING', WINDOW_SIZE='1 SECOND');"
+        );
+        sql.execute(&statement).await.expect("created");
+    }
+    let started = sql.select("SELECT * FROM l JOIN r ON l.f = r.k EMIT CHANGES;").await;
+    let error = started.map(drop).expect_err("rejected");
+    assert!(error.contains("not supported on windowed tables"), "{error}");
+}

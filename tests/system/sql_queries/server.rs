@@ -1,0 +1,339 @@
+//! A node with SQL and a schema registry, and requests to it.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddrV4;
+use std::process::Output;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{
+    Admin, ClientConfig, Cluster, Consumer, ConsumerConfig, ConsumerRecord, Producer,
+    ProducerConfig, ProducerRecord, TopicPartition,
+};
+use ottla_http_client::{HttpClient, Method, OpenBody, Request};
+use serde_json::{Value, json};
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::harness::node::{Node, Setup};
+use crate::harness::wait::PATIENCE;
+
+/// A timestamp on a full hour.
+pub const START_MS: i64 = 1_600_002_000_000;
+
+const SQL_PORT: u16 = 8088;
+const REGISTRY_PORT: u16 = 8081;
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Longest wait for the next row of a result.
+const ROW_TIMEOUT: Duration = Duration::from_secs(20);
+
+const SETTINGS: &str = "\
+ksql.streams.state.dir=state
+ksql.streams.commit.interval.ms=30
+ksql.streams.poll.ms=30
+ksql.streams.__emit.interval.ms.kstreams.windowed.aggregation__=0
+ksql.server.command.response.timeout.ms=60000
+ksql.logging.processing.topic.auto.create=true
+ksql.logging.processing.stream.auto.create=true
+";
+
+pub type Row = Vec<Value>;
+pub type Outcome<T> = Result<T, String>;
+
+pub struct SqlNode {
+    pub node: Node,
+    pub admin: Admin,
+    producer: Producer,
+    http: HttpClient,
+    setup: Setup,
+}
+
+/// The result of a query, which ends when this is dropped.
+pub struct ResultStream {
+    body: OpenBody,
+    buffer: Vec<u8>,
+}
+
+/// A row of a query's result.
+pub struct Change {
+    pub columns: Row,
+    pub is_tombstone: bool,
+}
+
+pub fn text(error: impl ToString) -> String {
+    error.to_string()
+}
+
+/// A record for a partition of a topic.
+pub fn record(
+    topic: &str,
+    partition: i32,
+    timestamp: i64,
+    key: impl Into<Bytes>,
+    value: impl Into<Bytes>,
+) -> ProducerRecord {
+    ProducerRecord {
+        topic: topic.to_owned(),
+        partition: Some(partition),
+        timestamp: Some(timestamp),
+        key: Some(key.into()),
+        value: Some(value.into()),
+        headers: Vec::new(),
+    }
+}
+
+/// Repeats a check until it has a result.
+pub async fn until<T, F: Future<Output = Outcome<Option<T>>>>(
+    what: &str,
+    mut check: impl FnMut() -> F,
+) -> Outcome<T> {
+    let deadline = Instant::now() + PATIENCE;
+    let mut ticks = tokio::time::interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while Instant::now() < deadline {
+        ticks.tick().await;
+        if let Some(result) = check().await? {
+            return Ok(result);
+        }
+    }
+    Err(format!("not seen in {PATIENCE:?}: {what}"))
+}
+
+impl SqlNode {
+    /// Starts a node whose queries read their sources from the earliest offset.
+    pub async fn start() -> SqlNode {
+        SqlNode::start_with("ksql.streams.auto.offset.reset=earliest").await
+    }
+
+    /// Starts a node with a further line of SQL settings.
+    pub async fn start_with(setting: &str) -> SqlNode {
+        let setup = Setup::new();
+        let host = *setup.address().ip();
+        let file = setup.folder().join("sql.properties");
+        let registry = SocketAddrV4::new(host, REGISTRY_PORT);
+        fs::write(
+            &file,
+            format!("{SETTINGS}{setting}\nksql.schema.registry.url=http://{registry}\n"),
+        )
+        .expect("a writable folder");
+        let setup = setup
+            .set("group.initial.rebalance.delay.ms", 0)
+            .set("log.retention.ms", -1)
+            .set("ottla.registry.listener", registry)
+            .set("ottla.sql.listener", SocketAddrV4::new(host, SQL_PORT))
+            .set("ottla.sql.config", file.display());
+        let node = setup.start();
+        let address = node.address.to_string();
+        let admin = Admin::new(Cluster::new(ClientConfig::new(&address)).expect("an address"));
+        let producer = Producer::new(ProducerConfig::new(&address)).expect("valid settings");
+        let sql = SqlNode { node, admin, producer, http: HttpClient::new(None), setup };
+        let any_change = json!({ "compatibility": "NONE" });
+        let is_ready = || async {
+            let configured = sql.request(Method::PUT, REGISTRY_PORT, "/config", &any_change).await;
+            Ok(configured.and(sql.execute("SHOW STREAMS;").await).ok())
+        };
+        until("SQL and the registry answer", is_ready).await.expect("a running node");
+        sql
+    }
+
+    fn url(&self, port: u16, path: &str) -> String {
+        format!("http://{}:{port}{path}", self.node.address.ip())
+    }
+
+    async fn open(&self, method: Method, port: u16, path: &str, body: &Value) -> Outcome<OpenBody> {
+        let request = Request::builder()
+            .method(method)
+            .uri(self.url(port, path))
+            .header("Content-Type", "application/json")
+            .body(Bytes::from(body.to_string()))
+            .map_err(text)?;
+        let (head, answer) = self.http.open(request, PATIENCE).await.map_err(text)?.into_parts();
+        if head.status.is_success() {
+            return Ok(answer);
+        }
+        Err(format!("{path} answers {}: {}", head.status, read_to_end(answer).await?))
+    }
+
+    async fn request(&self, method: Method, port: u16, path: &str, body: &Value) -> Outcome<Value> {
+        let answer = self.open(method, port, path, body).await?;
+        serde_json::from_str(&read_to_end(answer).await?).map_err(text)
+    }
+
+    /// Runs statements, and returns the answer to the last one.
+    pub async fn execute(&self, statements: &str) -> Outcome<Value> {
+        let body = json!({ "ksql": statements });
+        let answers = self.request(Method::POST, SQL_PORT, "/ksql", &body).await?;
+        Ok(answers.as_array().and_then(|answers| answers.last()).cloned().unwrap_or_default())
+    }
+
+    /// Runs statements of which the last one starts a persistent query, and returns the id of that query.
+    pub async fn start_query(&self, statements: &str) -> Outcome<String> {
+        let answer = self.execute(statements).await?;
+        let id = answer["commandStatus"]["queryId"].as_str();
+        id.map(str::to_owned).ok_or_else(|| format!("no query was started: {answer}"))
+    }
+
+    /// Starts a push or pull query. `SET` statements may precede it.
+    pub async fn select(&self, query: &str) -> Outcome<ResultStream> {
+        let body = self.open(Method::POST, SQL_PORT, "/query", &json!({ "ksql": query })).await?;
+        Ok(ResultStream { body, buffer: Vec::new() })
+    }
+
+    /// All rows of a query that ends.
+    pub async fn rows(&self, query: &str) -> Outcome<Vec<Row>> {
+        let mut result = self.select(query).await?;
+        let mut rows = Vec::new();
+        while let Some(change) = result.next().await? {
+            rows.push(change.columns);
+        }
+        Ok(rows)
+    }
+
+    /// Runs statements with `ottla sql`, and returns its standard output and standard error.
+    pub fn prompt(&self, statements: &str) -> (String, String) {
+        let mut command = self.setup.command();
+        command.args(["sql", &self.url(SQL_PORT, ""), "-o", "csv", "-e", statements]);
+        let Output { status, stdout, stderr } = command.output().expect("the prompt starts");
+        let errors = String::from_utf8_lossy(&stderr).into_owned();
+        assert!(status.success(), "{statements}: {errors}");
+        (String::from_utf8_lossy(&stdout).into_owned(), errors)
+    }
+
+    /// Registers a schema, and returns its id.
+    pub async fn register(&self, subject: &str, schema_type: &str, schema: &str) -> Outcome<u32> {
+        let body = json!({ "schemaType": schema_type, "schema": schema });
+        let path = format!("/subjects/{subject}/versions");
+        let answer = self.request(Method::POST, REGISTRY_PORT, &path, &body).await?;
+        serde_json::from_value(answer["id"].clone()).map_err(text)
+    }
+
+    pub async fn produce(&self, records: Vec<ProducerRecord>) -> Outcome<()> {
+        let mut deliveries = Vec::new();
+        for record in records {
+            deliveries.push(self.producer.send(record).await.map_err(text)?);
+        }
+        for delivery in deliveries {
+            delivery.await.map_err(text)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a persistent query has processed all records of its source topics and everything that they lead to.
+    ///
+    /// A query commits offsets after it has written the results. So it is idle if the committed offsets equal the end
+    /// offsets, read afterwards, of its source topics and its repartition topics.
+    pub async fn wait_until_idle(&self, query_id: &str, sources: &[String]) -> Outcome<()> {
+        let group = format!("_confluent-ksql-default_query_{query_id}");
+        let prefix = format!("{group}-");
+        let is_source = |topic: &str| sources.iter().any(|source| source == topic);
+        let is_repartition =
+            |topic: &str| topic.starts_with(&prefix) && !topic.ends_with("-changelog");
+        let source_ends = self.end_offsets(is_source).await?;
+        let is_idle = || async {
+            let committed = self.admin.list_group_offsets(&group, None).await.map_err(text)?;
+            let committed: BTreeMap<_, _> = committed
+                .into_iter()
+                .filter_map(|(partition, offset)| Some((partition, offset.ok()??.offset)))
+                .collect();
+            let has_reached = |ends: &BTreeMap<TopicPartition, i64>| {
+                ends.iter().all(|(partition, end)| committed.get(partition).unwrap_or(&0) == end)
+            };
+            let is_idle =
+                has_reached(&source_ends) && has_reached(&self.end_offsets(is_repartition).await?);
+            Ok(is_idle.then_some(()))
+        };
+        let Err(error) = until(&format!("{query_id} is idle"), is_idle).await else {
+            return Ok(());
+        };
+        let explained = self.execute(&format!("EXPLAIN {query_id};")).await?;
+        Err(format!("{error}; its errors: {}", explained["queryDescription"]["queryErrors"]))
+    }
+
+    async fn end_offsets(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Outcome<BTreeMap<TopicPartition, i64>> {
+        let image = self.admin.cluster().metadata_of_all().await.map_err(text)?;
+        let queries: Vec<_> = image
+            .topics
+            .values()
+            .filter(|topic| is_wanted(&topic.name))
+            .flat_map(|topic| image.partitions_of(&topic.name))
+            .map(|partition| (partition, OffsetSpec::Latest))
+            .collect();
+        let ends = self.admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await;
+        ends.map_err(text)?
+            .into_iter()
+            .map(|(partition, end)| Ok((partition, end.map_err(text)?.offset)))
+            .collect()
+    }
+
+    /// All records of a topic that is neither compacted yet nor written in transactions.
+    pub async fn consume(&self, topic: &str) -> Outcome<Vec<ConsumerRecord>> {
+        let ends = self.end_offsets(|name| name == topic).await?;
+        let mut consumer = Consumer::new(ConsumerConfig {
+            offset_reset: OffsetReset::Earliest,
+            create_topics: false,
+            ..ConsumerConfig::new(&self.node.address.to_string(), None)
+        })
+        .map_err(text)?;
+        consumer.assign(&ends.keys().cloned().collect::<Vec<_>>()).await.map_err(text)?;
+        let count: i64 = ends.values().sum();
+        let mut records = Vec::new();
+        while (records.len() as i64) < count {
+            let polled = consumer.poll(PATIENCE).await.map_err(text)?;
+            if polled.is_empty() {
+                return Err(format!("{topic} returns {} of {count} records", records.len()));
+            }
+            records.extend(polled);
+        }
+        Ok(records)
+    }
+}
+
+impl ResultStream {
+    /// The next row; none at the end of the result. A part that ksqlDB's clients would not know is an error.
+    pub async fn next(&mut self) -> Outcome<Option<Change>> {
+        while let Some(line) = self.next_line().await? {
+            let object = line.trim_matches(['[', ']', ',', '\n']);
+            if object.is_empty() {
+                continue;
+            }
+            let part: Value = serde_json::from_str(object).map_err(text)?;
+            if let Some(columns) = part["row"]["columns"].as_array() {
+                let is_tombstone = part["row"]["tombstone"] == true;
+                return Ok(Some(Change { columns: columns.clone(), is_tombstone }));
+            }
+            if part.get("header").is_none() && part.get("finalMessage").is_none() {
+                return Err(format!("the result contains {part}"));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn next_line(&mut self) -> Outcome<Option<String>> {
+        loop {
+            if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
+                let line = self.buffer.drain(..=end).collect();
+                return String::from_utf8(line).map(Some).map_err(text);
+            }
+            let bytes = tokio::time::timeout(ROW_TIMEOUT, self.body.next())
+                .await
+                .map_err(|_| format!("no further row in {ROW_TIMEOUT:?}"))?;
+            match bytes.map_err(text)? {
+                Some(bytes) => self.buffer.extend_from_slice(&bytes),
+                None => return Ok(None),
+            }
+        }
+    }
+}
+
+async fn read_to_end(mut body: OpenBody) -> Outcome<String> {
+    let mut all = Vec::new();
+    while let Some(bytes) = body.next().await.map_err(text)? {
+        all.extend_from_slice(&bytes);
+    }
+    String::from_utf8(all).map_err(text)
+}
