@@ -3,6 +3,8 @@
 //! Each is an application of Kafka Streams: servers of one service share its tasks. One that fails starts again, after
 //! a time that doubles with each failure.
 
+mod partitioning;
+
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::earlier::Traces;
+pub(crate) use partitioning::PartitioningCheck;
 
 /// Errors of a query that are remembered.
 const ERRORS_MAX: usize = 10;
@@ -50,6 +53,8 @@ pub(crate) struct Running {
     pub query: PersistentQuery,
     /// Text of its statement.
     pub statement: String,
+    /// A query whose join misses matches continues to run, and its state is `ERROR`.
+    pub partitioning: PartitioningCheck,
     order: watch::Sender<Order>,
     has_ended: watch::Sender<bool>,
     streams: Mutex<Option<Arc<KafkaStreams>>>,
@@ -65,10 +70,12 @@ impl Running {
         query: PersistentQuery,
         statement: String,
         backoff: (Duration, Duration),
+        partitioning: PartitioningCheck,
     ) -> Arc<Self> {
         Arc::new(Self {
             query,
             statement,
+            partitioning,
             order: watch::Sender::new(Order::Run),
             has_ended: watch::Sender::new(false),
             streams: Mutex::default(),
@@ -84,6 +91,7 @@ impl Running {
         let running = Self {
             query,
             statement,
+            partitioning: PartitioningCheck::default(),
             order: watch::Sender::new(Order::Run),
             has_ended: watch::Sender::new(false),
             streams: Mutex::default(),
@@ -102,7 +110,10 @@ impl Running {
             if let Some(replaced) = replaced {
                 replaced.ended().await;
             }
-            running.supervise().await;
+            tokio::select! {
+                () = running.supervise() => {}
+                never = running.partitioning.watch(&admin, &running.query.id) => match never {},
+            }
             if *running.order.borrow() == Order::Terminate {
                 running.remove_stores();
                 running.clean(&admin).await;
@@ -151,7 +162,7 @@ impl Running {
 
     /// Reason for which the query waits or has failed; none while it runs.
     pub fn cause(&self) -> Option<String> {
-        if self.state() == "ERROR" {
+        if *self.order.borrow() != Order::Pause && self.has_failed() {
             return self.errors.lock().front().map(|error| error.message.clone());
         }
         let hindrance = self.streams()?.hindrance()?;
@@ -174,10 +185,17 @@ impl Running {
         if *self.order.borrow() == Order::Pause {
             return "PAUSED";
         }
-        match self.streams().map(|streams| streams.state()) {
-            Some(State::Error | State::PendingError) => "ERROR",
-            None if !self.errors.lock().is_empty() => "ERROR",
-            _ => "RUNNING",
+        if self.has_failed() || self.partitioning.failed_topic().is_some() {
+            "ERROR"
+        } else {
+            "RUNNING"
+        }
+    }
+
+    fn has_failed(&self) -> bool {
+        match self.streams() {
+            Some(streams) => matches!(streams.state(), State::Error | State::PendingError),
+            None => !self.errors.lock().is_empty(),
         }
     }
 

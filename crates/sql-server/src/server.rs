@@ -29,7 +29,7 @@ use crate::keys;
 use crate::limits;
 use crate::neighbours::{self, Neighbours};
 use crate::overrides;
-use crate::persistent::Running;
+use crate::persistent::{PartitioningCheck, Running};
 use crate::processing_log;
 use crate::schemas;
 use crate::select::Selections;
@@ -364,14 +364,16 @@ impl Server {
                 if let Some(query) = known.engine.carry_out_unread(plan, &error) {
                     last.query = Some(query.id.clone());
                     let query = (query, Some(error.message));
-                    self.run(live, query, &command.statement, starts_queries);
+                    let partitioning = PartitioningCheck::default();
+                    self.run(live, query, &command.statement, partitioning, starts_queries);
                 }
                 Vec::new()
             }
         };
         for statement in parsed {
             let plan = (plan, wait.clone());
-            last = self.apply_statement(live, &mut known, &statement, plan, starts_queries)?;
+            last =
+                self.apply_statement(live, &mut known, command, &statement, plan, starts_queries)?;
             if let Parsed::Request(Request::AlterSystem(key, value), _) = statement {
                 altered.push((plain_key(&key).to_owned(), value));
             }
@@ -387,6 +389,7 @@ impl Server {
         &self,
         live: &Live,
         known: &mut Known,
+        command: &Command,
         statement: &Parsed,
         (plan, wait): (&StatementPlan, Option<Wait>),
         starts_queries: bool,
@@ -430,7 +433,9 @@ impl Server {
                 let id = query.id.clone();
                 let cause = wait.map(|wait| wait.cause);
                 let problem = cause.or(problem.map(|problem| problem.message));
-                self.run(live, (*query, problem), &parsed.text, starts_queries);
+                let topics = known.engine.mispartitioned_topics(&id);
+                let partitioning = PartitioningCheck::new(topics, &command.properties);
+                self.run(live, (*query, problem), &parsed.text, partitioning, starts_queries);
                 let message = match &parsed.statement {
                     Statement::Create(_) => message,
                     _ => format!("Created query with ID {id}"),
@@ -471,6 +476,7 @@ impl Server {
         live: &Live,
         (query, problem): (PersistentQuery, Option<String>),
         statement: &str,
+        partitioning: PartitioningCheck,
         starts: bool,
     ) {
         // Earlier statements are carried out beside what the server knows.
@@ -480,7 +486,7 @@ impl Server {
         let id = query.id.clone();
         let statement = format!("{};", statement.trim_end_matches(';'));
         let running = match problem {
-            None => Running::new(query, statement, backoff),
+            None => Running::new(query, statement, backoff, partitioning),
             Some(problem) => {
                 tracing::warn!(query = id, problem, "query cannot run");
                 Running::unbuilt(query, statement, problem)

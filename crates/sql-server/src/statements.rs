@@ -5,6 +5,7 @@
 //! - `distribute`: statements that change something become commands
 //! - `insert`: `INSERT … VALUES`
 //! - `show`, `describe`: answers to questions
+//! - `repair`: queries of earlier releases that miss matches
 //! - `access`: topics that statements must not touch
 //! - `assert`: waits for topics and schemas
 //! - `connectors`: statements for a Connect worker
@@ -17,6 +18,7 @@ mod connectors;
 mod describe;
 mod distribute;
 pub(crate) mod insert;
+mod repair;
 mod session;
 mod show;
 

@@ -7,6 +7,7 @@
 //! - `create`: streams and tables over topics
 //! - `queries`: `CREATE … AS SELECT`, `INSERT INTO … SELECT`
 //! - `running`: `TERMINATE`, `DROP`, `EXPLAIN`; `partitions`: which topics can be joined
+//! - `versions`: the rules by which a statement is planned
 //! - `select`: queries whose rows go to a client; `pull`: rows of tables as they are now
 //! - `values`: `INSERT INTO … VALUES`; `read_only`: topics that no statement writes to
 //! - `planning`: statements that are planned once; `statement_plan`: what is kept of it
@@ -22,6 +23,7 @@ mod running;
 mod select;
 mod statement_plan;
 mod values;
+mod versions;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -36,6 +38,7 @@ use crate::functions::{Functions, Surroundings};
 use crate::limits::LimitsOf;
 use crate::parser::syntax::{AssertedThing, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
+pub use crate::plan::PlanVersion;
 use crate::plan::QueryShape;
 use crate::problems::Reporter;
 use crate::schemas::Schemas;
@@ -46,7 +49,7 @@ pub use planning::{CarriedOut, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;
 pub use select::{ClientQuery, ReadTopic};
-pub use statement_plan::{PLAN_VERSION, PlannedSchemas, QueryPlan, StatementPlan};
+pub use statement_plan::{PlannedSchemas, QueryPlan, StatementPlan};
 
 /// Beginnings of the keys that a server with SQL has for itself: the applications behind queries don't know them.
 const OF_THE_SERVER: [&str; 9] = [
@@ -156,6 +159,8 @@ pub struct Engine {
     built: BTreeMap<String, Built>,
     /// True for a statement that was taken in before: later releases may refuse more.
     is_replaying: bool,
+    /// The rules by which the next statement is planned, unless it replaces a running query.
+    version: PlanVersion,
 }
 
 /// State of a running query, which a replacement takes over.
@@ -164,6 +169,9 @@ struct Built {
     shape: QueryShape,
     /// Numbers in the names of its stores and internal topics.
     numbers: BTreeMap<String, u32>,
+    version: PlanVersion,
+    /// Source topics of its joins whose sides are not co-partitioned.
+    mispartitioned_topics: Vec<String>,
 }
 
 impl Engine {
@@ -185,6 +193,7 @@ impl Engine {
             numbers: BTreeMap::new(),
             built: BTreeMap::new(),
             is_replaying: false,
+            version: PlanVersion::LATEST,
         };
         // A zone without rules leaves UTC.
         let _ = engine.set_zone(server_zone());

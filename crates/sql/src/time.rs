@@ -151,8 +151,53 @@ pub fn parse(pattern: &Pattern, text: &str, zone: &TimeZone) -> Result<i64, Stri
     Ok(match parsed.zone {
         None => to_instant(parsed.local_ms, zone),
         Some(Zone::Offset(offset_ms)) => parsed.local_ms.saturating_sub(offset_ms),
-        Some(Zone::Named(name)) => to_instant(parsed.local_ms, &self::zone(name)?),
+        Some(Zone::Named(name)) => match self::zone(name) {
+            Ok(zone) => to_instant(parsed.local_ms, &zone),
+            Err(unknown) => in_abbreviated_zone(parsed.local_ms, name).ok_or(unknown)?,
+        },
     })
+}
+
+/// Abbreviations of standard time and daylight saving time, and the region that each pair stands for.
+const ABBREVIATIONS: [(&[&str], &str); 24] = [
+    (&["PST", "PDT", "PT"], "America/Los_Angeles"),
+    (&["MST", "MDT", "MT"], "America/Denver"),
+    (&["CST", "CDT", "CT"], "America/Chicago"),
+    (&["EST", "EDT", "ET"], "America/New_York"),
+    (&["AKST", "AKDT"], "America/Juneau"),
+    (&["AST", "ADT"], "America/Halifax"),
+    (&["NST", "NDT"], "America/St_Johns"),
+    (&["BRT", "BRST"], "America/Sao_Paulo"),
+    (&["BST"], "Europe/London"),
+    (&["WET", "WEST"], "Atlantic/Canary"),
+    (&["CET", "CEST"], "Europe/Paris"),
+    (&["EET", "EEST"], "Europe/Bucharest"),
+    (&["MSK"], "Europe/Moscow"),
+    (&["WAT"], "Africa/Lagos"),
+    (&["EAT"], "Africa/Nairobi"),
+    (&["SAST"], "Africa/Johannesburg"),
+    (&["SGT"], "Asia/Singapore"),
+    (&["HKT"], "Asia/Hong_Kong"),
+    (&["JST"], "Asia/Tokyo"),
+    (&["KST"], "Asia/Seoul"),
+    (&["AWST"], "Australia/Perth"),
+    (&["ACST", "ACDT"], "Australia/Adelaide"),
+    (&["AEST", "AEDT"], "Australia/Sydney"),
+    (&["NZST", "NZDT"], "Pacific/Auckland"),
+];
+
+/// Moment of a local time in a zone such as `PST`. As in Java's `DateTimeFormatter`, the abbreviation names a region and the
+/// date decides about daylight saving time, except in the hour that occurs twice.
+fn in_abbreviated_zone(local_ms: i64, abbreviation: &str) -> Option<i64> {
+    let (_, region) = ABBREVIATIONS
+        .iter()
+        .find(|(names, _)| names.iter().any(|name| name.eq_ignore_ascii_case(abbreviation)))?;
+    let region = TimeZone::get(region).ok()?;
+    let later = local_ms - offset(local_ms + DAY, &region);
+    let info = region.to_offset_info(Timestamp::from_millisecond(later).ok()?);
+    let is_later = info.abbreviation().eq_ignore_ascii_case(abbreviation)
+        && later + offset(later, &region) == local_ms;
+    Some(if is_later { later } else { to_instant(local_ms, &region) })
 }
 
 /// Moment at which the clocks of a zone show a time. Where they do so twice it is the first, where never the one after the gap.

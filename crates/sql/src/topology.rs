@@ -12,6 +12,7 @@ mod serdes;
 mod sink;
 mod source;
 mod state;
+mod table_store;
 mod used;
 
 use std::cell::RefCell;
@@ -34,11 +35,13 @@ use crate::plan::{Columns, Relation, RowsCall, Step, value_or_null};
 use crate::problems::{PlaceColumns, Reporter, reported};
 use crate::row::RowValue;
 use crate::schemas::Schemas;
+use crate::stored::RowSerde;
 
 pub use client::{ResultRow, RowReceiver};
 use flow::Flow;
 pub use materialized::Materialization;
 pub(crate) use sink::Sink;
+use table_store::TableUse;
 use used::Used;
 
 /// A stream or a table of rows.
@@ -195,7 +198,10 @@ impl Builder<'_> {
     /// Nodes of a relation and all that it is made of. Only the columns that are used behind it need to be there.
     fn rows(&self, relation: &Relation, used: &Used) -> Result<Rows> {
         match &*relation.step {
-            Step::Source(source) => self.source(source, used),
+            Step::Source(source) if relation.kind == SourceKind::Stream => {
+                self.records(source, used).map(Rows::Stream)
+            }
+            Step::Source(source) => self.source(source, used, TableUse::Rows).map(Rows::Table),
             Step::Filter(input, test) => {
                 let used = used.and(self.used_by(input, [test]).places());
                 let test = self.reported(test, &input.columns);
@@ -214,9 +220,11 @@ impl Builder<'_> {
                 self.number("key");
                 Ok(Rows::Stream(Flow::of(rekeyed(&stream, input, keys)?)))
             }
-            Step::Reshuffle { input, name, like } => {
-                self.reshuffled(input, used, (name, like.as_deref()))
+            Step::Reshuffle { input, name } if relation.kind == SourceKind::Stream => {
+                let stream = self.reshuffled(input, used, name, &relation.partitioning)?;
+                Ok(Rows::Stream(Flow::of(stream)))
             }
+            Step::Reshuffle { .. } => self.table(relation, used, TableUse::Rows).map(Rows::Table),
             Step::Rows(input, calls) => {
                 let arguments = calls.iter().flat_map(|call| &call.arguments);
                 let stream = self.stream(input, &used.and(Used::by(arguments).places()))?;
@@ -228,13 +236,30 @@ impl Builder<'_> {
                 });
                 Ok(Rows::Stream(Flow::of(stream.flat_map_values(mapper, None)?)))
             }
-            Step::Join { left, right, kind, within, is_synthetic } => {
-                self.join((left, right), used, *kind, *within, *is_synthetic)
+            Step::Join { left, right, kind, within, is_synthetic, by } => {
+                self.join((left, right), used, *kind, *within, *is_synthetic, by)
             }
-            Step::ForeignJoin { left, right, key, is_left } => {
-                self.foreign_join((left, right), used, key, *is_left)
-            }
+            Step::ForeignJoin { left, right, key, is_left, subscriptions, name } => self
+                .foreign_join((left, right), used, key, *is_left, subscriptions, *name)
+                .map(Rows::Table),
             Step::Aggregate(step) => self.aggregate(step).map(Rows::Table),
+        }
+    }
+
+    /// Rows of a table, with a store that suits the step that reads them.
+    fn table(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Table> {
+        match &*relation.step {
+            Step::Source(source) => self.source(source, used, table_use),
+            Step::Reshuffle { input, name } => {
+                let stream = self.reshuffled(input, used, name, &relation.partitioning)?;
+                let name = format!("{name}-Materialize");
+                let store = self.table_store(name, input.window, RowSerde::shared(), table_use)?;
+                stream.to_table(Some(store), None)
+            }
+            _ => match self.rows(relation, used)? {
+                Rows::Table(table) => Ok(table),
+                Rows::Stream(_) => Err(joins::mismatch()),
+            },
         }
     }
 

@@ -69,7 +69,8 @@ pub(super) async fn description(
         .and_then(|id| engine.running.get(id))
         .map(|query| query.reads.iter().filter(|name| **name != source.name).cloned().collect())
         .unwrap_or_default();
-    let cause = source.query.as_ref().and_then(|id| server.query(id)?.cause());
+    let cause =
+        source.query.as_ref().and_then(|id| super::repair::cause(server, &*server.query(id)?));
     Ok(object([
         ("name", text(&source.name)),
         ("windowType", Json::text_or_null(source.format.window.map(|window| window.name()))),
@@ -147,7 +148,13 @@ pub(super) fn query(server: &Server, running: &Running) -> Json {
             ("type", text("UNKNOWN")),
         ])
     };
-    let errors = running.errors().iter().map(error).collect();
+    let mut errors = running.errors();
+    if running.partitioning.failed_topic().is_some() {
+        let time = (known.engine.surroundings.now)();
+        let cause = super::repair::cause(server, running);
+        errors.splice(..0, cause.map(|message| crate::persistent::QueryError { time, message }));
+    }
+    let errors = errors.iter().map(error).collect();
     let tasks = running.streams().map(|streams| streams.metadata_for_local_threads());
     let task = |task: &ottla_streams::task::TaskId| object([("taskId", text(task.to_string()))]);
     let tasks: Vec<_> =

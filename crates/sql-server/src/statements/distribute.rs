@@ -15,6 +15,7 @@ use ottla_sql::parser::property;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Parsed as ParsedStatement, Properties, SourceKind, Statement};
 use ottla_sql::schemas::Rehearsal;
+use tokio::task::JoinError;
 
 use super::Session;
 use crate::commands::{ALTER_SYSTEM, Command, Planned};
@@ -65,6 +66,17 @@ pub(super) async fn command_of(
     session.apply_to(&mut engine);
     let (mut plan, mut topics) = (StatementPlan::default(), BTreeMap::new());
     if let Parsed::Statement(parsed) = command {
+        if server.log.is_none() {
+            // The statements of a file are planned at every start.
+            let statement = parsed.clone();
+            let select = move || {
+                engine.select_version_by_topics(&statement);
+                engine
+            };
+            engine = tokio::task::spawn_blocking(select)
+                .await
+                .map_err(|error| planning_failed(&error))?;
+        }
         let mut rehearsal = engine.clone();
         rehearsal.schemas = Arc::new(Rehearsal::over(engine.schemas.clone()));
         plan = planned(rehearsal, parsed).await?;
@@ -92,8 +104,12 @@ async fn planned(mut engine: Engine, parsed: &ParsedStatement) -> Result<Stateme
     // Schemas may be asked for, which takes its time.
     let planned = tokio::task::spawn_blocking(move || engine.plan(&statement))
         .await
-        .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while planning: {error}")))?;
+        .map_err(|error| planning_failed(&error))?;
     planned.map_err(|refused| Refusal::of_statement(refused.error.message, &parsed.text))
+}
+
+fn planning_failed(error: &JoinError) -> Refusal {
+    Refusal::new(SERVER_ERROR, format!("Error while planning: {error}"))
 }
 
 /// Writes a command and waits until this server has carried it out.

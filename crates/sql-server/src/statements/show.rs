@@ -9,7 +9,7 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::Request;
 use ottla_sql::parser::syntax::SourceKind;
 
-use super::{Session, describe, list};
+use super::{Session, describe, list, repair};
 use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
 use crate::json::{number, object, schema, text, texts};
 use crate::overrides::Overrides;
@@ -130,7 +130,7 @@ pub(super) fn running(server: &Server, running: &Running) -> Json {
         ("queryType", text("PERSISTENT")),
         ("state", text(state)),
     ]);
-    if let (Json::Object(members), Some(cause)) = (&mut shown, running.cause()) {
+    if let (Json::Object(members), Some(cause)) = (&mut shown, repair::cause(server, running)) {
         members.push(("cause".to_owned(), text(cause)));
     }
     shown

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use super::properties::With;
-use super::{Engine, Outcome, TopicSize};
+use super::{Engine, Outcome, PlanVersion, TopicSize};
 use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
 use crate::formats::codec::Layout;
+use crate::formats::protobuf::Oneofs;
 use crate::formats::{Format, FormatKind, SCHEMA_ID, avro, registered, support};
 use crate::parser::syntax::{Constraint, CreateSource, SourceKind};
 use crate::schemas::OUTAGE;
@@ -81,9 +82,13 @@ impl Engine {
         if self.is_there(kind, name, create.or_replace, create.if_not_exists)? {
             return Ok(Outcome::Done);
         }
-        let source = self.source_of(create)?;
-        if let Some(known) = self.catalog.sources.get(name).filter(|_| !self.is_replaying) {
-            check_replaced(known, &source)?;
+        let mut source = self.source_of(create)?;
+        if let Some(known) = self.catalog.sources.get(name).filter(|_| !self.is_replaying)
+            && let Err(error) = check_replaced(known, &source)
+        {
+            // A source that has a column for each member of a Protobuf `oneof` keeps those columns.
+            source = self.source_with(create, Oneofs::Flat)?;
+            check_replaced(known, &source).map_err(|_| error)?;
         }
         match self.register(&source) {
             // A statement that was taken in before needs no answer: its schemas are there.
@@ -96,13 +101,18 @@ impl Engine {
 
     /// Stream or table that a statement describes.
     pub fn source_of(&self, create: &CreateSource) -> Result<Source> {
+        let oneofs = if self.version == PlanVersion::V1 { Oneofs::Flat } else { Oneofs::Struct };
+        self.source_with(create, oneofs)
+    }
+
+    fn source_with(&self, create: &CreateSource, oneofs: Oneofs) -> Result<Source> {
         let with = With::new(&create.properties, true)?;
         let Some(topic) = with.text("KAFKA_TOPIC") else {
             refuse!("Missing required property \"KAFKA_TOPIC\" which has no default value.");
         };
         let (key, value) = self.formats(&with)?;
         let wrap = with.truth("WRAP_SINGLE_VALUE")?;
-        let columns = self.columns(create, (&topic, &key, &value), wrap == Some(false))?;
+        let columns = self.columns(create, (&topic, &key, &value), wrap == Some(false), oneofs)?;
         let is_key = |column: &&Column| column.role == ColumnRole::Key;
         let keys = columns.iter().filter(is_key).count();
         if create.kind == SourceKind::Table && keys == 0 {
@@ -191,6 +201,7 @@ impl Engine {
         create: &CreateSource,
         (topic, key, value): (&str, &Format, &Format),
         has_bare_value: bool,
+        oneofs: Oneofs,
     ) -> Result<Vec<Column>> {
         let mut columns = Vec::new();
         for element in &create.elements {
@@ -225,6 +236,7 @@ impl Engine {
                 format,
                 part,
                 (id.is_some(), has_bare_value),
+                oneofs,
             )?;
             let inferred = inferred.into_iter().map(|(name, kind)| Column {
                 name,
@@ -246,6 +258,7 @@ impl Engine {
         format: &Format,
         part: &str,
         (has_id, has_bare_value): (bool, bool),
+        oneofs: Oneofs,
     ) -> Result<Vec<(String, SqlType)>> {
         let Some(schema) = registered::writer(format, subject, &*self.schemas)? else {
             if part == "KEY" && !has_id {
@@ -257,7 +270,7 @@ impl Engine {
                 subject.rsplit_once('-').map_or(subject, |(topic, _)| topic)
             );
         };
-        let columns = registered::infer(format, &schema, part == "KEY", has_bare_value)?;
+        let columns = registered::infer(format, &schema, part == "KEY", has_bare_value, oneofs)?;
         if has_id {
             return Ok(columns);
         }
@@ -278,15 +291,18 @@ impl Engine {
             if values != 1 {
                 refuse!("'WRAP_SINGLE_VALUE' is only valid for single-field value schemas");
             }
-            let is_supported =
-                if wrap { !format.kind.is_always_bare() } else { format.kind.can_unwrap() };
+            let is_supported = match format.kind {
+                FormatKind::Kafka | FormatKind::Delimited => !wrap,
+                kind if wrap => !kind.is_always_bare(),
+                kind => kind.can_unwrap(),
+            };
             if !is_supported {
                 refuse!(
                     "Format '{}' does not support 'WRAP_SINGLE_VALUE' set to '{wrap}'.",
                     format.kind
                 );
             }
-            return Ok(!wrap);
+            return Ok(!wrap && format.kind.can_unwrap());
         }
         let wraps = self.setting("ksql.persistence.wrap.single.values");
         Ok(values == 1

@@ -1,5 +1,6 @@
 //! Joins read partitions side by side: those with the same number hold the same keys.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_streams_core::ErrorKind;
@@ -9,6 +10,12 @@ use super::{Engine, PersistentQuery};
 use crate::error::{Error, Result, refuse};
 
 impl Engine {
+    /// Returns the source topics of a query's joins whose sides are not co-partitioned. Only a plan of version 1 has any.
+    /// The query misses matches if one of these topics has more than one partition.
+    pub fn mispartitioned_topics(&self, id: &str) -> &[String] {
+        self.built.get(id).map_or(&[], |built| &built.mispartitioned_topics)
+    }
+
     /// Refuses a query that joins topics with different numbers of partitions.
     ///
     /// It is no part of [`execute`](Self::execute): a statement that was taken in stays valid when a topic grows.
@@ -25,15 +32,19 @@ impl Engine {
             return Ok(());
         }
         let reads = self.running.get(&query.id).map_or(&[][..], |running| &running.reads);
-        let counted: Vec<(&String, i32)> = reads
-            .iter()
-            .filter_map(|name| {
+        let mismatch = |group: &BTreeSet<Arc<str>>| {
+            let mut joined = reads.iter().filter_map(|name| {
                 let topic = &self.catalog.sources.get(name)?.format.topic;
-                Some((name, self.topics.get(topic)?.partitions))
-            })
-            .collect();
-        let different = counted.windows(2).find(|pair| pair[0].1 != pair[1].1);
-        let Some(&[(one, own), (other, others)]) = different else { return Err(refused(error)) };
+                let size = self.topics.get(topic).filter(|_| group.contains(&topic[..]))?;
+                Some((name, size.partitions))
+            });
+            let first = joined.next()?;
+            Some((first, joined.find(|(_, partitions)| *partitions != first.1)?))
+        };
+        let mut groups = topics.iter().flat_map(|topics| &topics.copartitioned);
+        let Some(((one, own), (other, others))) = groups.find_map(mismatch) else {
+            return Err(refused(error));
+        };
         refuse!(
             "Can't join `{one}` with `{other}` since the number of partitions don't match. `{one}` partitions = {own}; \
              `{other}` partitions = {others}. Please repartition either one so that the number of partitions match."

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::statement_plan::{AskedRegistry, PlannedRegistry, QueryPlan, StatementPlan};
-use super::{Engine, Outcome, PersistentQuery, RunningQuery};
+use super::{Engine, Outcome, PersistentQuery, PlanVersion, RunningQuery};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::expression::is_on;
@@ -14,6 +14,10 @@ use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
 use crate::plan::Planned;
 use crate::time::UTC;
 use crate::types::{ColumnRole, column_list};
+
+/// Default of `max.task.idle.ms` for a stream-table join whose table passes through a repartition topic. That topic has no
+/// lag while the table's records are still on their way to it, so without a wait the stream would overtake them.
+const REPARTITIONED_TABLE_IDLE_MS: &str = "1000";
 
 /// A statement that was not planned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +64,7 @@ impl Engine {
         self.schemas = real;
         let outcome = outcome.map_err(|error| PlanError { error, outage: asked.outage() })?;
         let mut plan = StatementPlan {
+            version: self.version,
             zone: self.zone.clone(),
             ..StatementPlan::with_settings(&self.settings)
         };
@@ -72,8 +77,9 @@ impl Engine {
             let (reads, writes) = running
                 .map(|running| (running.reads.clone(), running.writes.clone()))
                 .unwrap_or_default();
-            let numbers = self.built.get(&query.id).map(|built| built.numbers.clone());
-            let numbers = numbers.unwrap_or_default();
+            let built = self.built.get(&query.id);
+            let numbers = built.map(|built| built.numbers.clone()).unwrap_or_default();
+            plan.version = built.map_or(self.version, |built| built.version);
             plan.query = Some(QueryPlan { id: query.id, reads, writes, numbers });
             plan.schemas = asked.schemas();
         }
@@ -87,7 +93,9 @@ impl Engine {
     /// When the statement is refused.
     pub fn plan_again(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
         self.is_replaying = true;
+        self.version = PlanVersion::V1;
         let plan = self.in_zone(UTC, |engine| engine.plan(parsed));
+        self.version = PlanVersion::LATEST;
         self.is_replaying = false;
         plan.unwrap_or_else(|error| Err(PlanError { error, outage: None }))
     }
@@ -142,7 +150,9 @@ impl Engine {
         plan.apply_settings(&mut self.settings);
         self.numbers = plan.query.as_ref().map(|query| query.numbers.clone()).unwrap_or_default();
         self.is_replaying = true;
+        self.version = plan.version;
         let done = self.carry_out_planned(parsed, plan);
+        self.version = PlanVersion::LATEST;
         self.is_replaying = false;
         self.numbers.clear();
         (self.schemas, self.settings) = (real, settings);
@@ -236,9 +246,16 @@ impl Engine {
         };
         let is_insert = matches!(parsed.statement, Statement::InsertSelect { .. });
         let time = sink.timestamp.as_ref().filter(|_| !is_insert).map(|time| &time.name[..]);
-        let mut planned = self.planned(query, &sink.name, time)?;
+        let mut planned = self.planned(&id, query, &sink.name, time)?;
         convert(&mut planned, &sink)?;
-        self.run(id, query, &planned, &sink)
+        let mut query = self.run(id, query, &planned, &sink)?;
+        if self.version > PlanVersion::V1
+            && planned.rows.looks_up_repartitioned_table()
+            && !self.application_settings().any(|(key, _)| key == "max.task.idle.ms")
+        {
+            query.config.set("max.task.idle.ms", REPARTITIONED_TABLE_IDLE_MS);
+        }
+        Ok(query)
     }
 
     /// A query without steps, which others know all the same.

@@ -15,20 +15,27 @@ use crate::formats::registered;
 use crate::functions::signature::widens;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
-use crate::plan::{Planned, Planner, QueryShape};
+use crate::plan::{Planned, Planner, QueryShape, Target};
 use crate::problems::{HANDLER, ReportUnreadable};
 use crate::topology::{Materialization, Sink};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
 impl Engine {
     /// Steps of a query whose result goes to `sink`, perhaps with the time of a column.
-    pub(super) fn planned(&self, query: &Query, sink: &str, time: Option<&str>) -> Result<Planned> {
-        let (catalog, functions, settings) = (&self.catalog, &self.functions, &self.settings);
-        let planner = Planner { catalog, functions, settings };
-        match self.is_replaying {
-            true => planner.plan_again(query, sink, time),
-            false => planner.plan(query, sink, time),
-        }
+    pub(super) fn planned(
+        &self,
+        id: &str,
+        query: &Query,
+        sink: &str,
+        time: Option<&str>,
+    ) -> Result<Planned> {
+        let planner = Planner {
+            catalog: &self.catalog,
+            functions: &self.functions,
+            settings: &self.settings,
+        };
+        let version = self.version_of(id);
+        planner.plan(query, Target { name: sink, time, version, is_stored: self.is_replaying })
     }
 
     pub(super) fn create_as(&mut self, create: &CreateAs) -> Result<Outcome> {
@@ -43,7 +50,8 @@ impl Engine {
             );
         }
         let time = With::new(&create.properties, false)?.timestamp().map(|time| time.name);
-        let planned = self.planned(&create.query, name, time.as_deref())?;
+        let id = self.id_of(create);
+        let planned = self.planned(&id, &create.query, name, time.as_deref())?;
         if planned.rows.kind != kind {
             let (result, wanted) = (super::upper(planned.rows.kind), super::upper(kind));
             refuse!(
@@ -51,7 +59,6 @@ impl Engine {
                  instead of CREATE {wanted} AS SELECT."
             );
         }
-        let id = self.id_of(create);
         let sink = self.sink_of(create, &planned, &id)?;
         if let Some(known) = self.catalog.sources.get(name).filter(|_| !self.is_replaying) {
             check_replaced(known, &sink)?;
@@ -197,9 +204,11 @@ impl Engine {
         };
         let running =
             RunningQuery { reads, writes: sink.name.clone(), explanation, materialization };
+        let version = self.version_of(&id);
         self.running.insert(id.clone(), running);
         let shape = QueryShape::of(planned, &self.functions);
-        self.built.insert(id.clone(), Built { shape, numbers });
+        let mispartitioned_topics = planned.rows.mispartitioned_topics();
+        self.built.insert(id.clone(), Built { shape, numbers, version, mispartitioned_topics });
         self.queries += 1;
         Ok(PersistentQuery {
             id,
@@ -228,7 +237,8 @@ impl Engine {
         if query.limit.is_some() {
             refuse!("INSERT INTO statements don't support LIMIT clause.");
         }
-        let mut planned = self.planned(query, target, None)?;
+        let id = self.id_of_insert(properties);
+        let mut planned = self.planned(&id, query, target, None)?;
         if planned.rows.kind == SourceKind::Table {
             refuse!(
                 "INSERT INTO can only be used to insert into a stream. The query makes a table."
@@ -240,7 +250,6 @@ impl Engine {
             let subject = format!("{}-{part}", sink.format.topic);
             registered::check_writer(format, &subject, &*self.schemas)?;
         }
-        let id = self.id_of_insert(properties);
         self.check_state(&id, &planned)?;
         let query = self.run(id, query, &planned, &sink)?;
         Ok(Outcome::Query(Box::new(query)))

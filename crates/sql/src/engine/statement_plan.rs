@@ -11,15 +11,10 @@ use std::collections::BTreeMap;
 
 use crate::catalog::Source;
 use crate::expression::Settings;
+use crate::plan::PlanVersion;
 use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
 pub(super) use registry::{AskedRegistry, PlannedRegistry};
-
-/// Version of the plans that this release makes. It carries out those of earlier versions as well.
-///
-/// Releases pass over members of a plan that they do not know. A plan with one that they must not pass over has a higher
-/// version, so that they refuse it.
-pub const PLAN_VERSION: u32 = 1;
 
 /// Settings that decide what a statement means, by the beginnings of their names. Queries run with the first ones; all
 /// others may change from one start to the next.
@@ -36,8 +31,9 @@ const DECIDING: [&str; 7] = [
 /// Decisions of planning about a statement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StatementPlan {
-    /// Version of the rules that the plan follows.
-    pub version: u32,
+    /// Version of the rules that the plan follows. A release ignores members of a plan that it does not know, and rejects a
+    /// plan whose version it does not know.
+    pub version: PlanVersion,
     /// Settings that decided what the statement means. A setting that is missing had no value.
     pub settings: BTreeMap<String, String>,
     /// Zone of times that name none, such as `Europe/Berlin`.
@@ -77,7 +73,7 @@ pub struct PlannedSchemas {
 impl Default for StatementPlan {
     fn default() -> Self {
         Self {
-            version: PLAN_VERSION,
+            version: PlanVersion::LATEST,
             settings: BTreeMap::new(),
             zone: UTC.to_owned(),
             source: None,

@@ -142,7 +142,11 @@ fn transform_map(collection: Typed, new_key: Typed, new_value: Typed) -> Typed {
             let new = apply(&new_key.eval, scope, &[key, value])?;
             changed.push((new, apply(&new_value.eval, scope, &[key, value])?));
         }
-        Ok(Datum::map(changed))
+        let changed = Datum::map(changed);
+        if matches!(&changed, Datum::Map(distinct) if distinct.len() < entries.len()) {
+            return Err("TRANSFORM produced a duplicate key".to_owned());
+        }
+        Ok(changed)
     })
 }
 

@@ -2,6 +2,7 @@
 
 mod describe;
 mod infer;
+mod oneof;
 mod shown;
 mod values;
 
@@ -23,6 +24,8 @@ use crate::schemas::{self, NO_SCHEMA, RegisteredSchema, Schemas};
 use crate::types::SqlType;
 pub use describe::text;
 pub use infer::infer;
+pub use oneof::Oneofs;
+use oneof::StructNames;
 pub use shown::client_text;
 use values::{decode, encode};
 
@@ -51,6 +54,7 @@ fn parse(schema: &RegisteredSchema) -> Outcome<ProtobufSchema> {
 /// Codec of PROTOBUF and PROTOBUF_NOSR.
 pub struct ProtobufCodec {
     columns: Vec<(String, SqlType)>,
+    structs: StructNames,
     name: Option<String>,
     writer: Option<(Option<u32>, MessageDescriptor)>,
     /// Why nothing is written with that schema.
@@ -81,6 +85,7 @@ impl ProtobufCodec {
         };
         Ok(Self {
             columns: layout.columns.to_vec(),
+            structs: StructNames::new(layout.columns),
             name: name.map(str::to_owned),
             writer,
             refusal,
@@ -131,7 +136,7 @@ impl Codec for ProtobufCodec {
             }
         };
         let decoded = DynamicMessage::decode(message, body).map_err(|error| error.to_string())?;
-        row(decode(&decoded), &self.columns, false)
+        row(decode(&decoded, &self.structs), &self.columns, false)
     }
 }
 
@@ -152,7 +157,7 @@ pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> Outcome<Datum> 
     let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
     let message = parse(&schema)?.message_at(&indexes).ok_or("an unknown message")?;
     DynamicMessage::decode(message, body)
-        .map(|message| decode(&message))
+        .map(|message| decode(&message, &StructNames::default()))
         .map_err(|error| error.to_string())
 }
 

@@ -6,6 +6,7 @@ use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::SchemaType;
 
 use super::codec::Layout;
+use super::protobuf::Oneofs;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, json_schema, protobuf};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
@@ -24,12 +25,13 @@ pub fn infer(
     schema: &RegisteredSchema,
     is_key: bool,
     is_bare_value: bool,
+    oneofs: Oneofs,
 ) -> Result<Vec<(String, SqlType)>> {
     let is_whole = is_key || is_bare_value;
     match format.kind {
         FormatKind::Avro => avro::infer(schema, is_key, is_whole),
         FormatKind::JsonSr => json_schema::infer(schema, is_key, is_whole),
-        _ => protobuf::infer(schema, format.property(FULL_SCHEMA_NAME)),
+        _ => protobuf::infer(schema, format.property(FULL_SCHEMA_NAME), oneofs),
     }
 }
 
@@ -70,9 +72,12 @@ pub fn ensure(
         let Some(schema) = writer(format, layout.subject, schemas)? else {
             refuse!("Schema with id {id} does not exist in the Schema Registry.")
         };
+        let check_as = |oneofs| {
+            check(layout, &infer(format, &schema, is_key, layout.is_bare, oneofs)?, is_key)
+        };
         return match is_result {
             true if schema.refusals.writes.is_some() => Err(refused(layout.subject, &schema)),
-            true => check(layout, &infer(format, &schema, is_key, layout.is_bare)?, is_key),
+            true => check_as(Oneofs::Flat).or_else(|_| check_as(Oneofs::Struct)),
             false => Ok(()),
         };
     }

@@ -19,16 +19,16 @@ pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
     });
     functions.lenient("PI", "", "DOUBLE", |_| Ok(Datum::Double(std::f64::consts::PI)));
     for params in ["DOUBLE, DOUBLE, DOUBLE, DOUBLE", "DOUBLE, DOUBLE, DOUBLE, DOUBLE, STRING"] {
-        functions.strict("GEO_DISTANCE", params, "DOUBLE", |a| {
-            let radius =
-                match a.get(4).and_then(Datum::as_str).map(str::to_uppercase).as_deref() {
-                    None | Some("" | "KM" | "KILOMETER" | "KILOMETERS") => 6371.0,
-                    Some("MI" | "MILE" | "MILES") => 3959.0,
-                    Some(_) => return Err(
-                        "GeoDistance function fourth parameter must be \"MI\", \"MILE\", or \"KM\""
-                            .to_owned(),
-                    ),
-                };
+        functions.lenient("GEO_DISTANCE", params, "DOUBLE", |a| {
+            if a.iter().take(4).any(Datum::is_null) {
+                return Ok(Datum::Null);
+            }
+            let unit = a.get(4).and_then(Datum::as_str).unwrap_or_default();
+            let radius = match unit.trim().to_uppercase().as_str() {
+                "" | "KM" | "KILOMETER" | "KILOMETERS" | "KILOMETRE" | "KILOMETRES" => 6371.0,
+                "MI" | "MILE" | "MILES" => 3959.0,
+                _ => return Err(format!("The unit of GEO_DISTANCE must be MI or KM, got {unit}")),
+            };
             geo_distance([0, 1, 2, 3].map(|number| double_of(a, number)), radius)
         });
     }

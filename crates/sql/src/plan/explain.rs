@@ -56,18 +56,4 @@ impl Step {
             }
         }
     }
-
-    fn inputs(&self) -> Vec<&Relation> {
-        match self {
-            Self::Source(_) => Vec::new(),
-            Self::Filter(input, _)
-            | Self::Rekey(input, _)
-            | Self::Rows(input, _)
-            | Self::Reshuffle { input, .. } => vec![input],
-            Self::Aggregate(step) => vec![&step.input],
-            Self::Join { left, right, .. } | Self::ForeignJoin { left, right, .. } => {
-                vec![left, right]
-            }
-        }
-    }
 }

@@ -6,7 +6,7 @@ use super::items::Item;
 use super::names::Names;
 use super::query::Planner;
 use super::result::Keys;
-use super::{AggregateCall, AggregateStep, Relation, Step};
+use super::{AggregateCall, AggregateStep, Partitioning, PlanVersion, Relation, Step};
 use crate::catalog::{KeyWindow, ROW_COLUMNS, WINDOW_COLUMNS};
 use crate::error::{Result, refuse};
 use crate::expression::Typed;
@@ -208,9 +208,14 @@ impl Planner<'_> {
             None => None,
         };
         let key_columns: Vec<_> = groups.iter().map(|group| names.inside(group)).collect();
+        let are_groups_together = input.partitioning.is_known()
+            && !key_columns.iter().any(|column| keys.is_nullable(column));
         let keeps_key = input.kind == SourceKind::Stream
             && input.window.is_none()
-            && keys.are_all(&key_columns);
+            && keys.are_all(&key_columns)
+            && (are_groups_together || names.version == PlanVersion::V1);
+        let partitioning =
+            if keeps_key { input.partitioning.clone() } else { Partitioning::Internal };
         let key_format = input.key_format.clone();
         let step = Step::Aggregate(AggregateStep {
             input,
@@ -221,8 +226,14 @@ impl Planner<'_> {
             window: query.window,
             is_final: query.emit == Some(Emit::Final),
         });
-        let relation =
-            Relation { kind: SourceKind::Table, step: Arc::new(step), columns, window, key_format };
+        let relation = Relation {
+            kind: SourceKind::Table,
+            step: Arc::new(step),
+            columns,
+            window,
+            key_format,
+            partitioning,
+        };
         Ok((relation, Keys::made(made, true), has_nested_state))
     }
 

@@ -133,7 +133,9 @@ fn star(names: &Names, source: Option<&str>, keys: &[Expr], maker: &mut NameMake
         };
         items.push(Item { expression: key.clone(), name });
     }
-    if let (Some(synthetic), None) = (&names.synthetic, source) {
+    if let (Some(synthetic), None) = (&names.synthetic, source)
+        && names.selects_synthetic
+    {
         let name = synthetic.clone();
         items.push(Item { expression: Expr::column(&name), name });
     }

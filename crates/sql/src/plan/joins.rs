@@ -3,16 +3,20 @@
 use std::sync::Arc;
 
 use super::names::{Named, Names};
+use super::partitioning::Copartitioned;
 use super::query::Planner;
 use super::result::Keys;
-use super::{Relation, Step};
-use crate::catalog::{KeyWindow, Source};
+use super::{Partitioning, PlanVersion, Relation, Step};
+use crate::catalog::KeyWindow;
 use crate::error::{Result, refuse};
 use crate::expression::Typed;
 use crate::formats::FormatKind;
 use crate::formats::support::check_key;
 use crate::parser::syntax::{Comparison, Expr, JoinClause, JoinType, SourceKind};
 use crate::types::{Column, SqlType};
+
+/// Name of a synthetic key column after a later join has added its own.
+const EARLIER_SYNTHETIC: &str = "KSQL_EARLIER_ROWKEY";
 
 /// Condition of a join: an expression of each side.
 struct Condition {
@@ -60,6 +64,7 @@ impl Planner<'_> {
             columns,
             window: named.source.format.window,
             key_format: named.source.format.key.clone(),
+            partitioning: Partitioning::of_source(&named.source),
         }
     }
 
@@ -102,10 +107,6 @@ impl Planner<'_> {
             }
         }
         if left.kind == SourceKind::Table && !is_left_keyed {
-            let right = match right.key_format.kind.has_registry() {
-                true => reshuffled(right, "RightSourceKeyed-SelectKey".to_owned(), None),
-                false => right,
-            };
             return self.foreign_join(names, (left, keys), right, join, condition);
         }
         let key_format = match (&left.key_format, is_left_keyed) {
@@ -114,22 +115,34 @@ impl Planner<'_> {
         };
         let left = self.keyed(left, is_left_keyed, &condition.left.1)?;
         let right = self.keyed(right, is_right_keyed, &condition.right.1)?;
-        let (left, right) = copartitioned(left, right, number)?;
+        check_window_sizes(&left, &right)?;
+        let sides = Copartitioned::new(left, right, number, names.version);
+        let partitioning = sides.partitioning();
+        let Copartitioned { left, right, by } = sides;
         let columns = [left_column, right_column];
         check_join_key(&columns, condition.left.1.kind.as_ref())?;
         let is_synthetic = join.kind == JoinType::Full || columns.iter().all(Option::is_none);
         let mut all: Vec<_> = left.columns.iter().chain(&right.columns).cloned().collect();
         let kind = condition.left.1.kind.clone().unwrap_or(SqlType::String);
+        names.selects_synthetic = is_synthetic;
         let keys = match is_synthetic {
             true => {
                 let name = synthetic_name(names);
+                for (earlier, _) in all.iter_mut().filter(|(earlier, _)| *earlier == name) {
+                    EARLIER_SYNTHETIC.clone_into(earlier);
+                }
                 all.push((name.clone(), kind.clone()));
                 names.synthetic = Some(name.clone());
                 Keys::synthetic(name, kind)
             }
             false => {
                 let shown = [&condition.left.0, &condition.right.0].map(Expr::to_string);
-                keys.joined(columns.into_iter().zip(shown), is_left_keyed, kind)
+                let keys = keys.joined(columns.into_iter().zip(shown), is_left_keyed, kind);
+                match join.kind {
+                    JoinType::Left => keys.with_nullable(&right.columns),
+                    JoinType::Right => keys.with_nullable(&left.columns),
+                    JoinType::Inner | JoinType::Full => keys,
+                }
             }
         };
         let relation = Relation {
@@ -137,12 +150,14 @@ impl Planner<'_> {
             columns: all,
             window: left.window,
             key_format,
+            partitioning,
             step: Arc::new(Step::Join {
                 left,
                 right,
                 kind: join.kind,
                 within: join.within,
                 is_synthetic,
+                by,
             }),
         };
         Ok((relation, keys))
@@ -158,7 +173,7 @@ impl Planner<'_> {
                  https://github.com/confluentinc/ksql/issues/4385."
             );
         }
-        Ok(relation.clone().then(Step::Rekey(relation, vec![key.clone()])))
+        Ok(relation.rekeyed(vec![key.clone()]))
     }
 
     fn join_condition(
@@ -230,7 +245,7 @@ impl Planner<'_> {
         join: &JoinClause,
         condition: Condition,
     ) -> Result<(Relation, Keys)> {
-        if names.sources.len() > 2 {
+        if left.source().is_none() {
             refuse!(
                 "Invalid join condition: foreign-key table-table joins are not supported as part of n-way joins. Got {}.",
                 condition.shown()
@@ -239,45 +254,37 @@ impl Planner<'_> {
         if !matches!(join.kind, JoinType::Inner | JoinType::Left) {
             refuse!("{} on a foreign key is not supported", join.kind.words());
         }
+        if right.window.is_some() {
+            refuse!("Foreign-key table-table joins are not supported on windowed tables.");
+        }
+        let version = names.version;
+        let right = right.with_known_partitioning("RightSourceKeyed-SelectKey", version);
+        let (left, subscriptions, name) = match version {
+            PlanVersion::V1 => (left, Partitioning::Internal, None),
+            PlanVersion::V2 => {
+                let left = left.with_known_partitioning("LeftSourceKeyed-SelectKey", version);
+                (left, right.partitioning.clone(), Some("Join"))
+            }
+        };
         let columns = left.columns.iter().chain(&right.columns).cloned().collect();
         let relation = Relation { columns, ..left.clone() };
         let is_left = join.kind == JoinType::Left;
-        let step = Step::ForeignJoin { left, right, key: condition.left.1, is_left };
+        let key = condition.left.1;
+        let step = Step::ForeignJoin { left, right, key, is_left, subscriptions, name };
         Ok((relation.then(step), keys.of_foreign_join(&names.sources[0].alias)))
     }
 }
 
-fn reshuffled(relation: Relation, name: String, like: Option<Arc<Source>>) -> Relation {
-    relation.clone().then(Step::Reshuffle { input: relation, name, like })
-}
-
-/// Both sides with equal bytes for equal keys. Bytes that hold the id of a schema are never equal for sure.
-fn copartitioned(left: Relation, right: Relation, number: usize) -> Result<(Relation, Relation)> {
-    let source = |relation: &Relation| match &*relation.step {
-        Step::Source(source) => Some(source.clone()),
-        _ => None,
-    };
-    let (Some(one), Some(two)) = (source(&left), source(&right)) else { return Ok((left, right)) };
-    let formats = [&one.format.key, &two.format.key];
-    let has_registry = formats.iter().any(|format| format.kind.has_registry());
-    if left.window != right.window && !has_registry {
+/// Rejects sources whose windows differ, unless one of them is repartitioned anyway.
+fn check_window_sizes(left: &Relation, right: &Relation) -> Result<()> {
+    let stays = |side: &Relation| side.source().is_some() && side.partitioning.is_known();
+    if left.window != right.window && stays(left) && stays(right) {
         refuse!(
             "Implicit repartitioning of windowed sources is not supported. See \
              https://github.com/confluentinc/ksql/issues/4385."
         );
     }
-    let prefix = if number > 1 { format!("Join{number}") } else { "Join".to_owned() };
-    let name = |relation: &Relation, side: &str| match relation.kind {
-        SourceKind::Stream if right.kind == SourceKind::Table => prefix.clone(),
-        SourceKind::Stream => format!("{prefix}-{}", side.to_lowercase()),
-        SourceKind::Table => format!("{side}SourceKeyed-SelectKey"),
-    };
-    let (left_name, right_name) = (name(&left, "Left"), name(&right, "Right"));
-    Ok(match (formats[0].kind.has_registry(), formats[1].kind.has_registry()) {
-        _ if formats[0] == formats[1] && !has_registry => (left, right),
-        (false, _) => (left, reshuffled(right, right_name, Some(one))),
-        (true, _) => (reshuffled(left, left_name, None), reshuffled(right, right_name, None)),
-    })
+    Ok(())
 }
 
 /// Refuses keys with maps under the name that they have within a row.
@@ -291,6 +298,12 @@ impl Relation {
     /// The same columns behind another step.
     pub(super) fn then(self, step: Step) -> Self {
         Self { step: Arc::new(step), ..self }
+    }
+
+    /// The same rows with new keys.
+    pub(super) fn rekeyed(self, keys: Vec<Typed>) -> Self {
+        let rekeyed = Self { partitioning: Partitioning::Rekeyed, ..self.clone() };
+        rekeyed.then(Step::Rekey(self, keys))
     }
 }
 

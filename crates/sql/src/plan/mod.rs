@@ -6,6 +6,7 @@
 //! - `names`: which column a name means
 //! - `items`: columns of the result and their names
 //! - `joins`, `groups`: the clauses
+//! - `partitioning`: the partition that a row is in, and where rows must be repartitioned
 //! - `query`: the query as a whole
 //! - `result`: keys and values of the result
 //! - `explain`: steps as text
@@ -16,6 +17,7 @@ mod groups;
 mod items;
 mod joins;
 mod names;
+mod partitioning;
 mod query;
 mod result;
 mod shape;
@@ -32,11 +34,29 @@ use crate::functions::aggregate::Fold;
 use crate::parser::syntax::{JoinType, Query, SourceKind, WindowClause, Within};
 use crate::types::{Column, SqlType};
 
+pub use partitioning::Partitioning;
 pub use query::Planner;
+pub(crate) use query::Target;
 pub(crate) use shape::QueryShape;
 
 /// Names and types of the columns of a row.
 pub type Columns = Vec<(String, SqlType)>;
+
+/// The rules by which a statement is planned. A stored statement keeps its version, because its columns and the state of
+/// its query depend on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PlanVersion {
+    /// The rules of releases before 0.2.0.
+    V1 = 1,
+    /// Every join and aggregation checks the partitioning of its inputs. A Protobuf `oneof` is one column,
+    /// `PARTITION BY NULL` has the key format `NONE`, and `*` includes only the last join's synthetic key.
+    V2 = 2,
+}
+
+impl PlanVersion {
+    /// The version of new statements.
+    pub const LATEST: Self = Self::V2;
+}
 
 /// Rows at a point of a query.
 #[derive(Clone)]
@@ -51,6 +71,8 @@ pub struct Relation {
     pub window: Option<KeyWindow>,
     /// Format of the keys, which the result takes over.
     pub key_format: Format,
+    /// The bytes that determine their partitions.
+    pub partitioning: Partitioning,
 }
 
 /// An aggregate of a group.
@@ -75,14 +97,12 @@ pub enum Step {
     Filter(Relation, Typed),
     /// Rows with new keys; none for no key.
     Rekey(Relation, Vec<Typed>),
-    /// Rows in the same order, but partitioned anew by the bytes of another format.
+    /// The same rows after a repartition topic, which gives them the partitioning of the relation.
     Reshuffle {
         /// Rows.
         input: Relation,
         /// First part of the topic's name.
         name: String,
-        /// Source whose keys have the wanted bytes; none for bytes of the engine's own.
-        like: Option<Arc<Source>>,
     },
     /// Rows with the columns of table functions at their end.
     Rows(Relation, Vec<RowsCall>),
@@ -97,6 +117,8 @@ pub enum Step {
         within: Option<Within>,
         /// True if the key is a column of its own.
         is_synthetic: bool,
+        /// The format of the keys in the join's stores and repartition topics.
+        by: Partitioning,
     },
     /// Rows of a table with those that they name by a key.
     ForeignJoin {
@@ -108,9 +130,29 @@ pub enum Step {
         key: Typed,
         /// True if rows without a partner stay.
         is_left: bool,
+        /// The partitioning of the topic through which left rows subscribe to right rows.
+        subscriptions: Partitioning,
+        /// The prefix of the join's topics, which are numbered without it.
+        name: Option<&'static str>,
     },
     /// Aggregates of groups. A row has the expressions that make the group, the results, and the window's ends.
     Aggregate(AggregateStep),
+}
+
+impl Step {
+    fn inputs(&self) -> Vec<&Relation> {
+        match self {
+            Self::Source(_) => Vec::new(),
+            Self::Filter(input, _)
+            | Self::Rekey(input, _)
+            | Self::Rows(input, _)
+            | Self::Reshuffle { input, .. } => vec![input],
+            Self::Aggregate(step) => vec![&step.input],
+            Self::Join { left, right, .. } | Self::ForeignJoin { left, right, .. } => {
+                vec![left, right]
+            }
+        }
+    }
 }
 
 /// Aggregates of groups.

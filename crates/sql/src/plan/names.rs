@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_java::similar::nearest;
 
-use super::Columns;
+use super::{Columns, PlanVersion};
 use crate::catalog::{ROW_COLUMNS, Source, WINDOW_COLUMNS};
 use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::{Expr, Location};
@@ -25,6 +25,10 @@ pub(super) struct Names {
     pub has_windows: bool,
     /// Key of a join that no column holds.
     pub synthetic: Option<String>,
+    /// True if `*` includes the synthetic key.
+    pub selects_synthetic: bool,
+    /// The rules by which the query is planned.
+    pub version: PlanVersion,
     /// True if the result goes to a client, which may have columns of the system under their own names.
     pub is_for_client: bool,
 }

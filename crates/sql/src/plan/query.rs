@@ -6,14 +6,15 @@ use super::items::{Item, expand};
 use super::joins::check_formats;
 use super::names::{Named, Names};
 use super::result::{Keys, check_names};
-use super::{Columns, Planned, Relation, RowsCall, Step};
+use super::{Columns, PlanVersion, Planned, Relation, RowsCall, Step};
 use crate::catalog::{Catalog, is_reserved};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, Settings, Typed};
+use crate::formats::FormatKind;
 use crate::functions::Functions;
 use crate::parser::syntax::{Emit, Expr, FromSource, Query, SelectItem, SourceKind};
-use crate::types::{Column, SqlType};
+use crate::types::{Column, ColumnRole, SqlType};
 
 /// Checks queries and gives them their steps.
 pub struct Planner<'p> {
@@ -23,6 +24,17 @@ pub struct Planner<'p> {
     pub functions: &'p Functions,
     /// Settings of the session.
     pub settings: &'p Settings,
+}
+
+/// The stream or table that a persistent query writes to.
+#[derive(Clone, Copy)]
+pub(crate) struct Target<'t> {
+    pub name: &'t str,
+    /// The column that holds the timestamp of a result.
+    pub time: Option<&'t str>,
+    pub version: PlanVersion,
+    /// True if the statement was accepted before, perhaps by a release that rejected less.
+    pub is_stored: bool,
 }
 
 /// The query with the names of its columns' sources, and a name for each column of the result.
@@ -92,7 +104,7 @@ impl Planner<'_> {
         Ok(Named { alias: from.alias.clone(), source: source.clone(), columns })
     }
 
-    fn names(&self, query: &Query) -> Result<Names> {
+    fn names(&self, query: &Query, version: PlanVersion) -> Result<Names> {
         let mut sources = vec![self.named(&query.from)?];
         for join in &query.joins {
             let named = self.named(&join.source)?;
@@ -107,6 +119,8 @@ impl Planner<'_> {
             sources,
             has_windows: query.window.is_some() && query.joins.is_empty(),
             synthetic: None,
+            selects_synthetic: false,
+            version,
             is_for_client: false,
         })
     }
@@ -158,39 +172,31 @@ impl Planner<'_> {
         unknown.map_or(Ok(()), |name| Err(self.functions.unknown(&name)))
     }
 
-    /// Steps of a query whose result goes to `sink`, perhaps with the time of a column.
-    pub fn plan(&self, query: &Query, sink: &str, time: Option<&str>) -> Result<Planned> {
-        self.steps(query, Some(sink), time, true)
-    }
-
-    /// Steps of a query that an earlier release took in. Some refused less.
-    pub(crate) fn plan_again(
-        &self,
-        query: &Query,
-        sink: &str,
-        time: Option<&str>,
-    ) -> Result<Planned> {
-        self.steps(query, Some(sink), time, false)
+    /// Steps of a persistent query.
+    pub(crate) fn plan(&self, query: &Query, target: Target<'_>) -> Result<Planned> {
+        let planned = self.steps(query, Some(target))?;
+        assert!(
+            target.version == PlanVersion::V1 || planned.rows.mispartitioned_topics().is_empty(),
+            "the sides of every join are co-partitioned"
+        );
+        Ok(planned)
     }
 
     /// Steps of a query whose result goes to a client: all its columns are values, in their order.
     pub fn plan_for_client(&self, query: &Query) -> Result<Planned> {
-        self.steps(query, None, None, true)
+        self.steps(query, None)
     }
 
-    fn steps(
-        &self,
-        query: &Query,
-        sink: Option<&str>,
-        time: Option<&str>,
-        is_new: bool,
-    ) -> Result<Planned> {
+    fn steps(&self, query: &Query, target: Option<Target<'_>>) -> Result<Planned> {
+        let sink = target.map(|target| target.name);
+        let time = target.and_then(|target| target.time);
+        let version = target.map_or(PlanVersion::LATEST, |target| target.version);
         self.check_functions(query)?;
         self.check_rows(query)?;
-        if is_new {
+        if target.is_none_or(|target| !target.is_stored) {
             self.check_places_of_rows(query)?;
         }
-        let mut names = self.names(query)?;
+        let mut names = self.names(query, version)?;
         names.is_for_client = sink.is_none();
         if names.sources.len() > 1 {
             check_formats(&names, "JOIN")?;
@@ -212,7 +218,15 @@ impl Planner<'_> {
         for (number, join) in query.joins.iter().enumerate() {
             rows = self.join(&mut names, rows, join, number + 1)?;
         }
+        names.selects_synthetic |= self.keeps_earlier_synthetic(&names, sink);
         let (mut relation, keys) = rows;
+        if relation.kind == SourceKind::Table
+            && query.group_by.is_some()
+            && version > PlanVersion::V1
+        {
+            // An update is subtracted from its old group only if it reaches the task that has the old row.
+            relation = relation.with_known_partitioning("SourceKeyed-SelectKey", version);
+        }
         if let Some(filter) = &query.filter {
             let inside = names.inside(&names.qualify(filter, "WHERE")?);
             let test = self.condition(&relation, &inside, "WHERE", &[])?;
@@ -267,7 +281,22 @@ impl Planner<'_> {
                 (None, Some(selected)) => self.partition(&names, relation, (selected, items))?,
                 (None, None) => (relation, keys, items),
             };
-        Ok(Planned { shown, ..self.finish(&names, relation, (keys, items), query, sink)? })
+        let mut planned = self.finish(&names, relation, (keys, items), query, sink)?;
+        let has_key = planned.columns.iter().any(|column| column.role == ColumnRole::Key);
+        if query.partition_by.is_some() && !has_key && version > PlanVersion::V1 {
+            // A stream that is replaced keeps its format.
+            let existing = self.catalog.sources.get(sink).map(|sink| sink.format.key.clone());
+            planned.rows.key_format = existing.unwrap_or_else(|| FormatKind::None.into());
+        }
+        Ok(Planned { shown, ..planned })
+    }
+
+    /// Returns true if `*` includes the synthetic key of a join that is not the last one, because the result has that column.
+    fn keeps_earlier_synthetic(&self, names: &Names, sink: Option<&str>) -> bool {
+        let is_synthetic = |column: &Column| names.synthetic.as_ref() == Some(&column.name);
+        let existing = sink.and_then(|sink| self.catalog.sources.get(sink));
+        names.version == PlanVersion::V1
+            || existing.is_some_and(|sink| sink.value().any(is_synthetic))
     }
 
     /// Columns of the key as they are selected, if a setting lets these be the key of the result.
@@ -454,7 +483,7 @@ impl Planner<'_> {
             None => item,
         };
         let items = items.into_iter().map(place).collect();
-        Ok((relation.clone().then(Step::Rekey(relation, typed)), Keys::made(made, false), items))
+        Ok((relation.rekeyed(typed), Keys::made(made, false), items))
     }
 
     fn finish(

@@ -1,5 +1,6 @@
 //! Keys and values of the result.
 
+use super::Columns;
 use super::items::Item;
 use super::names::{Named, Names};
 use crate::catalog::WINDOW_COLUMNS;
@@ -32,6 +33,8 @@ struct KeyColumn {
 pub(super) struct Keys {
     columns: Vec<KeyColumn>,
     origin: KeyOrigin,
+    /// Columns that are null, and so differ from the key, where an outer join found no match.
+    nullable: Vec<String>,
 }
 
 /// Items of the result, parted in keys and values.
@@ -49,24 +52,28 @@ fn and(names: &[String], word: &str) -> String {
 }
 
 impl Keys {
+    fn new(columns: Vec<KeyColumn>, origin: KeyOrigin) -> Self {
+        Self { columns, origin, nullable: Vec::new() }
+    }
+
     pub fn of_source(names: &Names, named: &Named) -> Self {
         let column = |column: &crate::types::Column| KeyColumn {
             holders: vec![(names.inner(&named.alias, &column.name), column.name.clone())],
             kind: column.kind.clone(),
         };
-        Self { columns: named.source.key().map(column).collect(), origin: KeyOrigin::Source }
+        Self::new(named.source.key().map(column).collect(), KeyOrigin::Source)
     }
 
     pub fn synthetic(name: String, kind: SqlType) -> Self {
         let columns = vec![KeyColumn { holders: vec![(name.clone(), name)], kind }];
-        Self { columns, origin: KeyOrigin::Synthetic }
+        Self::new(columns, KeyOrigin::Synthetic)
     }
 
     /// Keys made by `GROUP BY` or `PARTITION BY`: columns of the row, and the expressions behind them.
     pub fn made(columns: Vec<(String, String, SqlType)>, is_group: bool) -> Self {
         let column = |(name, shown, kind)| KeyColumn { holders: vec![(name, shown)], kind };
         let origin = if is_group { KeyOrigin::Group } else { KeyOrigin::Partition };
-        Self { columns: columns.into_iter().map(column).collect(), origin }
+        Self::new(columns.into_iter().map(column).collect(), origin)
     }
 
     /// True if a column holds the whole key.
@@ -110,7 +117,19 @@ impl Keys {
                 holders.push((name, shown));
             }
         }
-        Self { columns: vec![KeyColumn { holders, kind }], origin: KeyOrigin::Join }
+        let columns = vec![KeyColumn { holders, kind }];
+        Self { columns, origin: KeyOrigin::Join, nullable: self.nullable }
+    }
+
+    /// Notes the columns of the side that an outer join fills with nulls.
+    pub fn with_nullable(mut self, columns: &Columns) -> Self {
+        self.nullable.extend(columns.iter().map(|(name, _)| name.clone()));
+        self
+    }
+
+    /// Returns true if an expression is a column that an outer join fills with nulls.
+    pub fn is_nullable(&self, expression: &Expr) -> bool {
+        matches!(expression, Expr::Column(None, name, _) if self.nullable.contains(name))
     }
 
     pub fn of_foreign_join(mut self, left: &str) -> Self {

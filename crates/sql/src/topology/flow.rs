@@ -15,6 +15,7 @@ use super::source::{Clock, ToRow};
 use super::{key_of, key_value};
 use crate::datum::{Datum, Row};
 use crate::expression::{PlaceOfRow, Typed};
+use crate::plan::value_or_null;
 use crate::problems::RecordPlace;
 use crate::row::{RowRef, RowValue};
 
@@ -188,13 +189,24 @@ impl Steps {
         Ok(Some(outcome))
     }
 
-    /// A record without a value has only its old key to make one of.
+    /// A record without a value has only its old key to make a new one of: expressions over other columns are null.
     fn without_value(&self, key: Nullable<'_>, timestamp: i64) -> Option<Outcome> {
         if !self.tests.is_empty() || self.is_grouped {
             return None;
         }
-        let row = || self.to_row.as_ref().map_or_else(Row::new, |to_row| to_row.of_key(key));
-        let key = self.keys.as_ref().and_then(|_| self.new_key(row()[..].into(), None));
+        let key = self.keys.as_ref().and_then(|keys| {
+            let to_row = self.to_row.as_ref();
+            let row = to_row.map_or_else(Row::new, |to_row| to_row.of_key(key));
+            let is_key = |index: &usize| to_row.is_some_and(|to_row| to_row.is_key(*index));
+            let column = |expression: &Typed| {
+                if expression.reads.iter().all(is_key) {
+                    value_or_null(expression, &row)
+                } else {
+                    Datum::Null
+                }
+            };
+            key_value(keys.iter().map(column).collect())
+        });
         Some(Outcome { key, value: None, timestamp })
     }
 

@@ -12,12 +12,12 @@ use ottla_streams_core::windows::JoinWindows;
 use super::flow::{Flow, Projection};
 use super::serdes::windowed;
 use super::used::Used;
-use super::{Builder, Rows, key_of, key_value};
-use crate::catalog::Source;
+use super::{Builder, Rows, TableUse, key_of, key_value};
+use crate::catalog::KeyWindow;
 use crate::datum::Datum;
 use crate::expression::Typed;
-use crate::parser::syntax::{JoinType, Within};
-use crate::plan::{Relation, Step, value_or_null};
+use crate::parser::syntax::{JoinType, SourceKind, Within};
+use crate::plan::{Partitioning, Relation, value_or_null};
 use crate::row::{RowRef, RowValue};
 use crate::stored::RowSerde;
 
@@ -48,7 +48,7 @@ fn combiner((left, right): (usize, usize), is_synthetic: bool, is_swapped: bool)
     })
 }
 
-fn mismatch() -> ottla_streams_core::Error {
+pub(super) fn mismatch() -> ottla_streams_core::Error {
     let message = "a table cannot be joined with a stream";
     ottla_streams_core::Error::new(ottla_streams_core::ErrorKind::Topology, message)
 }
@@ -91,17 +91,21 @@ impl Builder<'_> {
         kind: JoinType,
         within: Option<Within>,
         is_synthetic: bool,
+        by: &Partitioning,
     ) -> Result<Rows> {
         let widths = (left.columns.len(), right.columns.len());
         // A right join is a left join with the sides swapped.
         let is_swapped = kind == JoinType::Right;
         let joiner = combiner(widths, is_synthetic, is_swapped);
         let (left_used, right_used) = used.split(left.columns.len());
-        let sides = (self.side(left, &left_used)?, self.side(right, &right_used)?);
+        let table_use =
+            if left.kind == SourceKind::Table { TableUse::Join } else { TableUse::Rows };
+        let sides =
+            (self.side(left, &left_used, table_use)?, self.side(right, &right_used, table_use)?);
         self.number("join");
         match sides {
             (Side::Stream(one), Side::Stream(two)) => {
-                let key = self.shared_key(left, right)?;
+                let key = self.partitioning_serde(by, left.window)?;
                 let options = StreamJoined {
                     key_serde: Some(key),
                     value_serde: Some(RowSerde::shared()),
@@ -118,7 +122,7 @@ impl Builder<'_> {
                 })))
             }
             (Side::Stream(stream), Side::Table(table)) => {
-                let key = self.shared_key(left, right)?;
+                let key = self.partitioning_serde(by, left.window)?;
                 with_table((&stream, &table), kind, joiner, key).map(Rows::Stream)
             }
             (Side::Table(one), Side::Table(two)) => {
@@ -139,6 +143,7 @@ impl Builder<'_> {
         (left, right): (&Relation, &Relation),
         used: &Used,
         kind: JoinType,
+        by: &Partitioning,
         projection: Projection,
     ) -> Result<Flow> {
         let width = left.columns.len();
@@ -146,65 +151,51 @@ impl Builder<'_> {
         let Rows::Stream(mut flow) = self.rows(left, &left_used)? else { return Err(mismatch()) };
         flow.steps.shorten();
         let stream = flow.stream()?;
-        let Rows::Table(table) = self.rows(right, &right_used)? else { return Err(mismatch()) };
+        let table = self.table(right, &right_used, TableUse::Rows)?;
         self.number("join");
         let joiner: Combiner = Arc::new(move |_, one, two| {
             let [one, two] = [one, two].map(|side| RowValue::of(side).unwrap_or_default());
             Ok(projection.of_row(RowRef::joined(one, width, two), None))
         });
-        with_table((&stream, &table), kind, joiner, self.shared_key(left, right)?)
+        with_table((&stream, &table), kind, joiner, self.partitioning_serde(by, left.window)?)
     }
 
     /// Rows of one side, with all their steps as nodes.
-    fn side(&self, relation: &Relation, used: &Used) -> Result<Side> {
-        Ok(match self.rows(relation, used)? {
-            Rows::Stream(flow) => Side::Stream(flow.stream()?),
-            Rows::Table(table) => Side::Table(table),
-        })
+    fn side(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Side> {
+        match relation.kind {
+            SourceKind::Stream => self.stream(relation, used).map(Side::Stream),
+            SourceKind::Table => self.table(relation, used, table_use).map(Side::Table),
+        }
     }
 
-    /// Rows through a topic that is partitioned by the bytes of other keys.
+    /// Rows after a repartition topic.
     pub(super) fn reshuffled(
         &self,
         input: &Relation,
         used: &Used,
-        (name, like): (&str, Option<&Source>),
-    ) -> Result<Rows> {
-        let key = match like {
-            Some(source) => self.key_serde(source)?,
-            None => windowed(RowSerde::shared(), input.window),
-        };
-        let rows = self.side(input, used)?;
-        let stream = match &rows {
-            Side::Stream(stream) => stream.clone(),
+        name: &str,
+        by: &Partitioning,
+    ) -> Result<Stream> {
+        let stream = match self.side(input, used, TableUse::Join)? {
+            Side::Stream(stream) => stream,
             Side::Table(table) => table.to_stream(None)?,
         };
-        let stream = stream.repartition(Repartitioned {
+        stream.repartition(Repartitioned {
             name: Some(name.to_owned()),
-            key_serde: Some(key),
+            key_serde: Some(self.partitioning_serde(by, input.window)?),
             value_serde: Some(RowSerde::shared()),
             number_of_partitions: None,
-        })?;
-        if matches!(rows, Side::Stream(_)) {
-            return Ok(Rows::Stream(Flow::of(stream)));
-        }
-        let store = Materialized {
-            key_serde: Some(windowed(RowSerde::shared(), input.window)),
-            value_serde: Some(RowSerde::shared()),
-            ..Materialized::named(format!("{name}-Materialize"))
-        };
-        stream.to_table(Some(store), None).map(Rows::Table)
+        })
     }
 
-    /// Serde of the keys in repartition topics: that of the side which keeps its partitions.
-    fn shared_key(&self, left: &Relation, right: &Relation) -> Result<SerdeRef> {
-        let side = [left, right].into_iter().find_map(|side| match &*side.step {
-            Step::Source(source) => Some(source),
-            _ => None,
-        });
-        match side {
-            Some(source) if source.key().count() == 1 => self.key_serde(source),
-            _ => Ok(windowed(RowSerde::shared(), left.window)),
+    /// Serde of the keys in a topic that has a partitioning.
+    fn partitioning_serde(&self, by: &Partitioning, window: Option<KeyWindow>) -> Result<SerdeRef> {
+        match by {
+            Partitioning::Format(source) => self.key_serde(source),
+            Partitioning::Internal => Ok(windowed(RowSerde::shared(), window)),
+            Partitioning::Unknown(_) | Partitioning::Rekeyed => {
+                unreachable!("the planner repartitions only by a format that a query can write")
+            }
         }
     }
 
@@ -214,7 +205,9 @@ impl Builder<'_> {
         used: &Used,
         key: &Typed,
         is_left: bool,
-    ) -> Result<Rows> {
+        subscriptions: &Partitioning,
+        name: Option<&str>,
+    ) -> Result<Table> {
         let joiner = combiner((left.columns.len(), right.columns.len()), false, false);
         let key_reads: Vec<_> = Used::by([key]).places().collect();
         let key = key.clone();
@@ -224,17 +217,19 @@ impl Builder<'_> {
         });
         let (left_used, right_used) = used.split(left.columns.len());
         let left_used = left_used.and(key_reads);
-        let sides = (self.side(left, &left_used)?, self.side(right, &right_used)?);
-        let (Side::Table(one), Side::Table(two)) = sides else {
-            return Err(ottla_streams_core::Error::new(
-                ottla_streams_core::ErrorKind::Topology,
-                "only tables are joined by a foreign key",
-            ));
-        };
+        let left = self.table(left, &left_used, TableUse::Join)?;
+        let right = self.table(right, &right_used, TableUse::Subscribed(subscriptions))?;
         self.number("join");
-        Ok(Rows::Table(match is_left {
-            false => one.join_foreign(&two, (foreign, joiner), None, None)?,
-            true => one.left_join_foreign(&two, (foreign, joiner), None, None)?,
-        }))
+        // The result has a store only if a join or an aggregation follows.
+        let store = Some(Materialized {
+            value_serde: Some(RowSerde::shared()),
+            caching_disabled: true,
+            ..Materialized::default()
+        });
+        if is_left {
+            left.left_join_foreign(&right, (foreign, joiner), store, name)
+        } else {
+            left.join_foreign(&right, (foreign, joiner), store, name)
+        }
     }
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use ottla_streams_core::error::Result;
 use ottla_streams_core::windows::Window;
 
-use super::Builder;
 use super::aggregate::Groups;
 use super::source::store_name;
 use super::used::Used;
+use super::{Builder, TableUse};
 use crate::catalog::{KeyWindow, Source};
 use crate::datum::{Datum, Row};
 use crate::expression::Typed;
@@ -139,6 +139,6 @@ fn written_like(
 impl Builder<'_> {
     /// Nodes of a table that is read only, and that pull queries ask for.
     pub fn materialize(&self, source: &Arc<Source>) -> Result<()> {
-        self.source(source, &Used::all(source.row_columns().len())).map(drop)
+        self.source(source, &Used::all(source.row_columns().len()), TableUse::Rows).map(drop)
     }
 }

@@ -14,6 +14,7 @@ use crate::datum::Row;
 use crate::formats::codec::CodecRef;
 use crate::row::RowValue;
 use crate::schemas::{NO_SCHEMA, OUTAGE};
+use crate::stored::RowSerde;
 
 /// Serde of rows in a format.
 pub(super) struct CodecSerde {
@@ -103,6 +104,37 @@ fn unwritable(topic: &str, error: &str) -> Error {
         _ => ErrorKind::Serialization,
     };
     Error::new(kind, message)
+}
+
+/// Serde of keys in the internal format that are partitioned as if they had a source's key format.
+pub(super) struct PartitionedKeySerde {
+    source_keys: SerdeRef,
+}
+
+impl PartitionedKeySerde {
+    pub fn shared(source_keys: SerdeRef) -> SerdeRef {
+        Arc::new(Self { source_keys })
+    }
+}
+
+impl Serde for PartitionedKeySerde {
+    fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes> {
+        RowSerde.serialize(topic, value)
+    }
+
+    fn serialize_into(&self, topic: &str, value: &Value, out: &mut BytesMut) -> Result<bool> {
+        RowSerde.serialize_into(topic, value, out)
+    }
+
+    fn partition_bytes(&self, bytes: &Bytes) -> Option<Bytes> {
+        // The source has no row for a key that its format cannot hold, so any partition will do for such a key.
+        let key = RowSerde.deserialize("", bytes).ok()?;
+        self.source_keys.serialize("", &key).ok()
+    }
+
+    fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
+        RowSerde.deserialize(topic, bytes)
+    }
 }
 
 /// Serde of keys in windows around that of the keys.

@@ -91,10 +91,10 @@ impl Builder<'_> {
                 flow
             }
             // A row of a stream that finds its partner becomes the result at once.
-            Step::Join { left, right, kind, is_synthetic: false, .. }
+            Step::Join { left, right, kind, is_synthetic: false, by, .. }
                 if (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table) =>
             {
-                return self.joined_results((left, right), &used, *kind, projection);
+                return self.joined_results((left, right), &used, *kind, by, projection);
             }
             _ => match self.rows(rows, &used)? {
                 Rows::Stream(flow) => flow,

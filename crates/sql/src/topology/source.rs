@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
-use ottla_streams_core::dsl::{Consumed, Materialized, Stream};
+use ottla_streams_core::dsl::{Consumed, Stream, Table};
 use ottla_streams_core::error::{Error, ErrorKind, Result};
 use ottla_streams_core::extractor::{ConsumedRecord, TimestampExtractor};
 use ottla_streams_core::functions::Nullable;
@@ -15,15 +15,14 @@ use ottla_streams_core::windows::Window;
 use super::flow::Flow;
 use super::serdes::{CodecSerde, windowed};
 use super::used::Used;
-use super::{Builder, Rows, key_of};
+use super::{Builder, TableUse, key_of};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::formats::codec::{Layout, codec};
 use crate::limits::QueryLimits;
-use crate::parser::syntax::SourceKind;
 use crate::problems::{Problem, RecordPlace, Reporter, UNKNOWN};
 use crate::row::RowValue;
-use crate::stored::{RowSerde, SourceRowSerde};
+use crate::stored::SourceRowSerde;
 use crate::time::{self, Pattern};
 use crate::types::{Column, ColumnRole, SqlType};
 
@@ -57,8 +56,20 @@ impl Builder<'_> {
         }
     }
 
-    /// Rows of a source. Columns that are not used are null.
-    pub(super) fn source(&self, source: &Arc<Source>, used: &Used) -> Result<Rows> {
+    /// Table over the topic of a source. Columns that are not used are null.
+    pub(super) fn source(
+        &self,
+        source: &Source,
+        used: &Used,
+        table_use: TableUse<'_>,
+    ) -> Result<Table> {
+        let rows = SourceRowSerde::shared(source.value().count(), source.row_columns().len());
+        let store = self.table_store(store_name(source), source.format.window, rows, table_use)?;
+        self.records(source, used)?.stream()?.to_table(Some(store), None)
+    }
+
+    /// Records of a source as a stream of rows. Columns that are not used are null.
+    pub(super) fn records(&self, source: &Source, used: &Used) -> Result<Flow> {
         let format = &source.format;
         let (keys, values) = (pairs(source.key()), pairs(source.value()));
         let subject = |part: &str| format!("{}-{part}", format.topic);
@@ -93,16 +104,7 @@ impl Builder<'_> {
         if !has_key {
             stream = stream.map(Arc::new(|_, value| Ok((None, value.cloned()))), None)?;
         }
-        let flow = Flow::of_records(stream, ToRow::new(source, used));
-        if source.kind == SourceKind::Stream {
-            return Ok(Rows::Stream(flow));
-        }
-        let store = Materialized {
-            key_serde: Some(windowed(RowSerde::shared(), format.window)),
-            value_serde: Some(SourceRowSerde::shared(values.len(), source.row_columns().len())),
-            ..Materialized::named(store_name(source))
-        };
-        flow.stream()?.to_table(Some(store), None).map(Rows::Table)
+        Ok(Flow::of_records(stream, ToRow::new(source, used)))
     }
 }
 
@@ -188,6 +190,12 @@ impl ToRow {
             }
         }
         Ok(value)
+    }
+
+    /// Returns true if the column at an index belongs to the key.
+    pub fn is_key(&self, index: usize) -> bool {
+        let added = index.checked_sub(self.values).and_then(|index| self.added.get(index));
+        matches!(added, Some(Added::Key(_)))
     }
 
     /// Row of a record without a value: the columns of its key.

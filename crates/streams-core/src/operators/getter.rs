@@ -132,7 +132,7 @@ impl Getter {
                     return Ok(None);
                 }
                 let right = sides.1.get(context, key)?;
-                join_rows(*kind, joiner, (left, right))
+                join_rows(*kind, joiner, key, (left, right))
             }
             Self::Suppressed { buffer, parent } => {
                 let id = buffer.id(context)?;
@@ -199,6 +199,7 @@ pub(super) fn current_row(
 fn join_rows(
     kind: JoinKind,
     joiner: &Combiner,
+    key: &Value,
     (left, right): (Option<Stamped>, Option<Stamped>),
 ) -> Result<Option<Stamped>> {
     if (kind == JoinKind::Inner && right.is_none()) || (left.is_none() && right.is_none()) {
@@ -207,6 +208,6 @@ fn join_rows(
     let time = |row: &Option<Stamped>| row.as_ref().map_or(-1, |row| row.timestamp);
     let timestamp = time(&left).max(time(&right));
     let value = |row: Option<Stamped>| row.map(|row| row.value);
-    let joined = joiner(None, value(left).as_ref(), value(right).as_ref())?;
+    let joined = joiner(Some(key), value(left).as_ref(), value(right).as_ref())?;
     Ok(joined.map(|value| Stamped { value, timestamp }))
 }

@@ -89,7 +89,12 @@ pub(crate) struct TableJoin {
 }
 
 impl TableJoin {
-    fn join(&self, own: Option<&Value>, other: Option<&Value>) -> Result<Option<Value>> {
+    fn join(
+        &self,
+        key: &Value,
+        own: Option<&Value>,
+        other: Option<&Value>,
+    ) -> Result<Option<Value>> {
         let is_empty = match self.kind {
             JoinKind::Inner => own.is_none() || other.is_none(),
             JoinKind::Left if self.is_left_side => own.is_none(),
@@ -98,8 +103,8 @@ impl TableJoin {
         };
         match (is_empty, self.is_left_side) {
             (true, _) => Ok(None),
-            (false, true) => (self.joiner)(None, own, other),
-            (false, false) => (self.joiner)(None, other, own),
+            (false, true) => (self.joiner)(Some(key), own, other),
+            (false, false) => (self.joiner)(Some(key), other, own),
         }
     }
 
@@ -123,9 +128,9 @@ impl Operator for TableJoin {
         }
         let timestamp = other.as_ref().map_or(-1, |row| row.timestamp).max(record.timestamp);
         let other = other.map(|row| row.value);
-        let new = self.join(change.new.as_ref(), other.as_ref())?;
+        let new = self.join(key, change.new.as_ref(), other.as_ref())?;
         let old = match self.sends_old {
-            true => self.join(change.old.as_ref(), other.as_ref())?,
+            true => self.join(key, change.old.as_ref(), other.as_ref())?,
             false => None,
         };
         let change = Change { new, old, is_latest: change.is_latest };

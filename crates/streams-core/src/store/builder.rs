@@ -272,7 +272,7 @@ pub(crate) struct StoreSpec {
     pub is_logged: bool,
     /// Configuration of the changelog's topic that goes over that of the settings.
     pub changelog_configs: BTreeMap<String, String>,
-    /// True if a streams group has the changelog created with `cleanup.policy=delete`: no key of the store comes twice.
+    /// True if the changelog is created with `cleanup.policy=delete`: no key of the store comes twice.
     pub is_uncompacted: bool,
     /// Tells a store that is declared twice from one that is added twice.
     pub identity: Arc<()>,

@@ -158,10 +158,23 @@ fn settle(
             ));
         }
     }
-    for group in subtopologies.iter().flat_map(|subtopology| &subtopology.copartitioned) {
-        copartition(group, &repartitions, &mut counts)?;
+    for group in merged_groups(subtopologies) {
+        copartition(&group, &repartitions, &mut counts)?;
     }
     Ok(counts)
+}
+
+/// Merges the co-partitioned groups that share a topic. Otherwise a later group could change the partition count of a
+/// repartition topic that an earlier group has settled.
+fn merged_groups(subtopologies: &[SubtopologyTopics]) -> Vec<BTreeSet<Arc<str>>> {
+    let mut merged: Vec<BTreeSet<Arc<str>>> = Vec::new();
+    for group in subtopologies.iter().flat_map(|subtopology| &subtopology.copartitioned) {
+        let (mut others, overlapping): (Vec<_>, Vec<_>) =
+            merged.into_iter().partition(|other| other.is_disjoint(group));
+        others.push(overlapping.into_iter().flatten().chain(group.iter().cloned()).collect());
+        merged = others;
+    }
+    merged
 }
 
 /// Most partitions of the topics that the writers of a repartition topic read; none while all of them are unknown. Two

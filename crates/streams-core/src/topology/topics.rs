@@ -98,10 +98,7 @@ impl Topology {
             let Some(Changelog { topic, configs, .. }) = changelog(store, config)? else {
                 continue;
             };
-            let mut configs = configs.map_or_else(|| default_configs(&store.spec, config), Ok)?;
-            if store.spec.is_uncompacted && !store.spec.is_timestamped {
-                configs.insert("cleanup.policy".to_owned(), "delete".to_owned());
-            }
+            let configs = configs.map_or_else(|| default_configs(&store.spec, config), Ok)?;
             found.insert(topic, configs);
         }
         Ok(found)
@@ -168,6 +165,13 @@ impl Topology {
             found.changelogs.extend(changelog(store, config)?);
         }
         for group in &self.copartitioned {
+            // After `suppress`, a group names a processor instead of its sources, as it does in Kafka Streams.
+            let mut group = group.clone();
+            for node in self.nodes.iter().rev() {
+                if matches!(node.kind, NodeKind::Processor { .. }) && group.contains(&node.name) {
+                    group.extend(node.parents.iter().cloned());
+                }
+            }
             let sources = nodes.iter().filter(|node| group.contains(&node.name));
             let topics = sources.flat_map(|node| match &node.kind {
                 NodeKind::Source(SourceSpec { topics: TopicSelection::Topics(topics), .. }) => {
@@ -220,6 +224,9 @@ fn changelog(store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Change
     }
     let mut configs = default_configs(spec, config)?;
     configs.extend(spec.changelog_configs.clone());
+    if spec.is_uncompacted && !spec.is_timestamped {
+        configs.insert("cleanup.policy".to_owned(), "delete".to_owned());
+    }
     let topic = format!("{}-{}-changelog", config.application_id(), spec.name).into();
     Ok(Some(Changelog { store: name, topic, configs: Some(configs) }))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_registry::schema::{Dependency, SchemaType};
 
-use super::{PLAN_VERSION, PlannedSchemas, QueryPlan, StatementPlan};
+use super::{PlanVersion, PlannedSchemas, QueryPlan, StatementPlan};
 use crate::catalog::{KeyWindow, Source, TimestampColumn, TopicFormat};
 use crate::formats::{Format, FormatKind};
 use crate::json::{Json, map, number, object, text};
@@ -59,7 +59,7 @@ fn numbers(items: &BTreeMap<String, u32>) -> Json {
 impl StatementPlan {
     /// The plan as JSON.
     pub fn to_json(&self) -> Json {
-        let mut members = vec![("version".to_owned(), number(self.version))];
+        let mut members = vec![("version".to_owned(), number(self.version as u32))];
         let mut add = |name: &str, value: Option<Json>| {
             members.extend(value.map(|value| (name.to_owned(), value)));
         };
@@ -74,10 +74,14 @@ impl StatementPlan {
 
     /// Plan of some JSON, or why this release cannot read it.
     pub fn from_json(json: &Json) -> Outcome<Self> {
-        let version = whole(member(json, "version")?, "version")?;
-        if version > PLAN_VERSION {
-            return Err(format!("its version is {version}, known are those up to {PLAN_VERSION}"));
-        }
+        let version = match whole::<u32>(member(json, "version")?, "version")? {
+            1 => PlanVersion::V1,
+            2 => PlanVersion::V2,
+            other => {
+                let latest = PlanVersion::LATEST as u32;
+                return Err(format!("its version is {other}, known are those up to {latest}"));
+            }
+        };
         Ok(Self {
             version,
             settings: text_map(json.get("settings")),
@@ -388,7 +392,7 @@ mod tests {
             let json = Json::parse_exact(plan.to_json().to_string()).expect("JSON");
             assert_eq!(StatementPlan::from_json(&json), Ok(plan));
         }
-        assert_eq!(StatementPlan::default().to_json().to_string(), r#"{"version":1}"#);
+        assert_eq!(StatementPlan::default().to_json().to_string(), r#"{"version":2}"#);
     }
 
     #[test]
@@ -400,9 +404,9 @@ mod tests {
             assert!(refusal.contains(unknown), "{refusal}");
         }
         // Parts that are not known must not be passed over in a plan that says so.
-        let later = Json::parse_exact(r#"{"version":2,"source":{}}"#).expect("JSON");
+        let later = Json::parse_exact(r#"{"version":3,"source":{}}"#).expect("JSON");
         let refusal = StatementPlan::from_json(&later).expect_err("a later version");
-        assert_eq!(refusal, "its version is 2, known are those up to 1");
+        assert_eq!(refusal, "its version is 3, known are those up to 2");
         assert!(StatementPlan::from_json(&Json::Null).is_err());
     }
 }

@@ -2,16 +2,21 @@
 
 use protox::prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
+use super::oneof::{Oneofs, is_member, oneofs};
 use super::{COLLECTION, find, parse};
 use crate::error::{Error, Result, refuse};
 use crate::schemas::RegisteredSchema;
 use crate::types::SqlType;
 
 /// Columns of a schema.
-pub fn infer(schema: &RegisteredSchema, name: Option<&str>) -> Result<Vec<(String, SqlType)>> {
+pub fn infer(
+    schema: &RegisteredSchema,
+    name: Option<&str>,
+    form: Oneofs,
+) -> Result<Vec<(String, SqlType)>> {
     let parsed = parse(schema).map_err(Error::new)?;
     let message = find(&parsed, name).map_err(Error::new)?;
-    match fields_of(&message, &mut Vec::new()) {
+    match fields_of(&message, &mut Vec::new(), form) {
         Some(fields) if !fields.is_empty() || message.fields().len() == 0 => Ok(fields),
         _ => refuse!("The message {} holds nothing but itself", message.full_name()),
     }
@@ -21,30 +26,43 @@ pub fn infer(schema: &RegisteredSchema, name: Option<&str>) -> Result<Vec<(Strin
 fn fields_of(
     message: &MessageDescriptor,
     open: &mut Vec<String>,
+    form: Oneofs,
 ) -> Option<Vec<(String, SqlType)>> {
     if open.iter().any(|name| name == message.full_name()) {
         return None;
     }
     open.push(message.full_name().to_owned());
-    let fields = message.fields();
-    let fields = fields
-        .filter_map(|field| Some((field.name().to_owned(), field_type(&field, open)?)))
-        .collect();
+    let mut column =
+        |field: FieldDescriptor| Some((field.name().to_owned(), field_type(&field, open, form)?));
+    let mut fields = Vec::new();
+    if form == Oneofs::Struct {
+        for (name, oneof) in oneofs(message) {
+            let members: Vec<_> = oneof.fields().filter_map(&mut column).collect();
+            if !members.is_empty() {
+                fields.push((name, SqlType::Struct(members)));
+            }
+        }
+    }
+    let others = message.fields().filter(|field| form == Oneofs::Flat || !is_member(field));
+    fields.extend(others.filter_map(column));
     open.pop();
     Some(fields)
 }
 
-fn field_type(field: &FieldDescriptor, open: &mut Vec<String>) -> Option<SqlType> {
+fn field_type(field: &FieldDescriptor, open: &mut Vec<String>, form: Oneofs) -> Option<SqlType> {
     if let (true, Kind::Message(entry)) = (field.is_map(), field.kind()) {
         let value = entry.map_entry_value_field();
         let key = entry.map_entry_key_field();
-        return Some(SqlType::map(kind_type(&key.kind(), open)?, kind_type(&value.kind(), open)?));
+        return Some(SqlType::map(
+            kind_type(&key.kind(), open, form)?,
+            kind_type(&value.kind(), open, form)?,
+        ));
     }
-    let kind = kind_type(&field.kind(), open)?;
+    let kind = kind_type(&field.kind(), open, form)?;
     Some(if field.is_list() { SqlType::array(kind) } else { kind })
 }
 
-fn kind_type(kind: &Kind, open: &mut Vec<String>) -> Option<SqlType> {
+fn kind_type(kind: &Kind, open: &mut Vec<String>, form: Oneofs) -> Option<SqlType> {
     Some(match kind {
         Kind::Double | Kind::Float => SqlType::Double,
         Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => SqlType::Integer,
@@ -63,16 +81,16 @@ fn kind_type(kind: &Kind, open: &mut Vec<String>) -> Option<SqlType> {
             "google.type.Date" => SqlType::Date,
             "google.type.TimeOfDay" => SqlType::Time,
             "confluent.type.Decimal" => SqlType::Decimal(64, 0),
-            name if is_wrapper(name) => kind_type(&message.fields().next()?.kind(), open)?,
+            name if is_wrapper(name) => kind_type(&message.fields().next()?.kind(), open, form)?,
             name => match collection(message) {
                 Some(_) if open.iter().any(|known| known == name) => return None,
                 Some(field) => {
                     open.push(name.to_owned());
-                    let kind = field_type(&field, open);
+                    let kind = field_type(&field, open, form);
                     open.pop();
                     kind?
                 }
-                None => SqlType::Struct(fields_of(message, open)?),
+                None => SqlType::Struct(fields_of(message, open, form)?),
             },
         },
     })

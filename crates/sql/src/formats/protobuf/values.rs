@@ -14,6 +14,7 @@ use protox::prost_reflect::{
 use super::super::registered::member;
 use super::Outcome;
 use super::infer::{collection, is_wrapper};
+use super::oneof::{StructNames, oneofs};
 use crate::datum::Datum;
 use crate::time::DAY;
 
@@ -33,13 +34,28 @@ pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> Outcome<Dyna
         return Ok(encoded);
     }
     let Datum::Struct(fields) = value else { return Err(wrong()) };
-    for field in message.fields() {
-        let Some(value) = member(fields, field.name()).filter(|value| !value.is_null()) else {
-            continue;
-        };
-        encoded.set_field(&field, field_value(&field, value)?);
+    set_fields(&mut encoded, message.fields(), fields)?;
+    for (name, oneof) in oneofs(message) {
+        if let Some(Datum::Struct(members)) = member(fields, &name)
+            && message.get_field_by_name(&name).is_none()
+        {
+            set_fields(&mut encoded, oneof.fields(), members)?;
+        }
     }
     Ok(encoded)
+}
+
+fn set_fields(
+    message: &mut DynamicMessage,
+    fields: impl Iterator<Item = FieldDescriptor>,
+    values: &[(Arc<str>, Datum)],
+) -> Outcome<()> {
+    for field in fields {
+        if let Some(value) = member(values, field.name()).filter(|value| !value.is_null()) {
+            message.set_field(&field, field_value(&field, value)?);
+        }
+    }
+    Ok(())
 }
 
 /// Fields of the messages that stand for times and decimals.
@@ -167,7 +183,7 @@ fn whole_field(message: &DynamicMessage, name: &str) -> i64 {
 }
 
 /// Value of a message.
-pub(super) fn decode(message: &DynamicMessage) -> Datum {
+pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
     let descriptor = message.descriptor();
     let part = |name: &str| whole_field(message, name);
     let small = |number: i64| i32::try_from(number).unwrap_or_default();
@@ -195,19 +211,29 @@ pub(super) fn decode(message: &DynamicMessage) -> Datum {
             return descriptor
                 .fields()
                 .next()
-                .map_or(Datum::Null, |field| datum(&field, &message.get_field(&field)));
+                .map_or(Datum::Null, |field| datum(&field, &message.get_field(&field), structs));
         }
         _ => {}
     }
-    let fields = descriptor.fields().map(|field| {
+    let column = |field: FieldDescriptor| {
         let is_absent = field.supports_presence() && !message.has_field(&field);
-        let value = if is_absent { Datum::Null } else { datum(&field, &message.get_field(&field)) };
-        (Arc::from(field.name()), value)
-    });
-    Datum::Struct(fields.collect())
+        let value = if is_absent {
+            Datum::Null
+        } else {
+            datum(&field, &message.get_field(&field), structs)
+        };
+        (Arc::<str>::from(field.name()), value)
+    };
+    let unions = oneofs(&descriptor)
+        .filter(|(name, _)| structs.contains(name))
+        .filter(|(_, oneof)| oneof.fields().any(|field| message.has_field(&field)))
+        .map(|(name, oneof)| {
+            (Arc::from(name), Datum::Struct(oneof.fields().map(column).collect()))
+        });
+    Datum::Struct(descriptor.fields().map(column).chain(unions).collect())
 }
 
-fn datum(field: &FieldDescriptor, value: &Value) -> Datum {
+fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum {
     match value {
         Value::Bool(value) => Datum::Boolean(*value),
         Value::I32(number) => Datum::Integer(*number),
@@ -225,10 +251,12 @@ fn datum(field: &FieldDescriptor, value: &Value) -> Datum {
             _ => Datum::Integer(*number),
         },
         Value::Message(message) => match collection(&message.descriptor()) {
-            Some(field) => datum(&field, &message.get_field(&field)),
-            None => decode(message),
+            Some(field) => datum(&field, &message.get_field(&field), structs),
+            None => decode(message, structs),
         },
-        Value::List(elements) => Datum::array(elements.iter().map(|value| datum(field, value))),
+        Value::List(elements) => {
+            Datum::array(elements.iter().map(|value| datum(field, value, structs)))
+        }
         Value::Map(entries) => {
             let field = match field.kind() {
                 Kind::Message(entry) => entry.map_entry_value_field(),
@@ -242,7 +270,9 @@ fn datum(field: &FieldDescriptor, value: &Value) -> Datum {
                 MapKey::U32(number) => Datum::Bigint(i64::from(*number)),
                 MapKey::U64(number) => Datum::Bigint(number.cast_signed()),
             };
-            Datum::map(entries.iter().map(|(name, value)| (key(name), datum(&field, value))))
+            Datum::map(
+                entries.iter().map(|(name, value)| (key(name), datum(&field, value, structs))),
+            )
         }
     }
 }

@@ -1,0 +1,121 @@
+//! Queries that an earlier release planned with a join whose sides are not co-partitioned, and the statements that repair them.
+//!
+//! Such a query continues to run, since the results that it does find are correct. The server does not rebuild it by itself:
+//! that writes results a second time or deletes a topic, which only the user can decide.
+
+use ottla_settings::is_secret;
+use ottla_sql::Engine;
+use ottla_sql::parser::request::Command as Parsed;
+use ottla_sql::parser::syntax::{CreateAs, JoinType, SourceKind, Statement};
+use ottla_sql::parser::{quoted, script_as_written};
+
+use crate::overrides;
+use crate::persistent::Running;
+use crate::server::Server;
+
+const OFFSET_RESET: &str = "auto.offset.reset";
+
+/// Returns the reason why a query needs attention. If it must be repaired, the first line ends with the statements to run.
+pub(super) fn cause(server: &Server, running: &Running) -> Option<String> {
+    let Some(topic) = running.partitioning.failed_topic() else { return running.cause() };
+    let repair = match server.log {
+        Some(_) => repair(&server.known().engine, running),
+        None => None,
+    };
+    let repair = repair.unwrap_or_else(|| {
+        "To repair it, give the query another name in the queries file and restart the server."
+            .to_owned()
+    });
+    let mut cause = format!(
+        "The query runs but misses matches: an earlier release planned a join that is not co-partitioned with the topic {topic}. \
+         {repair}"
+    );
+    if let Some(failure) = running.cause() {
+        cause = format!("{cause}\n{failure}");
+    }
+    Some(cause)
+}
+
+/// Describes the repair of a query: its effect, and then its statements.
+fn repair(engine: &Engine, running: &Running) -> Option<String> {
+    let parsed = script_as_written(&running.statement, &mut engine.catalog.types.clone()).ok()?;
+    let Some(Parsed::Statement(parsed)) = parsed.into_iter().next() else { return None };
+    let topic = &running.query.sink_topic;
+    let mut end = format!("TERMINATE {};", quoted(&running.query.id));
+    let mut effect =
+        format!("The results that are already in the topic {topic} stay and are written again.");
+    let mut start = on_one_line(&running.statement);
+    if let Statement::CreateAs(create) = &parsed.statement {
+        let overwrites = overwrites_all_rows(create);
+        if !overwrites && owns_topic(engine, running, create) {
+            let kind = create.kind.name().to_uppercase();
+            end = format!("DROP {kind} {} DELETE TOPIC;", quoted(&create.name));
+            effect = format!(
+                "The repair deletes the topic {topic}, so copy it first if the sources no longer have all their records."
+            );
+        } else {
+            start = as_replacement(&start, create);
+            if overwrites {
+                effect = format!("The repair overwrites the rows in the topic {topic}.");
+            }
+        }
+    }
+    let kept = overrides::of_stored(&running.partitioning.properties)
+        .filter(|(key, _)| key != OFFSET_RESET && !is_secret(key));
+    let settings: Vec<_> = kept
+        .map(|(key, value)| format!("SET '{key}'='{}';", value.replace('\'', "''")))
+        .chain([format!("SET '{OFFSET_RESET}'='earliest';")])
+        .collect();
+    Some(format!("{effect} To repair it, run: {end} {} {start}", settings.join(" ")))
+}
+
+/// Returns true if the repaired query writes every key that the wrong one wrote. An outer join fills a missed match with
+/// nulls, and a filter or a grouping may turn those into rows that should not exist.
+fn overwrites_all_rows(create: &CreateAs) -> bool {
+    let query = &create.query;
+    let is_inner = query.joins.iter().all(|join| join.kind == JoinType::Inner);
+    let is_plain = query.filter.is_none() && query.group_by.is_none();
+    create.kind == SourceKind::Table && query.having.is_none() && (is_inner || is_plain)
+}
+
+/// Returns true if no other query and no other source uses the topic of a query's result.
+fn owns_topic(engine: &Engine, running: &Running, create: &CreateAs) -> bool {
+    let mut others = engine.running.iter().filter(|(id, _)| **id != running.query.id);
+    let mut sources = engine.catalog.sources.values().filter(|source| source.name != create.name);
+    !others.any(|(_, other)| other.writes == create.name || other.reads.contains(&create.name))
+        && !sources.any(|source| source.format.topic == running.query.sink_topic)
+}
+
+/// Turns a `CREATE … AS SELECT` statement into one that replaces its stream or table.
+fn as_replacement(statement: &str, create: &CreateAs) -> String {
+    let keywords = 2 + 2 * usize::from(create.or_replace) + 3 * usize::from(create.if_not_exists);
+    let mut rest = statement;
+    for _ in 0..keywords {
+        rest = rest.trim_start().trim_start_matches(|letter: char| letter.is_ascii_alphabetic());
+    }
+    format!("CREATE OR REPLACE {} {}", create.kind.name().to_uppercase(), rest.trim_start())
+}
+
+/// Replaces the comments and the white space outside of quotes with single spaces.
+fn on_one_line(statement: &str) -> String {
+    let mut line = String::new();
+    let mut rest = statement;
+    while let Some(first) = rest.chars().next() {
+        let through = |end: &str, from: usize| {
+            rest[from..].find(end).map_or(rest.len(), |index| from + index + end.len())
+        };
+        let (length, is_space) = match first {
+            '\'' | '"' | '`' => (through(&rest[..1], 1), false),
+            '-' if rest.starts_with("--") => (through("\n", 2), true),
+            '/' if rest.starts_with("/*") => (through("*/", 2), true),
+            other => (other.len_utf8(), other.is_whitespace()),
+        };
+        if !is_space {
+            line.push_str(&rest[..length]);
+        } else if !line.is_empty() && !line.ends_with(' ') {
+            line.push(' ');
+        }
+        rest = &rest[length..];
+    }
+    line
+}

@@ -1,0 +1,45 @@
+//! The version of the planning rules for a query that continues with the state of an earlier one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Engine, Outcome, PlanVersion};
+use crate::parser::syntax::Parsed;
+use crate::schemas::Rehearsal;
+
+impl Engine {
+    /// Returns the version for the query with this id. A replacement takes over the state of the running query, and
+    /// therefore its version.
+    pub(super) fn version_of(&self, id: &str) -> PlanVersion {
+        let replaced = self.built.get(id).filter(|_| self.running.contains_key(id));
+        match replaced {
+            Some(replaced) if !self.is_replaying => replaced.version,
+            _ => self.version,
+        }
+    }
+
+    /// Selects the version for a statement whose plan is not stored, but whose query may have run before.
+    ///
+    /// Where the versions lay out a query's state differently, its internal topics have different names. So the topics in
+    /// the cluster tell which version wrote them.
+    pub fn select_version_by_topics(&mut self, parsed: &Parsed) {
+        let earlier = self.internal_topics(parsed, PlanVersion::V1);
+        let latest = self.internal_topics(parsed, PlanVersion::LATEST);
+        let exists = |topic: &Arc<str>| self.topics.contains_key(&**topic);
+        let ran_earlier = earlier.zip(latest).is_some_and(|(earlier, latest)| {
+            earlier != latest
+                && !earlier.is_empty()
+                && earlier.iter().all(exists)
+                && !latest.difference(&earlier).any(exists)
+        });
+        self.version = if ran_earlier { PlanVersion::V1 } else { PlanVersion::LATEST };
+    }
+
+    /// Returns the changelog and repartition topics of a statement's query, if it has a query under that version.
+    fn internal_topics(&self, parsed: &Parsed, version: PlanVersion) -> Option<BTreeSet<Arc<str>>> {
+        let schemas = Arc::new(Rehearsal::over(self.schemas.clone()));
+        let mut trial = Self { schemas, version, ..self.clone() };
+        let Outcome::Query(query) = trial.execute(parsed).ok()? else { return None };
+        Some(query.topology.internal_topic_configs(&query.config).ok()?.into_keys().collect())
+    }
+}

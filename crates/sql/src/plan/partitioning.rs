@@ -1,0 +1,193 @@
+//! How the rows of a relation are distributed over partitions, and the steps that co-partition the sides of a join.
+//!
+//! A task sees one partition of each input, so a join finds a match only if both sides hash the same bytes for the same
+//! key, and an aggregation is complete only if equal keys are in one partition. Every relation carries its
+//! [`Partitioning`], and the planner repartitions an input that does not meet the requirement.
+//!
+//! Plans of version 1 looked at the sources of one join only. They keep their steps, because their state depends on them.
+//! [`Relation::mispartitioned_topics`] finds the joins in them that miss matches.
+
+use std::sync::Arc;
+
+use super::{PlanVersion, Relation, Step};
+use crate::catalog::Source;
+use crate::parser::syntax::SourceKind;
+
+/// The bytes whose hash determines the partition of a row.
+#[derive(Clone)]
+pub enum Partitioning {
+    /// The key in the key format of this source.
+    Format(Arc<Source>),
+    /// The key in the engine's internal format.
+    Internal,
+    /// The keys in this source's topic contain a schema id. A query cannot reproduce them, and equal keys may be in
+    /// different partitions.
+    Unknown(Arc<Source>),
+    /// The key has changed since the rows were partitioned.
+    Rekeyed,
+}
+
+impl Partitioning {
+    /// Returns the partitioning of a source's topic.
+    pub(super) fn of_source(source: &Arc<Source>) -> Self {
+        if source.format.key.kind.has_registry() {
+            Self::Unknown(Arc::clone(source))
+        } else {
+            Self::Format(Arc::clone(source))
+        }
+    }
+
+    /// Returns true if equal keys are in one partition, which a query can compute.
+    pub(super) fn is_known(&self) -> bool {
+        matches!(self, Self::Format(_) | Self::Internal)
+    }
+
+    /// Returns true if equal keys of the same type have the same partition number in both.
+    fn matches(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Format(one), Self::Format(other)) => one.format.key == other.format.key,
+            (Self::Internal, Self::Internal) => true,
+            _ => false,
+        }
+    }
+
+    fn topic(&self) -> Option<&str> {
+        match self {
+            Self::Format(source) | Self::Unknown(source) => Some(&source.format.topic),
+            Self::Internal | Self::Rekeyed => None,
+        }
+    }
+}
+
+/// The sides of a join on their keys.
+pub(super) struct Copartitioned {
+    pub left: Relation,
+    pub right: Relation,
+    /// The format of the keys in the join's stores and repartition topics.
+    pub by: Partitioning,
+}
+
+impl Copartitioned {
+    /// Repartitions the sides of a query's `number`th join where necessary.
+    pub fn new(left: Relation, right: Relation, number: usize, version: PlanVersion) -> Self {
+        let left_topic = topic_name(&left, &right, "Left", number);
+        let right_topic = topic_name(&right, &right, "Right", number);
+        let by = common_partitioning(&left, &right);
+        let are_sources = left.source().is_some() && right.source().is_some();
+        if version == PlanVersion::V1 && !are_sources {
+            // Kafka Streams repartitions the rekeyed sides, and the others stay where they are.
+            let source = left.source().or(right.source()).cloned();
+            return Self {
+                left,
+                right,
+                by: source.map_or(Partitioning::Internal, Partitioning::Format),
+            };
+        }
+        let left = left.partitioned_by(&by, left_topic, version);
+        let right = right.partitioned_by(&by, right_topic, version);
+        Self { left, right, by }
+    }
+
+    /// Returns the partitioning of the join's result.
+    pub fn partitioning(&self) -> Partitioning {
+        self.left.partitioning_in_join(&self.by).clone()
+    }
+}
+
+/// Chooses the partitioning of a join so that a side stays where it is, if possible.
+fn common_partitioning(left: &Relation, right: &Relation) -> Partitioning {
+    // A table that is read directly is not overtaken by the stream that looks up its rows.
+    let keeps_right = match left.partitioning {
+        Partitioning::Rekeyed => true,
+        _ => {
+            left.source().is_none()
+                && left.kind == SourceKind::Stream
+                && right.kind == SourceKind::Table
+        }
+    };
+    if keeps_right && right.partitioning.is_known() {
+        right.partitioning.clone()
+    } else if left.partitioning.is_known() {
+        left.partitioning.clone()
+    } else {
+        Partitioning::Internal
+    }
+}
+
+/// Returns the prefix of the repartition topic for one side of a join.
+fn topic_name(relation: &Relation, right: &Relation, side: &str, number: usize) -> String {
+    let join = if number > 1 { format!("Join{number}") } else { "Join".to_owned() };
+    match relation.kind {
+        SourceKind::Stream if right.kind == SourceKind::Table => join,
+        SourceKind::Stream => format!("{join}-{}", side.to_lowercase()),
+        SourceKind::Table if number > 1 => format!("{join}-{side}SourceKeyed-SelectKey"),
+        SourceKind::Table => format!("{side}SourceKeyed-SelectKey"),
+    }
+}
+
+impl Relation {
+    /// Returns the source, if the rows come directly from one.
+    pub(crate) fn source(&self) -> Option<&Arc<Source>> {
+        match &*self.step {
+            Step::Source(source) => Some(source),
+            _ => None,
+        }
+    }
+
+    /// Repartitions the rows through the topic `name`, unless their partitioning is known.
+    pub(super) fn with_known_partitioning(self, name: &str, version: PlanVersion) -> Self {
+        if self.partitioning.is_known() {
+            return self;
+        }
+        self.partitioned_by(&Partitioning::Internal, name.to_owned(), version)
+    }
+
+    fn partitioned_by(self, by: &Partitioning, name: String, version: PlanVersion) -> Self {
+        if self.partitioning.matches(by) {
+            return self;
+        }
+        let mut input = self.clone();
+        if version > PlanVersion::V1 && input.source().is_some() {
+            // The records of a table need no store before they are repartitioned.
+            input.kind = SourceKind::Stream;
+        }
+        Self { partitioning: by.clone(), ..self }.then(Step::Reshuffle { input, name })
+    }
+
+    fn partitioning_in_join<'a>(&'a self, by: &'a Partitioning) -> &'a Partitioning {
+        match &self.partitioning {
+            Partitioning::Rekeyed => by,
+            own => own,
+        }
+    }
+
+    /// Returns the source topics of joins whose sides are not co-partitioned. If one of these topics has more than one
+    /// partition, the query misses matches.
+    pub(crate) fn mispartitioned_topics(&self) -> Vec<String> {
+        let inputs = self.step.inputs().into_iter();
+        let mut topics: Vec<String> = inputs.flat_map(Self::mispartitioned_topics).collect();
+        let [one, other] = match &*self.step {
+            Step::Join { left, right, by, .. } => {
+                [left.partitioning_in_join(by), right.partitioning_in_join(by)]
+            }
+            Step::ForeignJoin { right, subscriptions, .. } => [subscriptions, &right.partitioning],
+            _ => return topics,
+        };
+        if !one.matches(other) {
+            topics.extend([one, other].iter().filter_map(|side| side.topic()).map(str::to_owned));
+        }
+        topics
+    }
+
+    /// Returns true if a stream looks up rows in a table that passes through a repartition topic.
+    pub(crate) fn looks_up_repartitioned_table(&self) -> bool {
+        if let Step::Join { left, right, .. } = &*self.step
+            && left.kind == SourceKind::Stream
+            && right.kind == SourceKind::Table
+            && right.source().is_none()
+        {
+            return true;
+        }
+        self.step.inputs().into_iter().any(Self::looks_up_repartitioned_table)
+    }
+}
