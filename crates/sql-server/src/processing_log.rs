@@ -68,9 +68,14 @@ pub(crate) fn start(
             if is_written {
                 let line = line(&problem, now(), shows_rows);
                 let record = ProducerRecord::new(topic.clone(), line.to_string());
-                if let Err(error) = producer.send(record).await {
-                    tracing::warn!(%error, topic, "cannot write the processing log");
-                }
+                let sent = producer.send(record).await;
+                let topic = topic.clone();
+                // The next problem does not wait for the acknowledgment.
+                tokio::spawn(async move {
+                    if let Err(error) = async { sent?.await }.await {
+                        tracing::warn!(%error, topic, "cannot write the processing log");
+                    }
+                });
             }
         }
     });

@@ -1,6 +1,6 @@
 //! Pull queries for several keys, and pull queries that need a scan.
 
-use super::server::{START_MS, SqlNode, record};
+use super::server::{SQL_PORT, START_MS, SqlNode, record};
 
 /// Starts a node with the stream `s`, whose twelve keys are not where Java's partitioner would put them, and with tables.
 async fn node_with(tables: &[&str]) -> SqlNode {
@@ -26,6 +26,20 @@ async fn list_of_keys_finds_the_windows_of_keys_from_another_partitioner() {
     for n in 1..12 {
         let query = format!("SELECT k FROM windowed WHERE k IN ('k{}', 'k{n}');", n - 1);
         assert_eq!(sql.rows(&query).await.map(|rows| rows.len()), Ok(4), "{query}");
+    }
+}
+
+#[tokio::test]
+async fn keys_and_warnings_are_complete_whichever_server_is_asked() {
+    let sql = node_with(&[WINDOWED]).await;
+    let second = sql.add_server().await;
+    for port in [SQL_PORT, second.address.port()] {
+        for n in 1..12 {
+            let query = format!("SELECT k FROM windowed WHERE k IN ('k{}', 'k{n}');", n - 1);
+            assert_eq!(sql.prompt_at(port, &query).0.lines().skip(1).count(), 4, "{port}: {query}");
+        }
+        let (_, errors) = sql.prompt_at(port, "SELECT 1 / (n - 1) FROM windowed;");
+        assert!(errors.starts_with("warning: 24 values could not be computed"), "{port}: {errors}");
     }
 }
 

@@ -18,12 +18,13 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::harness::node::{Node, Setup};
+use crate::harness::part::Part;
 use crate::harness::wait::PATIENCE;
 
 /// A timestamp on a full hour.
 pub const START_MS: i64 = 1_600_002_000_000;
 
-const SQL_PORT: u16 = 8088;
+pub const SQL_PORT: u16 = 8088;
 const REGISTRY_PORT: u16 = 8081;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Longest wait for the next row of a result.
@@ -191,10 +192,30 @@ impl SqlNode {
         Ok(rows)
     }
 
+    /// Starts another SQL server of the same service, as a separate process.
+    pub async fn add_server(&self) -> Part {
+        let address = SocketAddrV4::new(*self.setup.address().ip(), SQL_PORT + 1);
+        let settings = format!(
+            "{SETTINGS}bootstrap.servers={}\nksql.streams.auto.offset.reset=earliest\n",
+            self.node.address
+        );
+        let mut server = Part::sql(&self.setup.folder().join("second"), address, &settings);
+        let started = tokio::task::spawn_blocking(move || {
+            server.start();
+            server
+        });
+        started.await.expect("a running server")
+    }
+
     /// Runs statements with `ottla sql`, and returns its standard output and standard error.
     pub fn prompt(&self, statements: &str) -> (String, String) {
+        self.prompt_at(SQL_PORT, statements)
+    }
+
+    /// The same for the server at a port.
+    pub fn prompt_at(&self, port: u16, statements: &str) -> (String, String) {
         let mut command = self.setup.command();
-        command.args(["sql", &self.url(SQL_PORT, ""), "-o", "csv", "-e", statements]);
+        command.args(["sql", &self.url(port, ""), "-o", "csv", "-e", statements]);
         let Output { status, stdout, stderr } = command.output().expect("the prompt starts");
         let errors = String::from_utf8_lossy(&stderr).into_owned();
         assert!(status.success(), "{statements}: {errors}");

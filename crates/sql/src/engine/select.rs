@@ -12,7 +12,7 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::is_on;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
-use crate::plan::{Planner, Relation, Step};
+use crate::plan::Planner;
 use crate::problems::{HANDLER, ReportUnreadable};
 use crate::topology::{Builder, Numbers, Resets, RowReceiver};
 use crate::types::Column;
@@ -28,8 +28,8 @@ pub struct ReadTopic {
     pub name: String,
     /// True to begin with the oldest record, false with the next one.
     pub is_from_beginning: bool,
-    /// True if its records are rows of a table.
-    pub is_table: bool,
+    /// True for a table whose existing records are read before any record of the other topics.
+    pub is_read_first: bool,
 }
 
 /// A query whose rows go to a client.
@@ -77,7 +77,6 @@ impl Engine {
             settings: &self.settings,
         };
         let planned = planner.plan_for_client(query)?;
-        check_foreign_joins(&planned.rows)?;
         let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let handler = ("default.deserialization.exception.handler", HANDLER);
         let mut config = StreamsConfig::new([("application.id", "push"), handler]);
@@ -94,11 +93,14 @@ impl Engine {
         builder.deliver(&planned, receiver).map_err(refused)?;
         let topology = streams.build().map_err(refused)?;
         let resets = Resets::new(&self.settings)?;
-        let sources = query.sources().filter_map(|name| self.catalog.sources.get(name));
-        let topics = sources.map(|source| ReadTopic {
+        let sources = || query.sources().filter_map(|name| self.catalog.sources.get(name));
+        // A stream that starts at the latest offset has only records that are written after the tables' existing records.
+        let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
+            && sources().any(|source| source.kind == SourceKind::Stream);
+        let topics = sources().map(|source| ReadTopic {
             name: source.format.topic.clone(),
             is_from_beginning: !is_push || resets.is_earliest(source.kind),
-            is_table: source.kind == SourceKind::Table,
+            is_read_first: source.kind == SourceKind::Table && has_newer_stream,
         });
         Ok(ClientQuery {
             topics: topics.collect(),
@@ -193,17 +195,5 @@ impl Engine {
             reports: reporter.map(|own| (id.to_owned(), own)),
             numbers: RefCell::new(Numbers::new(self.numbers.clone())),
         })
-    }
-}
-
-/// Rejects a foreign-key join of windowed tables: a foreign key names no window, so it would never find a row.
-fn check_foreign_joins(relation: &Relation) -> Result<()> {
-    match &*relation.step {
-        Step::ForeignJoin { right, .. } if right.window.is_some() => {
-            refuse!("Foreign-key table-table joins are not supported on windowed tables.")
-        }
-        Step::Filter(input, _) | Step::Join { left: input, .. } => check_foreign_joins(input),
-        Step::Aggregate(step) => check_foreign_joins(&step.input),
-        _ => Ok(()),
     }
 }

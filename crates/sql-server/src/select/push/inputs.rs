@@ -27,6 +27,8 @@ pub(super) struct Inputs {
     counts: PartitionCounts,
     /// True if the query ends with the records that existed at its start.
     is_bounded: bool,
+    /// True while only the tables that are read first are read.
+    is_loading: bool,
     /// True to skip records without a key or a value.
     skips_nulls: bool,
     /// Number of unprocessed records at which a partition is paused.
@@ -38,9 +40,8 @@ pub(super) struct Inputs {
 struct Input {
     /// End offset at the start of the query, until the consumer has reached it.
     backlog_end: Option<i64>,
-    /// True for a stream that starts at the latest offset. Its records are read after the backlog of the tables, because
-    /// they were written later.
-    follows_backlog: bool,
+    /// True if the other topics are not read until the backlog of this partition has been read.
+    is_read_first: bool,
     /// Time since which the tasks have had no records of the partition.
     empty_since: Option<Instant>,
 }
@@ -82,6 +83,7 @@ impl Inputs {
             partitions: BTreeMap::new(),
             counts: PartitionCounts::new(),
             is_bounded,
+            is_loading: false,
             skips_nulls: query.is_scalable && query.has_key,
             buffered_max: usize::try_from(buffered_max).unwrap_or(0).max(1),
             idle: idle_ms.map(|ms| Duration::from_millis(if is_join { ms } else { 0 })),
@@ -118,7 +120,7 @@ impl Inputs {
             let has_backlog = starts.get(&partition).is_none_or(|start| *start < end);
             let input = Input {
                 backlog_end: has_backlog.then_some(end),
-                follows_backlog: !topic.is_table && !topic.is_from_beginning,
+                is_read_first: topic.is_read_first,
                 empty_since: None,
             };
             self.partitions.insert(partition, input);
@@ -149,7 +151,7 @@ impl Inputs {
             let current = image.topic(topic).map_or(0, |topic| topic.partitions.len());
             let current = i32::try_from(current).unwrap_or(i32::MAX);
             for partition in *count..current {
-                let input = Input { backlog_end: None, follows_backlog: false, empty_since: None };
+                let input = Input { backlog_end: None, is_read_first: false, empty_since: None };
                 self.partitions.insert(TopicPartition::new(Arc::clone(topic), partition), input);
             }
             *count = current.max(*count);
@@ -166,7 +168,11 @@ impl Inputs {
         &mut self,
         buffered: impl Fn(&TopicPartition) -> usize,
     ) -> Result<(), Error> {
-        let has_backlog = self.has_backlog();
+        // The records of the previous poll have been processed, because no partition was awaited at the end of the backlog.
+        self.is_loading = self
+            .partitions
+            .values()
+            .any(|input| input.is_read_first && input.backlog_end.is_some());
         let mut paused = Vec::new();
         let mut resumed = Vec::new();
         for (partition, input) in &mut self.partitions {
@@ -175,7 +181,7 @@ impl Inputs {
                 input.empty_since.get_or_insert_with(Instant::now);
             }
             let is_finished = self.is_bounded && input.backlog_end.is_none();
-            let is_held = input.follows_backlog && has_backlog;
+            let is_held = self.is_loading && !input.is_read_first;
             if is_finished || is_held || buffered >= self.buffered_max {
                 paused.push(partition.clone());
             } else {
@@ -211,10 +217,9 @@ impl Inputs {
     /// Partitions whose next record must be fetched before records of other partitions may overtake it (KIP-695).
     pub fn awaited(&self) -> BTreeSet<TopicPartition> {
         let Some(idle) = self.idle.filter(|_| !self.is_bounded) else { return BTreeSet::new() };
-        let has_backlog = self.has_backlog();
         let is_awaited = |partition: &TopicPartition, input: &Input| {
-            if input.follows_backlog && has_backlog {
-                return false;
+            if self.is_loading {
+                return input.is_read_first && input.backlog_end.is_some();
             }
             let idle_for = input.empty_since.map_or(Duration::ZERO, |since| since.elapsed());
             input.backlog_end.is_some()
@@ -230,10 +235,6 @@ impl Inputs {
 
     /// True if the query is bounded and all its records have been returned.
     pub fn is_complete(&self) -> bool {
-        self.is_bounded && !self.has_backlog()
-    }
-
-    fn has_backlog(&self) -> bool {
-        self.partitions.values().any(|input| input.backlog_end.is_some())
+        self.is_bounded && self.partitions.values().all(|input| input.backlog_end.is_none())
     }
 }
