@@ -118,6 +118,22 @@ async fn stream_record_meets_the_table_as_of_its_time_unless_it_is_read_from_the
 }
 
 #[tokio::test]
+async fn repartitioned_table_is_loaded_before_the_stream_if_the_setting_says_so() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "orders", 1).await;
+    let table = "CREATE TABLE prices (k STRING PRIMARY KEY, v BIGINT) WITH (KAFKA_TOPIC='prices', \
+                 KEY_FORMAT='JSON', VALUE_FORMAT='DELIMITED', PARTITIONS=1);";
+    sql.execute(table).await.expect("created");
+    let order = record("orders", 0, START_MS + 10_500, "tea", "1");
+    let price = |n: i64| record("prices", 0, START_MS + n * 1000, "\"tea\"", n.to_string());
+    sql.produce((0..RECORDS).map(price).chain([order]).collect()).await.expect("written");
+    let query = "SELECT p.v FROM orders o JOIN prices p ON o.k = p.k EMIT CHANGES LIMIT 1;";
+    assert_eq!(sql.rows(query).await, Ok(vec![vec![json!(10)]]));
+    let table_first = format!("SET 'ksql.join.table.first' = 'true'; {query}");
+    assert_eq!(sql.rows(&table_first).await, Ok(vec![vec![json!(RECORDS - 1)]]));
+}
+
+#[tokio::test]
 async fn partition_that_is_added_while_the_query_runs_is_read() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 1).await;

@@ -12,7 +12,7 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::is_on;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
-use crate::plan::Planner;
+use crate::plan::{Planner, Relation, Step};
 use crate::problems::{HANDLER, ReportUnreadable};
 use crate::topology::{Builder, Numbers, Resets, RowReceiver};
 use crate::types::Column;
@@ -97,10 +97,13 @@ impl Engine {
         // A stream that starts at the latest offset has only records that are written after the tables' existing records.
         let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
             && sources().any(|source| source.kind == SourceKind::Stream);
+        let reads_tables_first =
+            self.setting("ksql.join.table.first").is_some_and(|on| on.eq_ignore_ascii_case("true"));
         let topics = sources().map(|source| ReadTopic {
             name: source.format.topic.clone(),
             is_from_beginning: !is_push || resets.is_earliest(source.kind),
-            is_read_first: source.kind == SourceKind::Table && has_newer_stream,
+            is_read_first: source.kind == SourceKind::Table && has_newer_stream
+                || reads_tables_first && is_repartitioned_for_lookups(&planned.rows, source),
         });
         Ok(ClientQuery {
             topics: topics.collect(),
@@ -196,4 +199,26 @@ impl Engine {
             numbers: RefCell::new(Numbers::new(self.numbers.clone())),
         })
     }
+}
+
+/// True if a stream looks up the rows of the `table` after they have passed through a repartition topic.
+fn is_repartitioned_for_lookups(relation: &Relation, table: &Source) -> bool {
+    let input = match &*relation.step {
+        Step::Join { left, right, .. } => {
+            if let Step::Reshuffle { input, .. } = &*right.step
+                && (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table)
+                && input.source().is_some_and(|source| source.name == table.name)
+            {
+                return true;
+            }
+            left
+        }
+        Step::Filter(input, _)
+        | Step::Rekey(input, _)
+        | Step::Rows(input, _)
+        | Step::Reshuffle { input, .. } => input,
+        Step::Aggregate(step) => &step.input,
+        Step::Source(_) | Step::ForeignJoin { .. } => return false,
+    };
+    is_repartitioned_for_lookups(input, table)
 }
