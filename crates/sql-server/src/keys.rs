@@ -6,6 +6,7 @@ use ottla_http_server::confluent::{NO_LIMITS, NO_NAMES, guard};
 use ottla_settings::Kind::{Boolean, Class, Double, Int, List, Long, Short, String as Text};
 use ottla_settings::{Key, Rule, Value};
 use ottla_sql::expression::Settings;
+use ottla_sql::plan::TABLE_FIRST;
 
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it is about metrics of Java";
@@ -208,6 +209,12 @@ pub static QUERY_KEYS: &[Key] = &[
         "An error inside an array, a map or a struct makes that element null, not the column.",
     )
     .or("true"),
+    Key::new(
+        TABLE_FIRST,
+        Boolean,
+        "A stream-table join that repartitions its table processes the table's records first, whatever their timestamps.",
+    )
+    .or("false"),
     Key::new("ksql.functions.collect_list.limit", Int, "Most elements of COLLECT_LIST.")
         .or("2147483647"),
     Key::new("ksql.functions.collect_set.limit", Int, "Most elements of COLLECT_SET.")

@@ -180,6 +180,11 @@ impl Builder<'_> {
         }
     }
 
+    /// Expressions over rows with these columns, whose failures are reported.
+    fn all_reported(&self, expressions: &[Typed], columns: &Columns) -> Vec<Typed> {
+        expressions.iter().map(|expression| self.reported(expression, columns)).collect()
+    }
+
     /// Columns that expressions over a relation read, and those that tell where a row came from if one may fail and its
     /// record is not at hand any more.
     fn used_by<'t>(
@@ -218,17 +223,25 @@ impl Builder<'_> {
             Step::Rekey(input, keys) => {
                 let stream = self.stream(input, &used.and(Used::by(keys).places()))?;
                 self.number("key");
-                Ok(Rows::Stream(Flow::of(rekeyed(&stream, input, keys)?)))
+                let keys = self.all_reported(keys, &input.columns);
+                Ok(Rows::Stream(Flow::of(rekeyed(&stream, keys)?)))
             }
-            Step::Reshuffle { input, name } if relation.kind == SourceKind::Stream => {
-                let stream = self.reshuffled(input, used, name, &relation.partitioning)?;
+            Step::Reshuffle { input, name, has_priority }
+                if relation.kind == SourceKind::Stream =>
+            {
+                let stream =
+                    self.reshuffled(input, used, name, &relation.partitioning, *has_priority)?;
                 Ok(Rows::Stream(Flow::of(stream)))
             }
             Step::Reshuffle { .. } => self.table(relation, used, TableUse::Rows).map(Rows::Table),
             Step::Rows(input, calls) => {
                 let arguments = calls.iter().flat_map(|call| &call.arguments);
                 let stream = self.stream(input, &used.and(Used::by(arguments).places()))?;
-                let calls = calls.clone();
+                let reported = |call: &RowsCall| RowsCall {
+                    arguments: self.all_reported(&call.arguments, &input.columns),
+                    body: call.body.clone(),
+                };
+                let calls: Vec<_> = calls.iter().map(reported).collect();
                 let mapper = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
                     let rows = RowValue::of(value).map(|row| with_rows(row, &calls));
                     let rows = rows.unwrap_or_default().into_iter();
@@ -250,8 +263,9 @@ impl Builder<'_> {
     fn table(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Table> {
         match &*relation.step {
             Step::Source(source) => self.source(source, used, table_use),
-            Step::Reshuffle { input, name } => {
-                let stream = self.reshuffled(input, used, name, &relation.partitioning)?;
+            Step::Reshuffle { input, name, has_priority } => {
+                let stream =
+                    self.reshuffled(input, used, name, &relation.partitioning, *has_priority)?;
                 let name = format!("{name}-Materialize");
                 let store = self.table_store(name, input.window, RowSerde::shared(), table_use)?;
                 stream.to_table(Some(store), None)
@@ -286,32 +300,12 @@ fn is_of_records(relation: &Relation) -> bool {
     }
 }
 
-/// Stream with new keys. A record without a value has only its old key to make one of.
-fn rekeyed(stream: &Stream, input: &Relation, keys: &[Typed]) -> Result<Stream> {
-    let (keys, width) = (keys.to_vec(), input.columns.len());
-    let key_places = match &*input.step {
-        Step::Source(source) => {
-            let names: Vec<_> = source.key().map(|column| column.name.clone()).collect();
-            let own = source.row_columns();
-            names
-                .iter()
-                .filter_map(|name| own.iter().position(|(column, _)| column == name))
-                .collect()
-        }
-        _ => Vec::new(),
-    };
-    let mapper = Arc::new(move |key: Nullable<'_>, value: Nullable<'_>| {
-        let old = || {
-            let mut row = vec![Datum::Null; width];
-            for (place, column) in key_places.iter().zip(key_of(key).0) {
-                let place: &usize = place;
-                row[*place] = column.clone();
-            }
-            row
-        };
-        let new_key = |row: &[Datum]| keys.iter().map(|key| value_or_null(key, row)).collect();
-        let columns = RowValue::of(value).map_or_else(|| new_key(&old()), new_key);
-        Ok((key_value(columns), value.cloned()))
+/// Stream with the keys of a join. A record without a value takes no part in a join, so it needs no key.
+fn rekeyed(stream: &Stream, keys: Vec<Typed>) -> Result<Stream> {
+    let mapper = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
+        let new_key =
+            |row: &[Datum]| key_value(keys.iter().map(|key| value_or_null(key, row)).collect());
+        Ok((RowValue::of(value).and_then(new_key), value.cloned()))
     });
     stream.map(mapper, None)
 }

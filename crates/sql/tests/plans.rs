@@ -1,5 +1,12 @@
 //! Statements that are planned once and carried out again, and replacements of queries that have state.
 
+#[path = "../../streams/tests/cases/partitioned.rs"]
+mod partitioned;
+#[path = "plans/partitions.rs"]
+mod partitions;
+#[path = "plans/versions.rs"]
+mod versions;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -155,7 +162,7 @@ fn stores_and_internal_topics_keep_their_names() {
     let shifted: Vec<_> = names
         .iter()
         .map(|name| {
-            let start = name.find("00000000").expect("a number");
+            let Some(start) = name.find("00000000") else { return name.clone() };
             let (before, rest) = name.split_at(start);
             let (number, after) = rest.split_at(10);
             format!("{before}{:010}{after}", number.parse::<u32>().expect("a number") + 100)

@@ -1,5 +1,8 @@
 //! Statements from beginning to end: records go in, and records come out.
 
+#[path = "queries/ksqldb.rs"]
+mod ksqldb;
+
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;

@@ -3,6 +3,8 @@
 #[path = "cases/rest/cluster.rs"]
 #[allow(dead_code, reason = "the cases need more of it")]
 mod cluster;
+#[path = "restarts/repairs.rs"]
+mod repairs;
 #[path = "restarts/topics.rs"]
 mod topics;
 

@@ -8,6 +8,7 @@ use ottla_sql::Engine;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{CreateAs, JoinType, SourceKind, Statement};
 use ottla_sql::parser::{quoted, script_as_written};
+use ottla_sql::plan::TABLE_FIRST;
 
 use crate::overrides;
 use crate::persistent::Running;
@@ -62,11 +63,26 @@ fn repair(engine: &Engine, running: &Running) -> Option<String> {
     }
     let kept = overrides::of_stored(&running.partitioning.properties)
         .filter(|(key, _)| key != OFFSET_RESET && !is_secret(key));
+    let table_first =
+        repartitions_table(engine, running).then(|| (TABLE_FIRST.to_owned(), "true".to_owned()));
+    if table_first.is_some() {
+        effect.push_str(" Old stream records are joined with the current rows of the table.");
+    }
     let settings: Vec<_> = kept
+        .chain(table_first)
         .map(|(key, value)| format!("SET '{key}'='{}';", value.replace('\'', "''")))
         .chain([format!("SET '{OFFSET_RESET}'='earliest';")])
         .collect();
     Some(format!("{effect} To repair it, run: {end} {} {start}", settings.join(" ")))
+}
+
+/// Returns true if the repaired query joins a stream with a table that it repartitions because of its key format.
+fn repartitions_table(engine: &Engine, running: &Running) -> bool {
+    let reads = engine.running.get(&running.query.id).into_iter().flat_map(|query| &query.reads);
+    let mut sources = reads.filter_map(|name| engine.catalog.sources.get(name));
+    sources.next().is_some_and(|first| first.kind == SourceKind::Stream)
+        && sources
+            .any(|other| other.kind == SourceKind::Table && other.format.key.kind.has_registry())
 }
 
 /// Returns true if the repaired query writes every key that the wrong one wrote. An outer join fills a missed match with

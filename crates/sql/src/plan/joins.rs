@@ -6,7 +6,7 @@ use super::names::{Named, Names};
 use super::partitioning::Copartitioned;
 use super::query::Planner;
 use super::result::Keys;
-use super::{Partitioning, PlanVersion, Relation, Step};
+use super::{Partitioning, PlanVersion, Relation, Step, TABLE_FIRST};
 use crate::catalog::KeyWindow;
 use crate::error::{Result, refuse};
 use crate::expression::Typed;
@@ -118,7 +118,15 @@ impl Planner<'_> {
         check_window_sizes(&left, &right)?;
         let sides = Copartitioned::new(left, right, number, names.version);
         let partitioning = sides.partitioning();
-        let Copartitioned { left, right, by } = sides;
+        let Copartitioned { left, mut right, by } = sides;
+        if (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table)
+            && self
+                .settings
+                .get(TABLE_FIRST)
+                .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        {
+            right = right.with_priority();
+        }
         let columns = [left_column, right_column];
         check_join_key(&columns, condition.left.1.kind.as_ref())?;
         let is_synthetic = join.kind == JoinType::Full || columns.iter().all(Option::is_none);
@@ -259,12 +267,10 @@ impl Planner<'_> {
         }
         let version = names.version;
         let right = right.with_known_partitioning("RightSourceKeyed-SelectKey", version);
-        let (left, subscriptions, name) = match version {
-            PlanVersion::V1 => (left, Partitioning::Internal, None),
-            PlanVersion::V2 => {
-                let left = left.with_known_partitioning("LeftSourceKeyed-SelectKey", version);
-                (left, right.partitioning.clone(), Some("Join"))
-            }
+        // The left side may have any partitioning: a response goes to the partition that subscribed.
+        let (subscriptions, name) = match version {
+            PlanVersion::V1 => (Partitioning::Internal, None),
+            PlanVersion::V2 => (right.partitioning.clone(), Some("Join")),
         };
         let columns = left.columns.iter().chain(&right.columns).cloned().collect();
         let relation = Relation { columns, ..left.clone() };

@@ -34,7 +34,7 @@ use crate::functions::aggregate::Fold;
 use crate::parser::syntax::{JoinType, Query, SourceKind, WindowClause, Within};
 use crate::types::{Column, SqlType};
 
-pub use partitioning::Partitioning;
+pub use partitioning::{Partitioning, TABLE_FIRST};
 pub use query::Planner;
 pub(crate) use query::Target;
 pub(crate) use shape::QueryShape;
@@ -103,6 +103,8 @@ pub enum Step {
         input: Relation,
         /// First part of the topic's name.
         name: String,
+        /// True if the task that reads the topic processes these rows before its other inputs, whatever their timestamps.
+        has_priority: bool,
     },
     /// Rows with the columns of table functions at their end.
     Rows(Relation, Vec<RowsCall>),

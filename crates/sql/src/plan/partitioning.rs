@@ -13,6 +13,12 @@ use super::{PlanVersion, Relation, Step};
 use crate::catalog::Source;
 use crate::parser::syntax::SourceKind;
 
+/// The setting that makes a stream-table join load a repartitioned table before it processes the stream.
+///
+/// A repartition topic merges several partitions, so over a backlog its records are not in timestamp order. Without the
+/// setting, a stream record can then be processed before an older row of the table.
+pub const TABLE_FIRST: &str = "ksql.join.table.first";
+
 /// The bytes whose hash determines the partition of a row.
 #[derive(Clone)]
 pub enum Partitioning {
@@ -151,7 +157,18 @@ impl Relation {
             // The records of a table need no store before they are repartitioned.
             input.kind = SourceKind::Stream;
         }
-        Self { partitioning: by.clone(), ..self }.then(Step::Reshuffle { input, name })
+        Self { partitioning: by.clone(), ..self }.then(Step::Reshuffle {
+            input,
+            name,
+            has_priority: false,
+        })
+    }
+
+    /// Gives repartitioned rows priority over the other inputs of their task.
+    pub(super) fn with_priority(self) -> Self {
+        let Step::Reshuffle { input, name, .. } = &*self.step else { return self };
+        let step = Step::Reshuffle { input: input.clone(), name: name.clone(), has_priority: true };
+        self.then(step)
     }
 
     fn partitioning_in_join<'a>(&'a self, by: &'a Partitioning) -> &'a Partitioning {

@@ -283,7 +283,17 @@ impl Builder<'_> {
 
     /// Functions of the groups, which report problems.
     pub(super) fn groups(&self, step: &AggregateStep) -> Groups {
-        Groups { problems: self.problems(step), ..Groups::new(step) }
+        let columns = &step.input.columns;
+        let reported = |call: &AggregateCall| AggregateCall {
+            fold: Arc::clone(&call.fold),
+            arguments: self.all_reported(&call.arguments, columns),
+        };
+        Groups {
+            groups: self.all_reported(&step.groups, columns).into(),
+            calls: step.calls.iter().map(reported).collect(),
+            last_row: Arc::clone(&step.last_row),
+            problems: self.problems(step),
+        }
     }
 
     /// Table of the results.
@@ -312,7 +322,7 @@ impl Builder<'_> {
         Ok(match self.rows(&step.input, &used)? {
             Rows::Stream(mut flow) => {
                 // The expressions of the group are evaluated once: they may give another result the next time.
-                flow.steps.group_by((!step.keeps_key).then(|| step.groups.clone()));
+                flow.steps.group_by((!step.keeps_key).then(|| groups.groups.to_vec()));
                 let stream = flow.stream()?;
                 let stream = stream.group_by_key(Some(grouped(step)));
                 let (adder, store) = (groups.combiner(true), store(step));

@@ -6,6 +6,7 @@ use ottla_streams_core::dsl::{Joined, Materialized, Repartitioned, Stream, Strea
 use ottla_streams_core::error::Result;
 use ottla_streams_core::functions::{Combiner, Nullable};
 use ottla_streams_core::serde::SerdeRef;
+use ottla_streams_core::task::{FixedKeyProcessor, FixedKeyRecord, ProcessorContext};
 use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::JoinWindows;
 
@@ -28,6 +29,21 @@ const DEFAULT_GRACE: i64 = 86_400_000;
 enum Side {
     Stream(Stream),
     Table(Table),
+}
+
+/// Gives records the earliest timestamp, since a task processes its inputs in timestamp order. `ROWTIME` is a column of the row
+/// and keeps its value.
+struct Earliest;
+
+impl FixedKeyProcessor for Earliest {
+    fn process(
+        &mut self,
+        context: &mut ProcessorContext<'_>,
+        mut record: FixedKeyRecord,
+    ) -> Result<()> {
+        record.timestamp = 0;
+        record.forward(context)
+    }
 }
 
 /// Row of both sides' columns; a side without a row has nulls. A synthetic key stands at the end.
@@ -175,11 +191,15 @@ impl Builder<'_> {
         used: &Used,
         name: &str,
         by: &Partitioning,
+        has_priority: bool,
     ) -> Result<Stream> {
-        let stream = match self.side(input, used, TableUse::Join)? {
+        let mut stream = match self.side(input, used, TableUse::Join)? {
             Side::Stream(stream) => stream,
             Side::Table(table) => table.to_stream(None)?,
         };
+        if has_priority {
+            stream = stream.process_values(Arc::new(|| Box::new(Earliest)), &[], None)?;
+        }
         stream.repartition(Repartitioned {
             name: Some(name.to_owned()),
             key_serde: Some(self.partitioning_serde(by, input.window)?),
@@ -210,7 +230,7 @@ impl Builder<'_> {
     ) -> Result<Table> {
         let joiner = combiner((left.columns.len(), right.columns.len()), false, false);
         let key_reads: Vec<_> = Used::by([key]).places().collect();
-        let key = key.clone();
+        let key = self.reported(key, &left.columns);
         let foreign = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
             let key = RowValue::of(value).map(|row| RowValue::one(value_or_null(&key, row)));
             Ok(key.and_then(key_value))

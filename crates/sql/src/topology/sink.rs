@@ -87,7 +87,7 @@ impl Builder<'_> {
             }
             Step::Rekey(input, keys) => {
                 let mut flow = self.flow(input, &used.and(Used::by(keys).places()))?;
-                flow.steps.keys = Some(keys.clone());
+                flow.steps.keys = Some(self.all_reported(keys, &input.columns));
                 flow
             }
             // A row of a stream that finds its partner becomes the result at once.

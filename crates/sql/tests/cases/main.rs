@@ -6,6 +6,9 @@
 mod case;
 mod compare;
 mod functions;
+#[path = "../../../streams/tests/cases/partitioned.rs"]
+mod partitioned;
+mod partitions;
 mod records;
 mod rest;
 mod run;
@@ -49,6 +52,11 @@ fn main() -> ExitCode {
     for step in 0..steps::COUNT {
         println!("step {}: {} passed, {} failed", step + 1, passed[step], failed[step]);
     }
+    println!(
+        "four partitions: {} queries compared, {} left out",
+        partitions::COMPARED.load(Ordering::Relaxed),
+        partitions::LEFT_OUT.load(Ordering::Relaxed)
+    );
     let (of_server, failed_of_server) = through_server(&folder, wanted.as_deref());
     println!("server: {of_server} passed, {failed_of_server} failed");
     let all = passed.iter().sum::<usize>() + of_server;

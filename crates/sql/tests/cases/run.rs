@@ -17,8 +17,8 @@ use ottla_streams_core::TopologyTestDriver;
 
 use crate::case::Case;
 use crate::compare::check_record;
-use crate::functions;
 use crate::records::{Record, record};
+use crate::{functions, partitions};
 
 type Topics = BTreeMap<String, Vec<Record>>;
 
@@ -167,7 +167,10 @@ fn execute(
     for (number, parsed) in statements.iter().enumerate() {
         let is_last = number + 1 == statements.len();
         match engine.execute(parsed).map_err(|error| (error, is_last))? {
-            Outcome::Query(query) => queries.push(*query),
+            Outcome::Query(query) => {
+                engine.check_partitions(&query).map_err(|error| (error, is_last))?;
+                queries.push(*query);
+            }
             Outcome::Insert(inserted) => topics.entry(inserted.topic).or_default().push(Record {
                 key: inserted.key,
                 value: inserted.value,
@@ -219,7 +222,7 @@ fn process(
             TopologyTestDriver::new(&query.topology, &query.config, 0).map_err(failed)?;
         let is_read = |topic: &str| query.source_topics.iter().any(|source| source == topic);
         let given: Vec<_> = inputs.iter().filter(|(topic, _)| is_read(topic)).cloned().collect();
-        let records = match given.is_empty() {
+        let records: Vec<_> = match given.is_empty() {
             false => given,
             true => {
                 let left =
@@ -230,10 +233,11 @@ fn process(
                 .collect()
             }
         };
-        for (topic, record) in records {
+        for (topic, record) in records.iter().cloned() {
             let content = (record.key, record.value);
             driver.pipe_input(&topic, content, record.timestamp, record.headers).map_err(failed)?;
         }
+        partitions::compare(engine, case, query, &records)?;
         let written = driver.read_output(&query.sink_topic).into_iter().map(|record| Record {
             key: record.key,
             value: record.value,

@@ -10,7 +10,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::options::text;
 use crate::steps::Steps;
-use crate::types;
+use crate::{partitioned, types};
 
 /// Handler of the cases that lets every record pass which could not be written.
 struct ContinueOnProductionError;
@@ -77,6 +77,17 @@ fn attempt(
     Ok(())
 }
 
+/// Runs a case with one partition and with four, and describes the first difference between the results.
+pub fn difference_with_partitions(case: &Json) -> Result<Option<String>> {
+    let topics = &case["topics"];
+    let config = config(case);
+    let topology = Steps::new(topics, &config)?.build(&case["steps"])?;
+    let inputs =
+        case["input"].as_array().into_iter().flatten().filter(|input| input["advance"].is_null());
+    let inputs = inputs.map(|input| record(topics, input)).collect::<Result<Vec<_>>>()?;
+    Ok(partitioned::compare(&topology, &config, &inputs, |result| result).err())
+}
+
 fn config(case: &Json) -> StreamsConfig {
     let mut config = StreamsConfig::new([("application.id", "case")]);
     for (key, value) in case["configs"].as_object().into_iter().flatten() {
@@ -93,6 +104,11 @@ fn give(driver: &mut TopologyTestDriver, topics: &Json, input: &Json) -> Result<
     if let Some(time) = input["advance"].as_i64() {
         return driver.advance_wall_clock_time(time);
     }
+    let ProducerRecord { topic, key, value, timestamp, headers, .. } = record(topics, input)?;
+    driver.pipe_input(&topic, (key, value), timestamp.unwrap_or_default(), headers)
+}
+
+fn record(topics: &Json, input: &Json) -> Result<ProducerRecord> {
     let topic = text(input, "topic").expect("a topic");
     let part = |part: &str| -> Result<Option<Bytes>> {
         if let Some(hex) = text(input, &format!("raw_{part}")) {
@@ -107,8 +123,15 @@ fn give(driver: &mut TopologyTestDriver, topics: &Json, input: &Json) -> Result<
         (pair[0].as_str().expect("a key").to_owned(), value)
     };
     let headers = input["headers"].as_array().into_iter().flatten().map(header).collect();
-    let timestamp = input["timestamp"].as_i64().unwrap_or_default();
-    driver.pipe_input(topic, (part("key")?, part("value")?), timestamp, headers)
+    Ok(ProducerRecord {
+        topic: topic.into(),
+        partition: None,
+        partition_by: None,
+        key: part("key")?,
+        value: part("value")?,
+        timestamp: input["timestamp"].as_i64(),
+        headers,
+    })
 }
 
 fn outputs(topics: &Json, driver: &mut TopologyTestDriver, recorded: &mut Map<String, Json>) {

@@ -1,12 +1,14 @@
 //! Runs the cases that were recorded from Kafka Streams itself, and counts those that come out the same.
 //!
 //! `STREAMS_CASES` is their folder, from the project's root. A word after `--` runs only the cases whose path has it.
-//! The test fails if one of them does.
+//! The test fails if one of them does. Cases that join or aggregate also run with four partitions.
 
 mod case;
 mod compare;
 mod functions;
 mod options;
+mod partitioned;
+mod partitions;
 mod script;
 mod steps;
 mod types;
@@ -29,12 +31,16 @@ fn main() -> ExitCode {
     find(&folder, &mut files);
     files.sort();
     let (mut passed, mut failed) = (0, 0);
+    let mut compared = 0;
     for file in files {
         let name = file.strip_prefix(&folder).unwrap_or(&file).display().to_string();
         if wanted.as_ref().is_some_and(|wanted| !name.contains(wanted)) {
             continue;
         }
-        match check(&file) {
+        let text = std::fs::read_to_string(&file).expect("a case");
+        let case: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+        compared += usize::from(partitions::is_comparable(&case));
+        match check(&case) {
             None => passed += 1,
             Some(difference) => {
                 failed += 1;
@@ -42,6 +48,7 @@ fn main() -> ExitCode {
             }
         }
     }
+    println!("four partitions: {compared} cases compared");
     println!("{passed} passed, {failed} failed");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -58,9 +65,12 @@ fn find(folder: &Path, files: &mut Vec<PathBuf>) {
 }
 
 /// First difference of a case, or none.
-fn check(file: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(file).expect("a case");
-    let case: serde_json::Value = serde_json::from_str(&text).expect("JSON");
-    let run = || compare::difference(&case["recorded"], &case::run(&case));
+fn check(case: &serde_json::Value) -> Option<String> {
+    let with_partitions = || {
+        let difference =
+            partitions::is_comparable(case).then(|| case::difference_with_partitions(case))?;
+        difference.unwrap_or_else(|error| Some(error.to_string()))
+    };
+    let run = || compare::difference(&case["recorded"], &case::run(case)).or_else(with_partitions);
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| Some("panicked".to_owned()))
 }

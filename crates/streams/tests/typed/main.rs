@@ -14,6 +14,7 @@ mod top_movers;
 mod word_count;
 
 mod behaviour;
+mod internal_topics;
 mod topologies;
 
 use std::fmt::Write as _;

@@ -1,0 +1,82 @@
+//! Columns and formats that depend on the version of a plan: stored streams keep theirs.
+
+use super::*;
+
+/// Plans the last statement as a new one, as a stored one, and as a replacement of the stored one. Returns the three engines.
+fn new_stored_and_replaced(engine: &Engine, statement: &str) -> [Engine; 3] {
+    let mut new = engine.clone();
+    plan(&mut new, &[statement]);
+    let mut stored = engine.clone();
+    let parsed = parse(engine, statement);
+    let kept = engine.clone().plan_again(&parsed).expect(statement).to_json().to_string();
+    assert_eq!(carry_out(&mut stored, &(statement.to_owned(), kept)).problem, None);
+    let mut replaced = stored.clone();
+    let replace = statement.replacen("CREATE", "CREATE OR REPLACE", 1);
+    for kept in plan(&mut stored.clone(), &["TERMINATE ALL;", &replace]) {
+        assert_eq!(carry_out(&mut replaced, &kept).problem, None);
+    }
+    [new, stored, replaced]
+}
+
+fn with_streams() -> Engine {
+    let mut engine = engine(Arc::new(MemorySchemas::default()));
+    for name in ["users", "clicks", "orders"] {
+        let create = format!(
+            "CREATE STREAM {name} (id INT KEY, v INT) WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='JSON');"
+        );
+        plan(&mut engine, &[&create]);
+    }
+    engine
+}
+
+#[test]
+fn star_has_no_synthetic_key_of_an_earlier_join_in_new_streams() {
+    let statement =
+        "CREATE STREAM r AS SELECT * FROM users u FULL JOIN clicks c WITHIN 1 HOUR ON u.id = c.id
+                     JOIN orders o WITHIN 1 HOUR ON u.id = o.id;";
+    let has_column = |engine: Engine| columns(&engine, "R").contains(&"ROWKEY".to_owned());
+    assert_eq!(
+        new_stored_and_replaced(&with_streams(), statement).map(has_column),
+        [false, true, true]
+    );
+}
+
+#[test]
+fn partition_by_null_has_the_key_format_none_in_new_streams() {
+    let statement = "CREATE STREAM r AS SELECT * FROM users PARTITION BY NULL;";
+    let format = |engine: Engine| engine.catalog.sources["R"].format.key.kind.name();
+    assert_eq!(
+        new_stored_and_replaced(&with_streams(), statement).map(format),
+        ["NONE", "KAFKA", "KAFKA"]
+    );
+}
+
+#[test]
+fn oneof_is_one_column_in_new_streams_and_both_forms_are_read_and_written() {
+    let registry = Arc::new(MemorySchemas::default());
+    let schema = r#"syntax = "proto3";
+        message Event { int32 id = 1; optional int32 n = 4; oneof kind { string customer = 2; string product = 3; } }"#;
+    registry.register("clicks-value", SchemaType::Protobuf, schema).expect("a schema");
+    let statement = "CREATE STREAM r WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='PROTOBUF');";
+    let [new, stored, replaced] = new_stored_and_replaced(&engine(registry), statement);
+    assert_eq!(columns(&new, "R"), ["KIND_0", "ID", "N"]);
+    assert_eq!(columns(&stored, "R"), ["ID", "CUSTOMER", "PRODUCT", "N"]);
+    assert_eq!(columns(&replaced, "R"), columns(&stored, "R"));
+    let forms = [
+        (new, "INSERT INTO r (kind_0) VALUES (STRUCT(customer := 'c'));", "kind_0->customer"),
+        (stored, "INSERT INTO r (customer) VALUES ('c');", "customer"),
+    ];
+    for (mut engine, insert, column) in forms {
+        let Ok(Outcome::Insert(record)) = engine.execute(&parse(&engine, insert)) else {
+            panic!("{insert}")
+        };
+        assert_eq!(record.value.as_deref(), Some(&b"\0\0\0\0\x01\0\x12\x01c"[..]));
+        let select =
+            format!("CREATE STREAM s WITH (VALUE_FORMAT='JSON') AS SELECT {column} AS who FROM r;");
+        let kept = plan(&mut engine.clone(), &[&select]);
+        let query = query(carry_out(&mut engine, &kept[0]));
+        let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("valid");
+        driver.pipe_input("clicks", (None, record.value), 0, Vec::new()).expect("a record");
+        assert_eq!(driver.read_output("S")[0].value, Some(r#"{"WHO":"c"}"#.into()));
+    }
+}
