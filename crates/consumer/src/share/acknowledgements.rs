@@ -6,6 +6,7 @@ use ottla_client_core::TopicPartition;
 use ottla_wire::Uuid;
 
 use super::record::{AcknowledgeType, ShareRecord};
+use super::waiting::Lock;
 
 /// A partition by the id of its topic.
 pub(super) type PartitionId = (Uuid, i32);
@@ -61,6 +62,9 @@ pub(super) enum Cause {
     Poll,
     /// A commit or a close: they never go with a fetch, whose response may be long in coming.
     Commit,
+    /// A renewal of records that wait for a poll. It shares no request with other causes, since a broker or a group that
+    /// does not support renewals would reject those too.
+    Waiting(Lock),
 }
 
 /// Decisions in one partition, in the order of their offsets.
@@ -74,6 +78,25 @@ pub(super) struct Acknowledgements {
 }
 
 impl Acknowledgements {
+    /// The same decision for records that the application does not have.
+    pub(super) fn of_all(
+        origin: Origin,
+        records: &[ShareRecord],
+        kind: AcknowledgeType,
+        cause: Cause,
+    ) -> Self {
+        let mut decisions = Vec::new();
+        for offset in records.iter().map(|record| record.offset) {
+            Decision { first_offset: offset, last_offset: offset, kind: Some(kind) }
+                .append_to(&mut decisions);
+        }
+        Self { origin, decisions, renewed: Vec::new(), cause }
+    }
+
+    pub(super) fn renews_waiting(&self) -> bool {
+        matches!(self.cause, Cause::Waiting(_))
+    }
+
     /// Each offset that has a record, with its decision.
     pub(super) fn offsets(&self) -> Vec<(i64, AcknowledgeType)> {
         let decided = self.decisions.iter().filter_map(|decision| {

@@ -9,13 +9,12 @@ use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{Cluster, Error, TopicPartition};
 use tokio::time::{Instant, timeout};
 
-use super::acknowledgements::{Acknowledgements, Cause, Decision};
+use super::acknowledgements::{Acknowledgements, Cause};
 use super::config::{AcknowledgementMode, ShareConsumerConfig};
 use super::heartbeats::{Heartbeats, Membership, leave};
 use super::held::Held;
 use super::leaders::Leaders;
 use super::record::{AcknowledgeType, AcknowledgementCommit, ShareRecord};
-use super::sessions::Acquired;
 use super::shared::Shared;
 use crate::client::{AbortOnDrop, misuse};
 
@@ -129,7 +128,8 @@ impl ShareConsumer {
     }
 
     /// Returns the next records, or none after `timeout`. They are locked for this consumer for
-    /// [`acquisition_lock_timeout`](Self::acquisition_lock_timeout), counted from their fetch.
+    /// [`acquisition_lock_timeout`](Self::acquisition_lock_timeout), counted from their fetch. Locks that have lost a tenth
+    /// of that time while their records waited in the consumer are renewed first.
     ///
     /// It first sends the acknowledgements of the poll before: in implicit mode it accepts all of those records, in explicit
     /// mode it fails unless each was acknowledged. The consumer stays usable after an error.
@@ -250,6 +250,7 @@ impl ShareConsumer {
         let member = self.membership.state.lock();
         let mut sessions = self.shared.sessions.lock();
         self.held.take_decided(Cause::Poll).into_iter().for_each(|decided| sessions.queue(decided));
+        sessions.refresh_waiting(Instant::now());
         let (mut records, mut requests) = (Vec::new(), Vec::new());
         while error.is_none() && records.len() < self.shared.config.poll_records_max {
             let Some(acquired) = sessions.take_acquired() else { break };
@@ -257,7 +258,13 @@ impl ShareConsumer {
                 self.held.add(acquired.origin, &acquired.records, kind);
                 records.extend(acquired.records);
             } else {
-                sessions.queue(released(acquired));
+                // The topic is not subscribed any more.
+                sessions.queue(Acknowledgements::of_all(
+                    acquired.origin,
+                    &acquired.records,
+                    AcknowledgeType::Release,
+                    Cause::Unassigned,
+                ));
             }
         }
         if records.is_empty() && error.is_none() {
@@ -343,16 +350,6 @@ fn merge(
             *known = result;
         }
     }
-}
-
-/// Gives back records of a topic that is not subscribed any more.
-fn released(Acquired { origin, records }: Acquired) -> Acknowledgements {
-    let (mut decisions, kind) = (Vec::new(), Some(AcknowledgeType::Release));
-    for record in records {
-        let decision = Decision { first_offset: record.offset, last_offset: record.offset, kind };
-        decision.append_to(&mut decisions);
-    }
-    Acknowledgements { origin, decisions, renewed: Vec::new(), cause: Cause::Unassigned }
 }
 
 fn timed_out(operation: &str, limit: Duration) -> Error {

@@ -10,6 +10,7 @@
 //! - `acknowledgements`: decisions on their way to a broker (pure)
 //! - `acquired`: batches and acquired offsets into records, gaps and corrupt offsets (pure)
 //! - `sessions`: the session with each broker, and the request that is due (pure)
+//! - `waiting`: fetched records that no poll has returned yet, and the age of their locks (pure)
 //! - `messages`: ShareFetch and ShareAcknowledge (pure)
 //! - `shared`: state that the consumer and its tasks share; sending requests
 //! - `heartbeats`, `leaders`: the assigned partitions, and the brokers that lead them
@@ -25,6 +26,7 @@ mod messages;
 mod record;
 mod sessions;
 mod shared;
+mod waiting;
 
 pub use config::{AcknowledgementMode, AcquireMode, ShareConsumerConfig};
 pub use consumer::ShareConsumer;

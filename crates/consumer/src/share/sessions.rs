@@ -13,7 +13,8 @@ use tokio::time::Instant;
 use super::acknowledgements::{Acknowledgements, Cause, Merged, Origin, PartitionId};
 use super::acquired::Decoded;
 use super::config::{AcquireMode, ShareConsumerConfig};
-use super::record::ShareRecord;
+use super::record::AcknowledgeType;
+use super::waiting::{Acquired, Lock, Waiting};
 
 /// Epoch of the fetch that opens a session.
 const FIRST_EPOCH: i32 = 0;
@@ -50,13 +51,6 @@ pub(super) struct Response {
     pub(super) fetched: Vec<(PartitionId, TopicPartition, Result<Decoded, ApiError>)>,
 }
 
-/// Records of one partition that wait for a poll.
-#[derive(Debug)]
-pub(super) struct Acquired {
-    pub(super) origin: Origin,
-    pub(super) records: Vec<ShareRecord>,
-}
-
 /// Acknowledgements with their result.
 pub(super) type Completed = (Acknowledgements, Result<(), Error>);
 
@@ -64,8 +58,7 @@ pub(super) type Completed = (Acknowledgements, Result<(), Error>);
 #[derive(Debug)]
 pub(super) struct Sessions {
     sessions: BTreeMap<i32, Session>,
-    /// At most one response of each broker: nothing is fetched while records wait here.
-    waiting: VecDeque<Acquired>,
+    waiting: Waiting,
     completed: Vec<Completed>,
     /// Partitions that failed, and the end of their backoff.
     failed: BTreeMap<PartitionId, Instant>,
@@ -102,7 +95,7 @@ impl Sessions {
     pub(super) fn new(config: &ShareConsumerConfig) -> Self {
         Self {
             sessions: BTreeMap::new(),
-            waiting: VecDeque::new(),
+            waiting: Waiting::default(),
             completed: Vec::new(),
             failed: BTreeMap::new(),
             lock_timeout: None,
@@ -125,9 +118,29 @@ impl Sessions {
         }
     }
 
+    /// Prepares the waiting records for a poll: renews locks that have aged, and discards records that are no longer
+    /// locked for this member. The broker delivers those again.
+    pub(super) fn refresh_waiting(&mut self, now: Instant) {
+        let sessions = &self.sessions;
+        self.waiting.retain(|Acquired { origin, .. }| {
+            sessions.get(&origin.node).is_some_and(|session| session.number == origin.session)
+        });
+        let Some(lock_timeout) = self.lock_timeout else { return };
+        for Acquired { origin, records, lock } in self.waiting.take_aged(lock_timeout, now) {
+            let renewal = Acknowledgements::of_all(
+                origin,
+                &records,
+                AcknowledgeType::Renew,
+                Cause::Waiting(lock),
+            );
+            self.queue(Acknowledgements { renewed: records, ..renewal });
+        }
+        self.waiting.retain(|acquired| now.duration_since(acquired.lock.since) < lock_timeout);
+    }
+
     /// Takes the next records that wait for a poll.
     pub(super) fn take_acquired(&mut self) -> Option<Acquired> {
-        self.waiting.pop_front()
+        self.waiting.pop()
     }
 
     /// Takes the application's acknowledgements that have a result.
@@ -209,9 +222,8 @@ impl Sessions {
                 },
                 Err(error) => Err(error.clone()),
             };
-            let records = std::mem::take(&mut sent.renewed);
-            if result.is_ok() && !records.is_empty() && !is_closing {
-                self.waiting.push_front(Acquired { origin: sent.origin.clone(), records });
+            if !is_closing {
+                self.keep_renewed(&mut sent, result.is_ok(), now);
             }
             self.complete(sent, result);
         }
@@ -225,7 +237,11 @@ impl Sessions {
             match decoded {
                 Ok(_) if is_closing => {}
                 Ok(decoded) => {
-                    self.keep(Origin { partition, topic_id: id.0, node, session: number }, decoded);
+                    self.keep(
+                        Origin { partition, topic_id: id.0, node, session: number },
+                        decoded,
+                        now,
+                    );
                 }
                 Err(_) => drop(self.failed.insert(id, now + self.backoff)),
             }
@@ -253,14 +269,36 @@ impl Sessions {
         self.lock_timeout
     }
 
-    fn keep(&mut self, origin: Origin, Decoded { records, decisions, .. }: Decoded) {
+    /// Returns the records of a renewal to those that wait for a poll.
+    fn keep_renewed(&mut self, sent: &mut Acknowledgements, is_renewed: bool, now: Instant) {
+        if sent.renewed.is_empty() {
+            return;
+        }
+        let origin = sent.origin.clone();
+        let records = std::mem::take(&mut sent.renewed);
+        match sent.cause {
+            // If the group does not allow renewals, the records are still locked for the rest of their time.
+            Cause::Waiting(lock) => {
+                let lock = if is_renewed { Lock { since: now, ..lock } } else { lock };
+                self.waiting.push_back(Acquired { origin, records, lock });
+            }
+            _ if is_renewed => {
+                let lock = Lock { since: now, renewed_in: Some(self.waiting.turn()) };
+                self.waiting.push_front(Acquired { origin, records, lock });
+            }
+            _ => {}
+        }
+    }
+
+    fn keep(&mut self, origin: Origin, Decoded { records, decisions, .. }: Decoded, now: Instant) {
         if !decisions.is_empty() {
             let (origin, renewed) = (origin.clone(), Vec::new());
             self.queue(Acknowledgements { origin, decisions, renewed, cause: Cause::Unreadable });
         }
         if !records.is_empty() {
             self.empty_fetches = 0;
-            self.waiting.push_back(Acquired { origin, records });
+            let lock = Lock { since: now, renewed_in: None };
+            self.waiting.push_back(Acquired { origin, records, lock });
         }
     }
 
@@ -318,7 +356,11 @@ impl Session {
     /// A request with as many of the queued acknowledgements as one can carry.
     fn request(&mut self, node: i32, epoch: i32, fetch: Option<Fetch>) -> Request {
         let mut acknowledged = Merged::default();
-        let count = self.queued.iter().take_while(|queued| acknowledged.add(queued)).count();
+        let renews_waiting = self.queued.front().is_some_and(Acknowledgements::renews_waiting);
+        let fits = |queued: &&Acknowledgements| {
+            queued.renews_waiting() == renews_waiting && acknowledged.add(queued)
+        };
+        let count = self.queued.iter().take_while(fits).count();
         let acknowledgements = self.queued.drain(..count).collect();
         self.in_flight = Some(InFlight { acknowledgements, is_fetch: fetch.is_some() });
         Request { node, epoch, acknowledged, fetch }

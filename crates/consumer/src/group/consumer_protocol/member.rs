@@ -2,6 +2,9 @@
 //!
 //! Heartbeats carry only what changed. After a lost response the next one carries everything, since the coordinator
 //! may or may not have seen the last change.
+//!
+//! The owned partitions are also reported after each reconciliation that has not changed them. The coordinator may have
+//! assigned and revoked a partition between two polls, and waits until the member reports that it does not own it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +32,8 @@ pub(super) struct Member {
     state: ReportedState,
     /// Target assignment, while it differs from the owned partitions.
     target: Option<Partitions>,
+    /// True from the end of a reconciliation until a heartbeat carries the owned partitions.
+    must_report_owned: bool,
     /// State that the coordinator has acknowledged.
     acknowledged: Option<ReportedState>,
     /// State in the heartbeat in flight.
@@ -44,7 +49,14 @@ struct ReportedState {
 impl Member {
     pub(super) fn new(topics: TopicSelection) -> Self {
         let state = ReportedState { topics, owned: Partitions::new() };
-        Self { epoch: 0, state, target: None, acknowledged: None, in_flight: None }
+        Self {
+            epoch: 0,
+            state,
+            target: None,
+            must_report_owned: false,
+            acknowledged: None,
+            in_flight: None,
+        }
     }
 
     /// Changes the subscription.
@@ -54,7 +66,7 @@ impl Member {
 
     /// Whether the state differs from what the coordinator has acknowledged.
     pub(super) fn has_unreported_changes(&self) -> bool {
-        self.acknowledged.as_ref() != Some(&self.state)
+        self.must_report_owned || self.acknowledged.as_ref() != Some(&self.state)
     }
 
     /// The next heartbeat, and whether it must carry the constant fields too (time-out, assignor, rack).
@@ -74,7 +86,9 @@ impl Member {
                 }
             }
         }
-        if acknowledged.is_none_or(|acknowledged| acknowledged.owned != self.state.owned) {
+        if std::mem::take(&mut self.must_report_owned)
+            || acknowledged.is_none_or(|acknowledged| acknowledged.owned != self.state.owned)
+        {
             let topics = self.state.owned.iter().map(|(topic_id, partitions)| TopicPartitions {
                 topic_id: *topic_id,
                 partitions: partitions.iter().copied().collect(),
@@ -111,6 +125,7 @@ impl Member {
     pub(super) fn set_owned(&mut self, owned: Partitions) {
         if self.target.as_ref() == Some(&owned) {
             self.target = None;
+            self.must_report_owned = true;
         }
         self.state.owned = owned;
     }
@@ -161,6 +176,22 @@ mod tests {
         member.heartbeat_succeeded(2, None);
         assert!(member.has_unreported_changes(), "the response was for an older subscription");
         assert_eq!(next(&mut member), "2 a,b -");
+    }
+
+    #[test]
+    fn partition_assigned_and_revoked_between_two_polls_is_reported_as_not_owned() {
+        let mut member = Member::new(names(&["a"]));
+        member.set_owned(partitions(1, &[0]));
+        for target in [&[0, 1][..], &[0]] {
+            member.next_heartbeat();
+            member.heartbeat_succeeded(2, Some(partitions(1, target)));
+        }
+        member.set_owned(partitions(1, &[0]));
+        assert!(member.has_unreported_changes());
+        assert_eq!(next(&mut member), "2 - {[0]}");
+        member.heartbeat_succeeded(3, None);
+        assert!(!member.has_unreported_changes());
+        assert_eq!(next(&mut member), "3 - -");
     }
 
     #[test]

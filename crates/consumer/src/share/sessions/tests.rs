@@ -1,8 +1,11 @@
 use ottla_wire::Uuid;
+use ottla_wire::records::TimestampType;
 
 use super::super::acknowledgements::Decision;
 use super::super::record::AcknowledgeType::{self, Accept, Release};
+use super::super::record::ShareRecord;
 use super::*;
+use crate::record::ConsumerRecord;
 
 const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
 
@@ -107,4 +110,62 @@ fn close_sends_what_is_queued_and_then_the_final_epoch() {
     sessions.close();
     assert_eq!([(); 3].map(|()| poll(&mut sessions, &[], now)), ["1@1 0:[4]", "1@-1", ""]);
     assert!(!sessions.is_closing());
+}
+
+const LOCK: Duration = Duration::from_secs(30);
+
+/// Sessions with brokers 1 and 2, each of which has delivered one record of the partition with its own number.
+fn with_two_responses(now: Instant) -> Sessions {
+    let mut sessions = sessions(AcquireMode::BatchOptimized);
+    for Request { node, epoch, .. } in sessions.fetches(leaders(&[(1, 1), (2, 2)]), now) {
+        let record = ConsumerRecord {
+            topic: "t".into(),
+            partition: node,
+            offset: 0,
+            timestamp: 0,
+            timestamp_type: TimestampType::CreateTime,
+            leader_epoch: None,
+            key: None,
+            value: None,
+            headers: Vec::new(),
+        };
+        let records = vec![ShareRecord { record, delivery_count: 1 }];
+        let decoded = Decoded { records, ..Decoded::default() };
+        let fetched = vec![((TOPIC_ID, node), TopicPartition::new("t", node), Ok(decoded))];
+        let response = Response { lock_timeout: Some(LOCK), fetched, ..Response::default() };
+        sessions.responded(node, epoch, Ok(response), now);
+    }
+    sessions
+}
+
+/// The broker of the records that a poll gets.
+fn take(sessions: &mut Sessions, now: Instant) -> Option<i32> {
+    sessions.refresh_waiting(now);
+    sessions.take_acquired().map(|acquired| acquired.origin.node)
+}
+
+#[test]
+fn records_that_waited_are_renewed_once_before_a_poll_returns_them() {
+    let start = Instant::now();
+    let mut sessions = with_two_responses(start);
+    assert_eq!(take(&mut sessions, start), Some(1));
+    let later = start + LOCK * 2 / 3;
+    assert_eq!(take(&mut sessions, later), None);
+    assert_eq!(poll(&mut sessions, &[(1, 1), (2, 2)], later), "2@1 2:[0]");
+    assert_eq!(take(&mut sessions, later + LOCK * 2 / 3), Some(2));
+    assert!(sessions.take_completed().is_empty(), "the application has not asked for it");
+}
+
+#[test]
+fn records_whose_renewal_is_rejected_are_returned_only_while_they_are_locked() {
+    for (age, expected) in [(LOCK / 2, Some(2)), (LOCK, None)] {
+        let start = Instant::now();
+        let mut sessions = with_two_responses(start);
+        assert_eq!(take(&mut sessions, start), Some(1));
+        assert_eq!(take(&mut sessions, start + age), None);
+        assert_eq!(sessions.acknowledgements().len(), 1);
+        sessions.responded(2, 1, Ok(Response::default()), start + age);
+        assert_eq!(take(&mut sessions, start + age), expected);
+        assert!(sessions.waiting.is_empty());
+    }
 }
