@@ -147,6 +147,10 @@ fn interrupted(error: Error, repeat: Repeat) -> Refusal {
     if is_too_large {
         return Refusal::too_large();
     }
+    if ottla_service::is_deleted(&error) {
+        tracing::error!(%error, "a change of the schemas was rejected");
+        return Refusal::from(error);
+    }
     tracing::info!(%error, "a change of the schemas was interrupted");
     Refusal { repeat, ..Refusal::from(error) }
 }

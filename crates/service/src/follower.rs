@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_core::future::BoxFuture;
 use ottla_client::admin::IsolationLevel;
-use ottla_client::{Cluster, Consumer, ConsumerRecord, Error, TopicPartition};
+use ottla_client::{Cluster, Consumer, ConsumerRecord, Error};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
@@ -48,8 +48,7 @@ impl Follower {
             let cluster = consumer.cluster().clone();
             let (reached, positions) = watch::channel(Positions::new());
             let waiting = Arc::new(Notify::new());
-            let partitions = topic.partitions.clone();
-            let reading = follow((consumer, partitions), apply, reached, Arc::clone(&waiting));
+            let reading = follow(consumer, topic.clone(), apply, reached, Arc::clone(&waiting));
             Ok(Self { topic, cluster, positions, waiting, reading: tokio::spawn(reading) })
         })
     }
@@ -57,6 +56,14 @@ impl Follower {
     /// Positions up to which the topic was read.
     pub fn positions(&self) -> Positions {
         self.positions.borrow().clone()
+    }
+
+    /// Checks the topic's id as the reader has last seen it, without a request.
+    ///
+    /// # Errors
+    /// The topic was deleted and created again.
+    pub fn check_id(&self) -> Result<(), Error> {
+        self.topic.check_id(&self.cluster.metadata())
     }
 
     /// Waits until everything is applied that is in the topic now. Uncommitted records are those of transactions that are
@@ -84,7 +91,8 @@ impl Follower {
                 let position = |partition| positions.get(partition).copied().unwrap_or_default();
                 wanted.iter().all(|(partition, end)| position(partition) >= *end)
             };
-            positions.wait_for(is_reached).await.map(drop).map_err(|_| Error::Closed)
+            let reached = positions.wait_for(is_reached).await.map(drop);
+            reached.or_else(|_| self.check_id().and(Err(Error::Closed)))
         })
     }
 
@@ -95,7 +103,8 @@ impl Follower {
 }
 
 async fn follow(
-    (mut consumer, partitions): (Consumer, Vec<TopicPartition>),
+    mut consumer: Consumer,
+    topic: StateTopic,
     mut apply: Apply,
     reached: watch::Sender<Positions>,
     waiting: Arc<Notify>,
@@ -109,18 +118,28 @@ async fn follow(
             // The positions are told anew: callers that come often would put off the end of the poll.
             () = waiting.notified() => Ok(Vec::new()),
         };
+        match topic.check_id(&consumer.cluster().metadata()) {
+            Ok(()) => {}
+            Err(error) if polled.as_ref().is_ok_and(|records| !records.is_empty()) => {
+                tracing::error!(%error, "stopped reading the topic of a service's state");
+                return;
+            }
+            // A broker that lags may still name an earlier topic. Positions in another topic are not published.
+            Err(_) if polled.is_ok() => continue,
+            Err(_) => {}
+        }
         match polled {
             Ok(records) if records.is_empty() => {}
             Ok(records) => apply(&records),
             Err(error) => {
-                let topic = &*partitions[0].topic;
+                let topic = topic.name.as_str();
                 tracing::warn!(%error, topic, "cannot read the topic of a service's state, will retry");
                 tokio::time::sleep(AFTER_FAILURE).await;
                 continue;
             }
         }
         let mut positions = reached.borrow().clone();
-        for partition in &partitions {
+        for partition in &topic.partitions {
             if let Ok(position) = consumer.position(partition).await {
                 positions.insert(partition.partition, position);
             }

@@ -2,21 +2,29 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_core::future::BoxFuture;
 use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, CreateTopicsOptions, DescribeClusterOptions,
     DescribeConfigsOptions, IsolationLevel, NewTopic, OffsetSpec,
 };
+use ottla_client::cluster::{MetadataImage, Topics};
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{
-    Admin, ClientConfig, Consumer, ConsumerConfig, Error, ErrorCode, Producer, ProducerRecord,
-    TopicPartition,
+    Admin, ApiError, ClientConfig, Consumer, ConsumerConfig, Error, ErrorCode, Producer,
+    ProducerRecord, TopicPartition, Uuid,
 };
 
 /// Time for the brokers to hear of a topic that was just created; as in Kafka.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Time for which brokers are asked again for a topic that they do not know, before it counts as deleted.
+const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest wait for the topic's id. After that, the producer's own timeouts decide how long a write waits for brokers.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Duration of a write after which the topic's id is verified again.
+const VERIFIED_FOR: Duration = Duration::from_secs(1);
 
 /// Records that are applied at once. More of them would only take memory while a long topic is read.
 const RECORDS_MAX: usize = 100;
@@ -83,11 +91,19 @@ pub fn configs<'a>(
     })
 }
 
+/// Returns true for the error of a state topic that was deleted. Only a restart of the service resolves it.
+#[must_use]
+pub fn is_deleted(error: &Error) -> bool {
+    error.code() == Some(ErrorCode::InconsistentTopicId)
+}
+
 /// A topic that is there.
 #[derive(Clone)]
 pub struct StateTopic {
     pub name: String,
     pub partitions: Vec<TopicPartition>,
+    /// Zero if the brokers are too old to have topic ids.
+    id: Uuid,
     admin: Admin,
     client: ClientConfig,
     isolation: IsolationLevel,
@@ -113,9 +129,57 @@ impl StateTopic {
             if partitions.is_empty() {
                 return Err(ErrorCode::UnknownTopicOrPartition.into());
             }
-            let (name, admin) = (name.to_owned(), admin.clone());
-            Ok(Self { name, partitions, admin, client, isolation })
+            let id = known.topic(name).map(|topic| topic.topic_id).unwrap_or_default();
+            Ok(Self {
+                name: name.to_owned(),
+                partitions,
+                id,
+                admin: admin.clone(),
+                client,
+                isolation,
+            })
         })
+    }
+
+    /// Checks the topic's id in a client's metadata, without a request.
+    ///
+    /// # Errors
+    /// The metadata has another topic of this name.
+    pub fn check_id(&self, image: &MetadataImage) -> Result<(), Error> {
+        let id = image.topic(&self.name).map(|topic| topic.topic_id).unwrap_or_default();
+        if id == self.id || id.is_zero() || self.id.is_zero() {
+            return Ok(());
+        }
+        Err(self.deleted("was deleted and created again"))
+    }
+
+    /// Checks with the brokers that the topic still exists. Brokers that do not answer in time are no error.
+    async fn verify(&self) -> Result<(), Error> {
+        let cluster = self.admin.cluster();
+        let names = [self.name.as_str()];
+        let asking = async {
+            let image = cluster.refresh(Topics::Named { names: &names, create: false }).await?;
+            if image.topic(&self.name).is_some() {
+                return Ok(image);
+            }
+            cluster.metadata_once_known(&names, MISSING_TIMEOUT).await
+        };
+        let Ok(Ok(image)) = tokio::time::timeout(VERIFY_TIMEOUT, asking).await else {
+            return Ok(());
+        };
+        if image.refused.get(self.name.as_str()) == Some(&ErrorCode::UnknownTopicOrPartition) {
+            return Err(self.deleted("was deleted"));
+        }
+        self.check_id(&image)
+    }
+
+    fn deleted(&self, event: &str) -> Error {
+        let message = format!(
+            "topic {} {event}, so the state that it held exists only in memory; hint: save that state, then restart \
+             the service",
+            self.name
+        );
+        ApiError { code: ErrorCode::InconsistentTopicId, message: Some(message) }.into()
     }
 
     /// A consumer that reads the topic from its beginning.
@@ -156,10 +220,11 @@ impl StateTopic {
     /// of it would name an end that is none any more.
     ///
     /// # Errors
-    /// The cluster can't be reached.
+    /// The cluster can't be reached, or the topic was created again.
     pub fn ends(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
         Box::pin(async move {
-            self.admin.cluster().metadata_from_several(&[&self.name]).await?;
+            let image = self.admin.cluster().metadata_from_several(&[&self.name]).await?;
+            self.check_id(&image)?;
             self.known_ends(isolation).await
         })
     }
@@ -167,8 +232,35 @@ impl StateTopic {
     /// Sends records and waits until the brokers have them. Returns the positions behind them.
     ///
     /// # Errors
-    /// One of them could not be written.
+    /// One of them could not be written, or the topic was deleted.
     pub fn write<'a>(
+        &'a self,
+        producer: &'a Producer,
+        records: Vec<ProducerRecord>,
+    ) -> BoxFuture<'a, Result<Positions, Error>> {
+        self.verified(self.send(producer, records))
+    }
+
+    /// Runs a write, unless the topic was deleted.
+    ///
+    /// # Errors
+    /// The write has failed, or the topic was deleted before or during it.
+    pub fn verified<'a, T: Send + 'a>(
+        &'a self,
+        write: BoxFuture<'a, Result<T, Error>>,
+    ) -> BoxFuture<'a, Result<T, Error>> {
+        Box::pin(async move {
+            let begun = Instant::now();
+            self.verify().await?;
+            let written = write.await?;
+            if begun.elapsed() >= VERIFIED_FOR {
+                self.verify().await?;
+            }
+            Ok(written)
+        })
+    }
+
+    fn send<'a>(
         &'a self,
         producer: &'a Producer,
         records: Vec<ProducerRecord>,

@@ -157,18 +157,20 @@ impl CommandLog {
     /// Writes a command; returns its offset.
     ///
     /// # Errors
-    /// The topic refuses it, or is shorter than what the servers have read: they would never come to this command.
+    /// The topic refuses it, was deleted, or is shorter than what the servers have read: they would never come to this command.
     pub async fn append(&self, command: &Command) -> Result<i64, Error> {
         let after = command.planned.as_ref().map_or(0, |planned| planned.after);
         let (key, value) = command.encode();
         let record = ProducerRecord::new(self.topic.name.clone(), value.clone())
             .with_key(key.clone())
             .with_partition(self.partition().partition);
-        match self.producer.send(record).await?.await?.offset {
+        let write = Box::pin(async move { self.producer.send(record).await?.await });
+        match self.topic.verified(write).await?.offset {
             // The response to a repeated batch has no offset.
             -1 => self.find((&key, &value), after).await,
             offset if offset < after => {
-                let message = "the topic of the statements was deleted or truncated; hint: restart the SQL server";
+                let message =
+                    "the topic of the statements was truncated; hint: restart the SQL server";
                 let code = ErrorCode::OffsetOutOfRange;
                 Err(ApiError { code, message: Some(message.to_owned()) }.into())
             }
@@ -194,6 +196,11 @@ impl CommandLog {
             }
         }
         Err(ErrorCode::OffsetNotAvailable.into())
+    }
+
+    /// Checks that a reader still reads the topic that this server started with.
+    pub fn check_reader(&self, reader: &Consumer) -> Result<(), Error> {
+        self.topic.check_id(&reader.cluster().metadata())
     }
 
     /// Offset behind the last command.

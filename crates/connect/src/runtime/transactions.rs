@@ -145,7 +145,7 @@ impl Transactions {
         }
         self.begin()?;
         let reached = written_out(task, self.offsets.clone());
-        for record in offsets.records(&reached) {
+        for record in offsets.records(&reached).map_err(|error| self.failed(&error))? {
             // The commit fails when one of these does.
             drop(self.producer.send(record).await.map_err(|error| self.failed(&error))?);
         }

@@ -69,8 +69,7 @@ impl ConnectorOffsets {
     /// # Errors
     /// The topic can't be written or read.
     pub async fn catch_up(&self, producer: &Producer) -> Result<(), ConnectError> {
-        let own = self.own.as_ref().map(|own| &own.log);
-        let Some(log) = own.or_else(|| self.shared.topic_log()) else { return Ok(()) };
+        let Some(log) = self.topic_log() else { return Ok(()) };
         let failed = |error: Error| log.unread(&error);
         let start = Json::object([("start", Json::Boolean(true))]);
         let key = Bytes::from(entry(&self.connector, &start, &Json::Null).0);
@@ -95,8 +94,18 @@ impl ConnectorOffsets {
     }
 
     /// Records that set offsets, for a transaction.
-    pub fn records(&self, pairs: &[OffsetPair]) -> Vec<ProducerRecord> {
-        self.entries(pairs).into_iter().map(|entry| record_for(self.topic(), entry)).collect()
+    ///
+    /// # Errors
+    /// The topic was deleted and created again.
+    pub fn records(&self, pairs: &[OffsetPair]) -> Result<Vec<ProducerRecord>, Error> {
+        if let Some(log) = self.topic_log() {
+            log.follower.check_id()?;
+        }
+        Ok(self.entries(pairs).into_iter().map(|entry| record_for(self.topic(), entry)).collect())
+    }
+
+    fn topic_log(&self) -> Option<&TopicLog> {
+        self.own.as_ref().map(|own| &own.log).or_else(|| self.shared.topic_log())
     }
 
     fn entries(&self, pairs: &[OffsetPair]) -> Vec<LogRecord> {

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, NewTopic};
 use ottla_client::{
-    Admin, Bytes, Cluster, ConsumerRecord, Error, ErrorCode, Producer, ProducerRecord,
+    Admin, Bytes, Cluster, ConsumerRecord, Error, ErrorCode, Producer, ProducerConfig,
+    ProducerRecord,
 };
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
@@ -91,7 +92,9 @@ impl TopicLog {
         });
         let follower = Follower::start(found, apply).await.map_err(failed)?;
         let producer = client_settings::producer(worker, "", connector)?;
-        let producer = Producer::new(producer).map_err(failed)?;
+        // A deleted topic would come back without compaction.
+        let producer =
+            Producer::new(ProducerConfig { create_topics: false, ..producer }).map_err(failed)?;
         let log = TopicLog { follower, producer, next_offset, isolation };
         log.read_committed().await?;
         Ok(log)

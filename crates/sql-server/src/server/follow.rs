@@ -34,6 +34,7 @@ impl Server {
     async fn follow(self: &Arc<Self>, consumer: &mut Consumer) -> Result<(), Error> {
         let records = consumer.poll(PATIENCE).await?;
         let Some(log) = &self.log else { return Ok(()) };
+        log.check_reader(consumer)?;
         if records.is_empty() {
             // A consumer does not tell a quiet topic from a cluster that is away.
             log.end().await?;
