@@ -212,9 +212,7 @@ impl Broker {
             self.shares.metadata_changed(image, has_deleted);
         }
         self.image.store(Arc::clone(image));
-        if !changes.topics.is_empty() {
-            self.share_groups.leadership_changed(self.node_id);
-        }
+        self.publish_to_share_groups(changes, image);
         self.transactions.markers().publish(image);
         self.transactions.set_transaction_version(image.feature_level(TRANSACTION_VERSION));
         self.notify_groups(image, changes);
@@ -286,10 +284,11 @@ impl Broker {
         // call sees the latest state, and its result stays.
         let _coordinating = self.coordinating.lock();
         let (count, led) = self.led(topic, &self.image());
+        let jobs = self.replicas.jobs();
         match topic {
-            OFFSETS_TOPIC => self.groups.reconcile(count, &led),
-            TRANSACTIONS_TOPIC => self.transactions.reconcile(count, &led),
-            _ => self.shares.reconcile(count, &led),
+            OFFSETS_TOPIC => self.groups.reconcile(count, &led, jobs),
+            TRANSACTIONS_TOPIC => self.transactions.reconcile(count, &led, jobs),
+            _ => self.shares.reconcile(count, &led, jobs),
         }
     }
 

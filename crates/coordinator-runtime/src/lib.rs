@@ -15,10 +15,12 @@
 //! - `commits`, `timer`: waits for the high watermark, and for the next deadline
 //! - [`groups`], [`transactions`], [`shares`]: the three types
 //! - [`log_config`]: configuration of the topics' logs
+//! - `failures`: failed loads and writes, for the job monitor
 //! - [`gathered`]: requests to other brokers that many callers share
 //! - [`metrics`]: counters and histograms
 mod batches;
 mod commits;
+mod failures;
 mod gathered;
 mod groups;
 mod loading;

@@ -58,6 +58,7 @@ pub(super) async fn load<S: CoordinatorShard>(
                 deferred.until(loading, commands, Some(code)).await?
             }
         };
+        context.failures.report_load(&loaded);
         match loaded {
             Ok(runner) => {
                 metrics.note(Span::Load, begun);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_log::Verification;
 use ottla_replicas::Partition;
+use ottla_supervision::JobMonitor;
 use ottla_wire::ErrorCode;
 use ottla_world::Clock;
 use parking_lot::Mutex;
@@ -16,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+use super::failures::ShardFailures;
 use super::log_config::CoordinatorLogConfig;
 use super::partition_for;
 use super::shard::{CoordinatorShard, RequestOf, ResponseOf};
@@ -45,6 +47,7 @@ pub struct ShardContext<S: CoordinatorShard> {
     /// its handle.
     pub(crate) queue: WeakQueue<S>,
     pub(crate) metrics: Arc<LoopMetrics>,
+    pub(crate) failures: ShardFailures,
 }
 
 impl<S: CoordinatorShard> ShardContext<S> {
@@ -105,17 +108,20 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     }
 
     /// Starts and stops shards so that they match the partitions that this broker leads. `partitions` is the size of
-    /// the topic, zero while it does not exist.
-    pub fn reconcile(&self, partitions: i32, led: &[Arc<Partition>]) {
+    /// the topic, zero while it does not exist. New shards report their failures to `jobs`.
+    pub fn reconcile(&self, partitions: i32, led: &[Arc<Partition>], jobs: &JobMonitor) {
         let mut tasks = self.tasks.lock();
         tasks.partitions = partitions;
         tasks.by_partition.retain(|_, task| led.iter().any(|partition| task.is_for(partition)));
         for partition in led {
-            tasks.by_partition.entry(partition.index()).or_insert_with(|| self.start(partition));
+            tasks
+                .by_partition
+                .entry(partition.index())
+                .or_insert_with(|| self.start(partition, jobs));
         }
     }
 
-    fn start(&self, partition: &Arc<Partition>) -> Task<S> {
+    fn start(&self, partition: &Arc<Partition>, jobs: &JobMonitor) -> Task<S> {
         let (queue, commands) = Queue::new(Arc::clone(&self.metrics));
         let leader_epoch = partition.leader().1;
         let context = ShardContext {
@@ -125,6 +131,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             parts: self.parts.clone(),
             queue: queue.downgrade(),
             metrics: Arc::clone(&self.metrics),
+            failures: ShardFailures::new(jobs, partition.topic(), partition.index()),
         };
         self.parts.runtime.spawn(task::run(context, Arc::clone(&self.load_turns), commands));
         Task { partition: Arc::clone(partition), leader_epoch, queue }

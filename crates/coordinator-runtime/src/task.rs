@@ -124,6 +124,9 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         loop {
             let behind = commands.len() + requests.len();
             if let Err(code) = outcome.and_then(|()| self.settle(behind)) {
+                if self.context.may_write() {
+                    self.context.failures.write_failed(code, self.context.parts.clock.monotonic());
+                }
                 self.refuse_waiting(code);
                 self.context.shard.retire(self.runner.machine());
                 return ServingEnd::LogFailed;
@@ -159,7 +162,7 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
                 Duration::from_millis(u64::try_from(millis).unwrap_or(0))
             });
             let now = context.parts.clock.monotonic();
-            let dues = [commits.due(), writes.due()].into_iter().flatten();
+            let dues = [commits.due(), writes.due(), context.failures.due()].into_iter().flatten();
             match dues.map(|at| at.saturating_sub(now)).chain(expiry).min() {
                 Some(pause) => timer.wait_at_most(pause).await,
                 None => std::future::pending().await,
@@ -243,6 +246,7 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
     /// `behind` is the number of queued commands.
     fn settle(&mut self, behind: usize) -> Result<(), ErrorCode> {
         let now = self.context.parts.clock.monotonic();
+        self.context.failures.check_recovery(now);
         if self.writes.is_due(behind, now) {
             let appended = self.writes.flush().inspect_err(|code| {
                 if !self.context.may_write() {
@@ -262,6 +266,9 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         let progress = self.commits.check(now).map_err(super::batches::error_for_client)?;
         let replies = self.runner.committed(progress.committed);
         self.reply(replies);
+        if progress.overdue.is_some() {
+            self.context.failures.write_failed(ErrorCode::RequestTimedOut, now);
+        }
         for token in progress.overdue.map(|end| self.runner.abandon(end)).unwrap_or_default() {
             if let Some((answer, _)) = self.waiting.remove(&token) {
                 let _ = answer.send(Err(ErrorCode::CoordinatorNotAvailable));

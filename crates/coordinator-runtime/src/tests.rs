@@ -132,7 +132,7 @@ fn shards(fixture: &Fixture, linger: Linger) -> CoordinatorRuntime<WordShard> {
     let parts =
         RuntimeParts { runtime, clock: fixture.clock.clone(), log_config: log_config(linger) };
     let shards = CoordinatorRuntime::of(WordShard::default(), parts);
-    shards.reconcile(1, &[fixture.partition(OFFSETS_TOPIC, 0)]);
+    shards.reconcile(1, &[fixture.partition(OFFSETS_TOPIC, 0)], fixture.partitions().jobs());
     shards
 }
 
@@ -344,7 +344,7 @@ async fn deleted_log_ends_waiting_requests() {
         tokio::task::yield_now().await;
     }
     fixture.delete(topic_id);
-    shards.reconcile(0, &[]);
+    shards.reconcile(0, &[], fixture.partitions().jobs());
     assert_eq!(asked.await.expect("no panic"), Err(ErrorCode::NotCoordinator));
     assert!(!shards.has("group"));
 }
@@ -359,8 +359,34 @@ async fn shard_writes_nothing_in_a_later_leader_epoch() {
     let refused = ask(&shards, || Ask::Say(vec!["a"])).await;
     assert_eq!(refused, Err(ErrorCode::NotCoordinator));
     assert_eq!(partition.log_offsets().expect("open").log_end, 0);
-    shards.reconcile(1, &[partition]);
+    shards.reconcile(1, &[partition], fixture.partitions().jobs());
     assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
+}
+
+#[tokio::test]
+async fn writes_that_keep_failing_are_listed_until_they_stop() {
+    let mut fixture = Fixture::new();
+    fixture.create_replicated(
+        OFFSETS_TOPIC,
+        1,
+        &[("min.insync.replicas", "2")],
+        &[BROKER, 2],
+        &[BROKER],
+    );
+    let shards = shards(&fixture, Linger::Adaptive);
+    let jobs = fixture.partitions().jobs();
+    for _ in 0..4 {
+        assert_eq!(jobs.failing(), []);
+        let refused = ask(&shards, || Ask::Say(vec!["a"])).await;
+        assert_eq!(refused, Err(ErrorCode::CoordinatorNotAvailable));
+        fixture.clock.advance(Duration::from_secs(4));
+    }
+    let failing = jobs.failing();
+    assert_eq!(failing[0].kind.name, "coordinator-write");
+    assert_eq!(failing[0].subjects, ["__consumer_offsets-0"]);
+    fixture.clock.advance(Duration::from_secs(12));
+    assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
+    assert_eq!(jobs.failing(), []);
 }
 
 #[test]
@@ -396,7 +422,7 @@ async fn small_partition_loads_beside_a_large_one() {
         log_config: log_config(Linger::Adaptive),
     };
     let shards = CoordinatorRuntime::of(WordShard::default(), parts);
-    shards.reconcile(2, &[large, fixture.partition(OFFSETS_TOPIC, 1)]);
+    shards.reconcile(2, &[large, fixture.partition(OFFSETS_TOPIC, 1)], fixture.partitions().jobs());
     let small = shards.at(1).expect("a task");
     while small.inspect(|machine| machine.count).await.is_none() {
         tokio::task::yield_now().await;

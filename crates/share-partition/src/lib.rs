@@ -12,7 +12,7 @@
 //! - [`limits`]: the settings of the group
 //! - [`acquire`]: gives records to a member; [`order`]: holds those back that wait for others of their key
 //! - [`acknowledge`]: takes their outcomes; [`dead_letters`]: records that are given up
-//! - [`storage`]: the stored state, loading and writing it
+//! - [`storage`]: the stored state, loading and writing it; `stored_bounds`: tells whether it was replaced
 //! - `window`: offsets in flight, in runs of equal records
 //!
 //! Tests: `tests/simulation` tries it from seeds, with failed writes, new leaders and gaps in the log.
@@ -23,6 +23,7 @@ pub mod limits;
 pub mod order;
 pub mod share_partition;
 pub mod storage;
+mod stored_bounds;
 mod window;
 
 pub use acknowledge::{AcknowledgeType, Acknowledgement, Refusal};
@@ -31,4 +32,4 @@ pub use dead_letters::{Cause, GivenUp};
 pub use limits::Limits;
 pub use order::{Key, WantedKeys};
 pub use share_partition::{Pause, SharePartition};
-pub use storage::{StateBatch, StoredState, StoredWindow, Write};
+pub use storage::{NO_START, StateBatch, StoredState, StoredWindow, Write};

@@ -2,8 +2,12 @@
 //!
 //! Keys come from the log and are not stored: a new leader reads them again. A record is finished once the stored state
 //! says that it will not be delivered again, so the order outlasts the leader.
+//!
+//! Locks are not stored either. A member may still be working on a record that the former leader gave it, so a new leader
+//! holds back the records that were in the log at that time until those locks have expired.
 
 use std::collections::{HashSet, VecDeque};
+use std::time::Duration;
 
 use crate::share_partition::SharePartition;
 use crate::window::State;
@@ -40,6 +44,14 @@ impl Keys {
         while self.known.pop_front_if(|(offset, _)| *offset < start).is_some() {}
         self.end = self.end.max(start);
     }
+}
+
+/// Locks that a former leader may have granted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FormerLocks {
+    /// The first offset that no former leader had.
+    end: i64,
+    pub until: Duration,
 }
 
 /// The records that must not be given out now.
@@ -83,6 +95,11 @@ impl SharePartition {
         self.keys.end = self.keys.end.max(end);
     }
 
+    /// In a group that is ordered by key, holds back the records before `end` that have a key until the time `until`.
+    pub fn await_former_locks(&mut self, end: i64, until: Duration) {
+        self.former_locks = Some(FormerLocks { end, until });
+    }
+
     /// Finds the records that wait for others, in one pass over the keys.
     pub(crate) fn held_back(&self) -> HeldBack {
         if !self.limits.is_ordered {
@@ -92,6 +109,7 @@ impl SharePartition {
         let mut busy = HashSet::with_capacity(self.keys.known.len());
         let mut runs = self.window.between(self.window.start(), self.window.end()).peekable();
         for &(offset, key) in &self.keys.known {
+            let is_unlocked = self.former_locks.is_none_or(|locks| offset >= locks.end);
             while runs.next_if(|(_, run)| run.last < offset).is_some() {}
             let is_finished = runs.peek().is_some_and(|(first, run)| match run.state {
                 State::Acknowledged => true,
@@ -100,10 +118,10 @@ impl SharePartition {
             });
             match key {
                 _ if is_finished => {}
-                Key::Hash(hash) if busy.insert(hash) => {}
+                Key::Hash(hash) if busy.insert(hash) && is_unlocked => {}
                 Key::Hash(_) => held.offsets.push(offset),
                 Key::Unknown => {
-                    held.from = if busy.is_empty() { offset + 1 } else { offset };
+                    held.from = if busy.is_empty() && is_unlocked { offset + 1 } else { offset };
                     break;
                 }
             }
@@ -115,7 +133,6 @@ impl SharePartition {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::time::Duration;
 
     use super::*;
     use crate::{AcknowledgeType, Acknowledgement, Acquisition, Limits, LogBatch, StoredWindow};
@@ -171,6 +188,17 @@ mod tests {
         assert_eq!(queue.acquire(), [6]);
         queue.acknowledge(0, AcknowledgeType::Accept);
         assert_eq!(queue.acquire(), [1]);
+    }
+
+    #[test]
+    fn new_leader_holds_back_old_records_with_keys_until_former_locks_have_expired() {
+        let mut queue = Queue::of("a-ab");
+        let until = Duration::from_secs(1);
+        queue.0.await_former_locks(2, until);
+        assert_eq!(queue.acquire(), [1, 3]);
+        assert_eq!(queue.0.next_timeout(), Some(until));
+        assert!(queue.0.expire(until));
+        assert_eq!(queue.acquire(), [0]);
     }
 
     #[test]

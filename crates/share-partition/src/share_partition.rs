@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use crate::limits::Limits;
-use crate::order::Keys;
+use crate::order::{FormerLocks, Keys};
 use crate::storage::{WriteOut, give_back};
+use crate::stored_bounds::StoredBounds;
 use crate::window::{State, Window};
 
 /// Neighbouring records that were given back, and the time until they are offered again.
@@ -21,6 +22,8 @@ pub struct SharePartition {
     pub(crate) window: Window,
     pub(crate) limits: Limits,
     pub(crate) keys: Keys,
+    pub(crate) former_locks: Option<FormerLocks>,
+    pub(crate) stored: StoredBounds,
     pub(crate) next_write: u64,
     pub(crate) out: Option<WriteOut>,
     /// True when something has changed that a write should carry.
@@ -48,9 +51,13 @@ impl SharePartition {
         self.window.len()
     }
 
-    /// The offset of the next record to acquire. `None` while the window is full, or all records wait for others.
+    /// The offset of the next record to acquire. `None` while the window is full, all records wait for others, or the
+    /// start offset is not stored yet.
     #[must_use]
     pub fn fetch_offset(&self) -> Option<i64> {
+        if !self.stored.has_start() {
+            return None;
+        }
         let held = self.held_back();
         let end = self.window.end();
         let ready = self.next_free(self.window.start(), &held).map(|(first, ..)| first);
@@ -72,14 +79,15 @@ impl SharePartition {
     /// The time at which [`SharePartition::expire`] has something to do.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Duration> {
-        self.window.first_timer().map(|(time, _)| time)
+        let own = self.window.first_timer().map(|(time, _)| time);
+        own.into_iter().chain(self.former_locks.map(|locks| locks.until)).min()
     }
 
     /// Ends locks and pauses whose time is over. Returns true if there are records that can be acquired again.
     pub fn expire(&mut self, now: Duration) -> bool {
         let limits = self.limits;
         let mut is_due = false;
-        let mut is_ready = false;
+        let mut is_ready = self.former_locks.take_if(|locks| locks.until <= now).is_some();
         while let Some((_, first)) = self.window.first_timer().filter(|(time, _)| *time <= now) {
             let last = self.window.at(first).expect("timers belong to runs").1.last;
             self.window.update(first, last, |run| match &mut run.state {
@@ -124,7 +132,22 @@ impl SharePartition {
         });
     }
 
-    /// Gives back what a member holds, after its session has ended. Returns true if there was anything.
+    /// Returns true while a member holds a record.
+    #[must_use]
+    pub fn has_locks(&self) -> bool {
+        let mut runs = self.window.between(self.window.start(), self.window.end());
+        runs.any(|(_, run)| matches!(run.state, State::Acquired(_)))
+    }
+
+    /// Handles a member that has lost its connection. Returns true if records were given back.
+    ///
+    /// The member may still be working. In a group that is ordered by key its records therefore stay locked until their
+    /// time is over.
+    pub fn disconnect(&mut self, member: &str, now: Duration) -> bool {
+        !self.limits.is_ordered && self.release(member, now)
+    }
+
+    /// Gives back what a member holds, after it has closed its session. Returns true if there was anything.
     pub fn release(&mut self, member: &str, now: Duration) -> bool {
         let limits = self.limits;
         let (start, end) = (self.window.start(), self.window.end());

@@ -6,7 +6,11 @@ use crate::dead_letters::Cause;
 use crate::limits::Limits;
 use crate::order::Keys;
 use crate::share_partition::SharePartition;
+use crate::stored_bounds::StoredBounds;
 use crate::window::{Outcome, Run, State, Window};
+
+/// The stored start offset of a share partition whose leader has not chosen one yet.
+pub const NO_START: i64 = -1;
 
 /// State of a record, as it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +59,15 @@ pub struct StoredWindow {
     pub batches: Vec<StateBatch>,
 }
 
+impl StoredWindow {
+    /// The first offset after the start offset and all batches.
+    #[must_use]
+    pub fn end(&self) -> i64 {
+        let ends = self.batches.iter().map(|batch| batch.last_offset.saturating_add(1));
+        ends.fold(self.start_offset, i64::max)
+    }
+}
+
 /// Changes for the share coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
@@ -71,13 +84,24 @@ pub struct Write {
 pub(crate) struct WriteOut {
     number: u64,
     ranges: Vec<(i64, i64)>,
+    /// The bounds of the stored state once this write has succeeded.
+    bounds: StoredBounds,
 }
 
 impl SharePartition {
+    /// Begins at an offset that the leader has chosen. No record is given out until this offset is stored: the next
+    /// leader would choose another one, and skip the records in between.
+    #[must_use]
+    pub fn begin(start_offset: i64, limits: Limits) -> Self {
+        let empty = StoredWindow { start_offset, batches: Vec::new() };
+        Self { stored: StoredBounds::EMPTY, ..Self::load(empty, limits) }
+    }
+
     /// Continues from the stored state. Offsets between its batches may hold records, which are available.
     #[must_use]
     pub fn load(stored: StoredWindow, limits: Limits) -> Self {
         let mut window = Window::new(stored.start_offset);
+        let end = stored.end();
         let mut batches = stored.batches;
         batches.sort_by_key(|batch| batch.first_offset);
         for batch in batches {
@@ -103,7 +127,24 @@ impl SharePartition {
             window.push(Run { last, state, deliveries, range_records, is_unsaved: false });
         }
         window.advance(i64::MAX);
-        Self { window, limits, keys: Keys::default(), next_write: 0, out: None, is_due: false }
+        let progress = window.start();
+        Self {
+            window,
+            limits,
+            keys: Keys::default(),
+            former_locks: None,
+            stored: StoredBounds::loaded(stored.start_offset, end, progress),
+            next_write: 0,
+            out: None,
+            is_due: false,
+        }
+    }
+
+    /// Returns true if the share coordinator's state is the one that this leader has loaded and written to, and false if
+    /// the group's offsets were reset or deleted since. No write may be out while the state is read.
+    #[must_use]
+    pub fn continues(&self, stored: &StoredWindow) -> bool {
+        self.stored.contain(stored)
     }
 
     /// The next write, unless one is out or nothing has changed.
@@ -125,9 +166,10 @@ impl SharePartition {
                 push_batch(&mut batches, first, last, state, delivery_count);
             }
         }
-        self.out = Some(WriteOut { number, ranges });
+        let write = Write { number, start_offset, delivered, batches };
+        self.out = Some(WriteOut { number, ranges, bounds: self.stored.send(&write) });
         self.advance();
-        Some(Write { number, start_offset, delivered, batches })
+        Some(write)
     }
 
     /// Ends a write. Returns true if fetches that wait should look again.
@@ -137,6 +179,9 @@ impl SharePartition {
     pub fn written(&mut self, number: u64, is_stored: bool, now: Duration) -> bool {
         let Some(out) = self.out.take_if(|out| out.number == number) else { return false };
         let limits = self.limits;
+        if is_stored {
+            self.stored = out.bounds;
+        }
         let mut is_due = false;
         for (first, last) in out.ranges {
             let first = first.max(self.window.start());
@@ -170,13 +215,14 @@ impl SharePartition {
     /// True when [`SharePartition::take_write`] has a write.
     #[must_use]
     pub fn has_write(&self) -> bool {
-        self.out.is_none() && self.is_due
+        // The start also moves without a member: over markers, aborted records and records that retention has removed.
+        self.out.is_none() && (self.is_due || self.window.start() > self.stored.progress())
     }
 
     /// True while a write is out, there is something to write, or a dead letter is due.
     #[must_use]
     pub fn has_unstored_changes(&self) -> bool {
-        self.out.is_some() || self.is_due || self.window.archiving().next().is_some()
+        self.out.is_some() || self.has_write() || self.window.archiving().next().is_some()
     }
 }
 

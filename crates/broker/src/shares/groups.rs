@@ -8,14 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ottla_metadata::config::ShareGroupConfig;
+use ottla_metadata::{Changes, MetadataImage, ResourceType};
 use ottla_replicas::Partition;
 use ottla_share_partition::{AcknowledgeType, Acknowledgement};
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
 use super::keeper::Keeper;
-use super::leader::{LeaderParts, LeftPauses, ShareLeader};
+use super::leader::{LeaderParts, LeftPauses, SessionEnd, ShareLeader};
 use super::sessions::{Member, OpenedSession, PartitionId, SessionRequest, Sessions};
+use super::terms::{Term, Terms};
 use crate::broker::Broker;
 
 /// The kinds of acknowledgements that are counted, with Kafka's names.
@@ -32,6 +34,7 @@ pub(crate) struct ShareGroups {
     /// True once there was a session.
     is_used: AtomicBool,
     registry: Mutex<Registry>,
+    terms: Mutex<Terms>,
     /// Records by the kind of their acknowledgement.
     acknowledged: [AtomicU64; COUNTED.len()],
 }
@@ -72,7 +75,7 @@ impl ShareGroups {
     /// Closes a member's session, and gives back what it has not acknowledged.
     pub fn close(&self, member: &Member) {
         self.registry.lock().sessions.remove(member);
-        self.release(member);
+        self.release(member, SessionEnd::Closed);
     }
 
     /// Closes the sessions of a connection that has ended.
@@ -82,19 +85,20 @@ impl ShareGroups {
         }
         // Not closed once more by member: it may have a new session on another connection by now.
         let members = self.registry.lock().sessions.disconnected(connection);
-        members.iter().for_each(|member| self.release(member));
+        members.iter().for_each(|member| self.release(member, SessionEnd::Disconnected));
     }
 
     /// Gives back what a member has not acknowledged.
-    fn release(&self, member: &Member) {
+    fn release(&self, member: &Member, end: SessionEnd) {
         let leaders = self.registry.lock().leaders_of(&member.group_id);
         for leader in leaders {
-            leader.release(&member.member_id);
+            leader.release(&member.member_id, end);
         }
     }
 
     /// Ends the share partitions of partitions that this broker has ceased to lead.
-    pub fn leadership_changed(&self, node_id: i32) {
+    fn leadership_changed(&self, node_id: i32, changes: &Changes, image: &MetadataImage) {
+        self.terms.lock().update(node_id, changes, image);
         if !self.is_used.load(Ordering::Relaxed) {
             return;
         }
@@ -177,6 +181,15 @@ impl ShareGroups {
         true
     }
 
+    /// Accesses the term in which a share partition is led.
+    pub(super) fn in_term<T>(
+        &self,
+        leader: &ShareLeader,
+        access: impl FnOnce(&mut Term) -> T,
+    ) -> T {
+        access(self.terms.lock().term(leader.id(), leader.leader_epoch()))
+    }
+
     /// Takes the pauses that an earlier leader of a share partition has left on this broker.
     pub(super) fn take_pauses(&self, leader: &ShareLeader) -> Option<LeftPauses> {
         self.registry.lock().pauses.remove(&(Arc::clone(leader.group_id()), leader.id()))
@@ -196,8 +209,26 @@ impl Broker {
         self.share_groups.disconnected(connection);
     }
 
+    /// Applies a change of the metadata to the share partitions, once handlers see the new image.
+    pub(crate) fn publish_to_share_groups(&self, changes: &Changes, image: &MetadataImage) {
+        if !changes.topics.is_empty() {
+            self.share_groups.leadership_changed(self.node_id, changes, image);
+        }
+        if changes.features || !changes.configs.is_empty() {
+            self.dead_letters.check_settings(image, &self.settings().values);
+        }
+        let mut kinds = changes.configs.iter().map(|resource| resource.kind);
+        if changes.features
+            || kinds.any(|kind| matches!(kind, ResourceType::Group | ResourceType::Broker))
+        {
+            for leader in self.share_groups.leaders() {
+                leader.set_config(&self.share_group_config(leader.group_id()));
+            }
+        }
+    }
+
     /// The settings of a share group.
-    pub(crate) fn share_group_config(&self, group_id: &Arc<str>) -> Arc<ShareGroupConfig> {
+    fn share_group_config(&self, group_id: &Arc<str>) -> Arc<ShareGroupConfig> {
         let image = self.image();
         let offset = image.provenance.offset;
         let mut registry = self.share_groups.registry.lock();
@@ -228,8 +259,11 @@ impl Broker {
         group_id: &Arc<str>,
         topic_id: Uuid,
         partition: &Arc<Partition>,
-        config: &Arc<ShareGroupConfig>,
     ) -> Result<Arc<ShareLeader>, ErrorCode> {
+        // The partition was found by name, and its topic may have been created again since.
+        if partition.topic_id() != topic_id {
+            return Err(ErrorCode::UnknownTopicId);
+        }
         let (broker_id, leader_epoch) = partition.leader();
         if broker_id != self.node_id || partition.is_withheld() {
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -238,7 +272,6 @@ impl Broker {
         // A share partition may be reading from the disk: the others do not wait for it.
         let known = self.share_groups.find(group_id, id);
         if let Some(known) = known.filter(|known| known.leads_in(leader_epoch)) {
-            known.set_config(config);
             return Ok(known);
         }
         let mut registry = self.share_groups.registry.lock();
@@ -248,12 +281,14 @@ impl Broker {
             // Another fetch was faster.
             return Ok(Arc::clone(known));
         }
+        // Read under the lock: a change of the settings is either in this image, or finds the leader in the registry.
+        let config = ShareGroupConfig::of(group_id, &self.image(), self.settings().values.layers());
         let leader = Arc::new(ShareLeader::new(LeaderParts {
             group_id: Arc::clone(group_id),
             topic_id,
             partition: Arc::clone(partition),
             leader_epoch,
-            config: Arc::clone(config),
+            config: Arc::new(config),
         }));
         let former = group.leaders.insert(id, Arc::clone(&leader));
         drop(registry);
@@ -266,6 +301,7 @@ impl Broker {
             persister: Arc::clone(&self.persister),
             dead_letters: Arc::clone(&self.dead_letters),
             clock: Arc::clone(&self.clock),
+            jobs: self.replicas.jobs().clone(),
         };
         tokio::spawn(keeper.run());
         Ok(leader)

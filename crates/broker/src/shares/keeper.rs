@@ -1,29 +1,30 @@
-//! Keeps the state of one share partition: loads it, stores what changes, ends locks in time, and has dead
-//! letters written.
+//! Keeps the state of one share partition: loads it, stores what changes, checks that it was not reset, ends locks in
+//! time, and has dead letters written.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log::Isolation;
-use ottla_metadata::config::{ShareGroupConfig, ShareOffsetReset};
-use ottla_replicas::{OffsetQuery, timestamp};
-use ottla_share_partition::{StateBatch, StoredState, StoredWindow, Write};
+use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
-use ottla_wire::messages::read_share_group_state_request::{self, ReadStateData};
-use ottla_wire::messages::read_share_group_state_response;
-use ottla_wire::messages::write_share_group_state_request::{self, WriteStateData};
-use ottla_wire::messages::{ReadShareGroupStateRequest, WriteShareGroupStateRequest};
 use ottla_world::Clock;
 use tokio::time::{Instant, sleep};
 
 use super::leader::{ShareLeader, Work};
+use super::loading::{LoadError, Loader};
+use super::persister::is_retriable;
+use super::state_store::{StateStore, error_for_members};
 use super::{DeadLetterWriter, Persister, ShareGroups};
 
-/// Pause before changes are written again that could not be stored.
+/// Pause after a request to the share coordinator has failed.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Start offset of a share partition that nothing was read from yet.
-const NO_START: i64 = -1;
+const SHARE_STATE: JobKind = JobKind {
+    name: "share-state",
+    summary: "The state of share partitions cannot be read or written",
+    hint: "Acknowledgements fail, so records are delivered again or not at all. Check that the partitions of \
+           __share_group_state have leaders and enough in-sync replicas.",
+    grace: JobKind::GRACE,
+};
 
 /// The task of one share partition.
 pub(super) struct Keeper {
@@ -32,50 +33,103 @@ pub(super) struct Keeper {
     pub persister: Arc<Persister>,
     pub dead_letters: Arc<DeadLetterWriter>,
     pub clock: Arc<dyn Clock>,
+    pub jobs: JobMonitor,
 }
 
 impl Keeper {
     /// Serves the share partition until it ends, or no member of its group is left.
     pub async fn run(self) {
-        match load(&self).await {
+        match self.load().await {
             Err(code) => self.leader.end(code),
             // Acknowledgements do not wait for dead letters.
             Ok(()) => tokio::select! {
-                () = store(&self) => {}
+                () = self.serve() => {}
                 () = self.dead_letters.serve(&self.leader) => {}
             },
         }
         self.groups.remove(&self.leader);
     }
-}
 
-/// Stores one change after the other.
-async fn store(Keeper { leader, groups, persister, .. }: &Keeper) {
-    loop {
-        match leader.next_work() {
-            Work::Ended => return,
-            Work::Write { state_epoch, write } => {
-                let number = write.number;
-                let writing = persister.write(write_request(leader, state_epoch, write));
-                let response = beside_locks(leader, writing).await;
-                let result = response.results.first().and_then(|topic| topic.partitions.first());
-                let code = result.map_or(ErrorCode::UnknownServerError, |result| {
-                    persister_error(result.error_code)
-                });
-                leader.written(number, code);
-                match code {
-                    ErrorCode::None => {}
-                    ErrorCode::CoordinatorNotAvailable | ErrorCode::UnknownServerError
-                        if groups.has_members(leader.group_id()) =>
-                    {
-                        beside_locks(leader, sleep(RETRY)).await;
-                    }
-                    fatal => leader.end(fatal),
-                }
+    pub fn store(&self) -> StateStore<'_> {
+        StateStore { leader: &self.leader, persister: &self.persister }
+    }
+
+    /// Loads the state, and waits for an unavailable coordinator for as long as the group has members.
+    async fn load(&self) -> Result<(), ErrorCode> {
+        let leader = &self.leader;
+        let job = self.jobs.job(&SHARE_STATE);
+        let mut loader = Loader::new(self);
+        loop {
+            let code = match loader.load().await {
+                Ok(()) => return Ok(()),
+                Err(LoadError::Partition(code)) => return Err(code),
+                Err(LoadError::Coordinator(code)) => code,
+            };
+            let (topic, partition) = (leader.partition().topic(), leader.id().1);
+            let group = leader.group_id();
+            tracing::warn!(%topic, partition, %group, code = code.name(), "cannot load a share partition");
+            let is_wanted =
+                self.groups.has_members(group) && leader.leads_in(leader.leader_epoch());
+            if !is_retriable(code) || !is_wanted {
+                return Err(error_for_members(code));
             }
-            Work::Sleep { may_be_unused: true, .. } if groups.end_if_unused(leader) => return,
-            Work::Sleep { until, .. } => rest(leader, until).await,
+            self.report(&job, Err(code));
+            sleep(RETRY).await;
         }
+    }
+
+    /// Stores one change after the other, and compares the stored state with the leader's in between.
+    async fn serve(&self) {
+        let leader = &self.leader;
+        // A successful read does not show that writes work again.
+        let reads = self.jobs.job(&SHARE_STATE);
+        let writes = self.jobs.job(&SHARE_STATE);
+        loop {
+            match leader.next_work() {
+                Work::Ended => return,
+                Work::Write { state_epoch, write } => {
+                    let written =
+                        beside_locks(leader, self.store().write(state_epoch, &write)).await;
+                    leader.written(write.number, written.map_err(error_for_members));
+                    if written == Err(ErrorCode::InvalidRequest) {
+                        // The state is gone. The write must not be repeated for a new group of the same name.
+                        leader.end(ErrorCode::NotLeaderOrFollower);
+                        return;
+                    }
+                    self.after_request(&writes, written).await;
+                }
+                Work::Check => match beside_locks(leader, self.store().read()).await {
+                    Err(ErrorCode::InvalidRequest) => leader.end(ErrorCode::NotLeaderOrFollower),
+                    read => {
+                        let checked = read.map(|state| leader.check(&state));
+                        self.after_request(&reads, checked).await;
+                    }
+                },
+                Work::Sleep { may_be_unused: true, .. } if self.groups.end_if_unused(leader) => {
+                    return;
+                }
+                Work::Sleep { until, .. } => rest(leader, until).await,
+            }
+        }
+    }
+
+    /// Reports the outcome of a request. After a failure, pauses or ends the share partition.
+    async fn after_request(&self, job: &Job, outcome: Result<(), ErrorCode>) {
+        self.report(job, outcome);
+        match outcome.map_err(error_for_members) {
+            Ok(()) => {}
+            Err(ErrorCode::CoordinatorNotAvailable | ErrorCode::UnknownServerError)
+                if self.groups.has_members(self.leader.group_id()) =>
+            {
+                beside_locks(&self.leader, sleep(RETRY)).await;
+            }
+            Err(fatal) => self.leader.end(fatal),
+        }
+    }
+
+    fn report(&self, job: &Job, outcome: Result<(), ErrorCode>) {
+        let outcome = outcome.map_err(|code| format!("{}: {}", code.name(), code.message()));
+        job.report(&self.leader, &outcome);
     }
 }
 
@@ -101,128 +155,5 @@ async fn rest(leader: &ShareLeader, until: Option<Instant>) {
             let _ = tokio::time::timeout_at(until, leader.work()).await;
         }
         None => leader.work().await,
-    }
-}
-
-/// Reads the state for this leader epoch.
-async fn load(keeper: &Keeper) -> Result<(), ErrorCode> {
-    let Keeper { leader, groups, persister, clock, .. } = keeper;
-    let (topic_id, partition) = leader.id();
-    let part = read_share_group_state_request::PartitionData {
-        partition,
-        leader_epoch: leader.leader_epoch(),
-        ..Default::default()
-    };
-    let topic = ReadStateData { topic_id, partitions: vec![part], ..ReadStateData::default() };
-    let request = ReadShareGroupStateRequest {
-        group_id: leader.group_id().to_string(),
-        topics: vec![topic],
-        ..ReadShareGroupStateRequest::default()
-    };
-    let response = persister.read(request).await;
-    let result = response.results.first().and_then(|topic| topic.partitions.first());
-    let result = result.ok_or(ErrorCode::UnknownServerError)?;
-    match persister_error(result.error_code) {
-        ErrorCode::None => {}
-        code => {
-            let (topic, group) = (leader.partition().topic(), leader.group_id());
-            tracing::warn!(%topic, partition, %group, code = code.name(), "cannot load a share partition");
-            return Err(code);
-        }
-    }
-    let config = leader.config().ok_or(ErrorCode::NotLeaderOrFollower)?;
-    let start_offset = match result.start_offset {
-        NO_START => first_offset(leader, &config, clock.as_ref()).await?,
-        start_offset => start_offset,
-    };
-    let batches: Option<Vec<StateBatch>> = result.state_batches.iter().map(state_batch).collect();
-    let batches = batches.ok_or(ErrorCode::UnknownServerError)?;
-    let stored = StoredWindow { start_offset, batches };
-    leader.loaded(result.state_epoch, stored, groups.take_pauses(leader));
-    Ok(())
-}
-
-fn state_batch(batch: &read_share_group_state_response::StateBatch) -> Option<StateBatch> {
-    let state = StoredState::from_id(batch.delivery_state)?;
-    (batch.first_offset <= batch.last_offset).then_some(StateBatch {
-        first_offset: batch.first_offset,
-        last_offset: batch.last_offset,
-        state,
-        delivery_count: batch.delivery_count,
-    })
-}
-
-/// The offset at which a group begins that has not read from the partition yet.
-async fn first_offset(
-    leader: &ShareLeader,
-    config: &ShareGroupConfig,
-    clock: &dyn Clock,
-) -> Result<i64, ErrorCode> {
-    let timestamp = match config.offset_reset {
-        ShareOffsetReset::Latest => timestamp::LATEST,
-        ShareOffsetReset::Earliest => timestamp::EARLIEST,
-        ShareOffsetReset::Age(age) => {
-            clock.now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
-        }
-    };
-    let query = |timestamp| OffsetQuery {
-        timestamp,
-        current_leader_epoch: Some(leader.leader_epoch()),
-        isolation: Some(Isolation::HighWatermark),
-        only_from_leader: true,
-    };
-    let found = match leader.partition().offset_in_any_tier(&query(timestamp), None).await {
-        // No record is that young.
-        Ok(None) => leader.partition().offset_for(&query(timestamp::LATEST))?,
-        // Members try again after this error.
-        Err(ErrorCode::RequestTimedOut) => return Err(ErrorCode::KafkaStorageError),
-        found => found?,
-    };
-    found.map(|found| found.offset).ok_or(ErrorCode::UnknownServerError)
-}
-
-fn write_request(
-    leader: &ShareLeader,
-    state_epoch: i32,
-    write: Write,
-) -> WriteShareGroupStateRequest {
-    let (topic_id, partition) = leader.id();
-    let batches = write.batches.iter().map(|batch| write_share_group_state_request::StateBatch {
-        first_offset: batch.first_offset,
-        last_offset: batch.last_offset,
-        delivery_state: batch.state.id(),
-        delivery_count: batch.delivery_count,
-        ..Default::default()
-    });
-    let part = write_share_group_state_request::PartitionData {
-        partition,
-        state_epoch,
-        leader_epoch: leader.leader_epoch(),
-        start_offset: write.start_offset,
-        delivery_complete_count: i32::try_from(write.delivered).unwrap_or(i32::MAX),
-        state_batches: batches.collect(),
-        ..Default::default()
-    };
-    let topic = WriteStateData { topic_id, partitions: vec![part], ..WriteStateData::default() };
-    WriteShareGroupStateRequest {
-        group_id: leader.group_id().to_string(),
-        topics: vec![topic],
-        ..WriteShareGroupStateRequest::default()
-    }
-}
-
-/// The error that members see for one of the share coordinator's.
-fn persister_error(code: i16) -> ErrorCode {
-    match ErrorCode::from_code(code) {
-        known @ (ErrorCode::None
-        | ErrorCode::GroupIdNotFound
-        | ErrorCode::UnknownTopicOrPartition) => known,
-        ErrorCode::NotCoordinator
-        | ErrorCode::CoordinatorNotAvailable
-        | ErrorCode::CoordinatorLoadInProgress => ErrorCode::CoordinatorNotAvailable,
-        ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => {
-            ErrorCode::NotLeaderOrFollower
-        }
-        _ => ErrorCode::UnknownServerError,
     }
 }

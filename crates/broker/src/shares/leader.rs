@@ -2,7 +2,12 @@
 //!
 //! Handlers give out and take back records under one short lock; the share partition's `keeper` stores what they
 //! change, and ends locks in time.
+//!
+//! Nothing tells a leader that the group's offsets were reset or deleted: that needs an empty group, but the session of a
+//! member that hangs outlives its membership. So a new session gets records only after the stored state was read again,
+//! and the state is also read periodically while members fetch.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +25,10 @@ use tokio::time::Instant;
 
 use super::acquire::acquire;
 use super::sessions::PartitionId;
+use super::state_store::ReadState;
+
+/// Time after which a fetch causes the stored state to be read again. The fetch does not wait for that.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The parts of a [`ShareLeader`].
 pub(super) struct LeaderParts {
@@ -60,6 +69,12 @@ struct Active {
     config: Arc<ShareGroupConfig>,
     records: SharePartition,
     state_epoch: i32,
+    /// The last time at which the stored state was known to be this leader's.
+    checked_at: Instant,
+    /// The stored state is read again while this is later than `checked_at`.
+    check_wanted_at: Instant,
+    /// True when the last request was such a read. Reads that fail must not keep writes waiting.
+    has_just_checked: bool,
     /// Acknowledgements whose write has not ended. Each is of records in flight, so they bound its length.
     waiting: Vec<Waiting>,
     /// The time until which the keeper sleeps, if it does.
@@ -89,10 +104,23 @@ impl LeftPauses {
     }
 }
 
+/// The state with which a share partition begins.
+pub(super) enum Beginning {
+    /// The group has not read from the partition yet, and begins at this offset.
+    At(i64),
+    Stored {
+        window: StoredWindow,
+        pauses: Option<LeftPauses>,
+        /// The log end offset and the time at which this broker took the partition over from a former leader.
+        takeover: Option<(i64, Instant)>,
+    },
+}
+
 /// A member's fetch in one share partition.
 #[derive(Clone, Debug)]
 pub(crate) struct ShareFetch {
     pub member_id: Arc<str>,
+    pub session_opened_at: Instant,
     pub bytes_max: usize,
     pub records_max: i64,
     pub range_records: i64,
@@ -118,6 +146,13 @@ pub(crate) enum Acknowledged {
     Failed(ErrorCode),
 }
 
+/// The way in which a member's session has ended.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SessionEnd {
+    Closed,
+    Disconnected,
+}
+
 /// The next thing to do for a share partition's keeper.
 #[derive(Debug)]
 pub(super) enum Work {
@@ -125,6 +160,8 @@ pub(super) enum Work {
         state_epoch: i32,
         write: Write,
     },
+    /// Read the stored state, for [`ShareLeader::check`].
+    Check,
     /// Until the time, or until there is more.
     Sleep {
         until: Option<Instant>,
@@ -182,15 +219,18 @@ impl ShareLeader {
         self.leader_epoch == leader_epoch && !matches!(*self.phase.lock(), Phase::Ended(_))
     }
 
+    /// Applies the group's current settings.
     pub fn set_config(&self, config: &Arc<ShareGroupConfig>) {
         match &mut *self.phase.lock() {
             Phase::Loading(known) => *known = Arc::clone(config),
-            Phase::Active(active) if !Arc::ptr_eq(&active.config, config) => {
+            Phase::Active(active) if active.config != *config => {
                 active.records.set_limits(limits(config));
                 active.config = Arc::clone(config);
             }
-            Phase::Active(_) | Phase::Ended(_) => {}
+            Phase::Active(_) | Phase::Ended(_) => return,
         }
+        // A larger window, or the end of the ordering, may free records.
+        self.waiters.changed();
     }
 
     /// The configuration to load with; `None` once it has ended.
@@ -203,20 +243,35 @@ impl ShareLeader {
     }
 
     /// Begins to serve the stored state. Pauses go on unless the group's offsets were reset meanwhile.
-    pub(super) fn loaded(&self, state_epoch: i32, stored: StoredWindow, left: Option<LeftPauses>) {
+    pub(super) fn loaded(&self, state_epoch: i32, read_at: Instant, beginning: Beginning) {
         let mut phase = self.phase.lock();
         let Phase::Loading(config) = &*phase else { return };
-        let mut records = SharePartition::load(stored, limits(config));
-        if let Some(left) = left.filter(|left| left.state_epoch == state_epoch) {
-            let passed = left.ended.elapsed();
-            for pause in left.pauses.into_iter().filter(|pause| pause.left > passed) {
-                records.resume(&Pause { left: pause.left - passed, ..pause }, self.since.elapsed());
+        let now = self.since.elapsed();
+        let records = match beginning {
+            Beginning::At(offset) => SharePartition::begin(offset, limits(config)),
+            Beginning::Stored { window, pauses, takeover } => {
+                let mut records = SharePartition::load(window, limits(config));
+                if let Some(left) = pauses.filter(|left| left.state_epoch == state_epoch) {
+                    let passed = left.ended.elapsed();
+                    for pause in left.pauses.into_iter().filter(|pause| pause.left > passed) {
+                        records.resume(&Pause { left: pause.left - passed, ..pause }, now);
+                    }
+                }
+                if let Some((end, since)) = takeover
+                    && let Some(left) = config.lock_duration.checked_sub(since.elapsed())
+                {
+                    records.await_former_locks(end, now + left);
+                }
+                records
             }
-        }
+        };
         let active = Active {
             records,
             config: Arc::clone(config),
             state_epoch,
+            checked_at: read_at,
+            check_wanted_at: read_at,
+            has_just_checked: false,
             waiting: Vec::new(),
             sleeps_until: None,
             may_be_unused: true,
@@ -236,11 +291,11 @@ impl ShareLeader {
         self.has_work.notify_one();
     }
 
-    /// Ends it unless something is left to store. `None` if it goes on.
+    /// Ends it unless something is left to store, or a record is locked. `None` if it goes on.
     pub(super) fn end_if_stored(&self) -> Option<LeftPauses> {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &*phase else { return None };
-        if active.records.has_unstored_changes() {
+        if active.records.has_unstored_changes() || active.records.has_locks() {
             return None;
         }
         let pauses = active.records.pauses(self.since.elapsed());
@@ -258,6 +313,16 @@ impl ShareLeader {
             Phase::Ended(code) => return Err(*code),
         };
         active.may_be_unused = false;
+        let periodic = Some(active.checked_at + CHECK_INTERVAL).filter(|at| *at <= Instant::now());
+        let wanted_at =
+            periodic.map_or(fetch.session_opened_at, |at| at.max(fetch.session_opened_at));
+        if wanted_at > active.check_wanted_at {
+            active.check_wanted_at = wanted_at;
+            self.has_work.notify_one();
+        }
+        if active.checked_at < fetch.session_opened_at {
+            return Ok(None);
+        }
         let isolation = isolation(&active.config);
         let found = acquire(self, &mut active.records, isolation, fetch, self.since.elapsed());
         let next = active.records.next_timeout();
@@ -308,12 +373,16 @@ impl ShareLeader {
         }
     }
 
-    /// Gives back what a member holds.
-    pub fn release(&self, member_id: &str) {
+    /// Gives back what a member holds, after its session has ended.
+    pub(super) fn release(&self, member_id: &str, end: SessionEnd) {
         let is_released = match &mut *self.phase.lock() {
             Phase::Active(active) => {
                 active.may_be_unused = true;
-                active.records.release(member_id, self.since.elapsed())
+                let now = self.since.elapsed();
+                match end {
+                    SessionEnd::Closed => active.records.release(member_id, now),
+                    SessionEnd::Disconnected => active.records.disconnect(member_id, now),
+                }
             }
             Phase::Loading(_) | Phase::Ended(_) => false,
         };
@@ -329,6 +398,11 @@ impl ShareLeader {
         let until = self.end_locks();
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &mut *phase else { return Work::Ended };
+        let yields_to_write = active.has_just_checked && active.records.has_write();
+        active.has_just_checked = active.check_wanted_at > active.checked_at && !yields_to_write;
+        if active.has_just_checked {
+            return Work::Check;
+        }
         match active.records.take_write() {
             Some(write) => Work::Write { state_epoch: active.state_epoch, write },
             None => Work::Sleep { until, may_be_unused: active.may_be_unused },
@@ -354,18 +428,37 @@ impl ShareLeader {
         self.has_work.notified().await;
     }
 
+    /// Compares the stored state with this leader's. If it was replaced, the share partition ends, and the next fetch loads
+    /// the new state.
+    pub(super) fn check(&self, stored: &ReadState) {
+        let mut phase = self.phase.lock();
+        let Phase::Active(active) = &mut *phase else { return };
+        if stored.state_epoch == active.state_epoch && active.records.continues(&stored.window) {
+            active.checked_at = stored.read_at;
+            drop(phase);
+            self.waiters.changed();
+            return;
+        }
+        drop(phase);
+        tracing::info!(
+            group = %self.group_id, topic = %self.partition.topic(), partition = self.partition.index(),
+            "the offsets of the share group were reset: the share partition is loaded again"
+        );
+        self.end(ErrorCode::NotLeaderOrFollower);
+    }
+
     /// Ends a write, and answers the acknowledgements in it.
-    pub(super) fn written(&self, write: u64, code: ErrorCode) {
+    pub(super) fn written(&self, write: u64, outcome: Result<(), ErrorCode>) {
         let ended: Vec<Waiting> = {
             let mut phase = self.phase.lock();
             let Phase::Active(active) = &mut *phase else { return };
-            active.records.written(write, code == ErrorCode::None, self.since.elapsed());
+            active.records.written(write, outcome.is_ok(), self.since.elapsed());
             if active.records.given_up().next().is_some() {
                 self.has_given_up.notify_one();
             }
             active.waiting.extract_if(.., |waiting| waiting.write == write).collect()
         };
-        answer(ended, code);
+        answer(ended, outcome.err().unwrap_or(ErrorCode::None));
         self.waiters.changed();
     }
 
@@ -391,6 +484,18 @@ impl ShareLeader {
             given_up.iter().for_each(|range| active.records.archive(range));
         }
         self.has_work.notify_one();
+    }
+}
+
+impl fmt::Display for ShareLeader {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "{} ({}-{})",
+            self.group_id,
+            self.partition.topic(),
+            self.partition.index()
+        )
     }
 }
 

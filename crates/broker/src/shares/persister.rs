@@ -199,7 +199,7 @@ impl Persister {
 }
 
 /// True for errors that say nothing of the state: another coordinator may answer, or the same one later.
-fn is_retriable(code: ErrorCode) -> bool {
+pub(super) fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotCoordinator

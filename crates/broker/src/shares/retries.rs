@@ -19,10 +19,16 @@ impl Retries {
         if self.0 == PAUSES_MAX {
             return false;
         }
+        self.pause_without_limit(random).await;
+        true
+    }
+
+    /// Waits for the next attempt, however many there were. The pause stops growing after the fourth one.
+    pub async fn pause_without_limit(&mut self, random: &dyn Random) {
+        let doublings = self.0.min(PAUSES_MAX - 1);
         // Longer or shorter by a fifth at most, so that brokers do not come back together.
         let percent = u32::try_from(80 + random.below(41)).unwrap_or(100);
-        tokio::time::sleep(FIRST_PAUSE * (1 << self.0) * percent / 100).await;
-        self.0 += 1;
-        true
+        tokio::time::sleep(FIRST_PAUSE * (1 << doublings) * percent / 100).await;
+        self.0 = doublings + 1;
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use indexmap::IndexSet;
 use ottla_wire::{ErrorCode, Uuid};
+use tokio::time::Instant;
 
 /// Epoch of the request that opens a session.
 pub(crate) const FIRST_EPOCH: i32 = 0;
@@ -36,12 +37,13 @@ pub(crate) struct SessionRequest {
 }
 
 /// A session as a fetch uses it.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct OpenedSession {
     /// The partitions to fetch, in this request's order.
     pub partitions: Vec<PartitionId>,
     /// True when the request has opened the session: its response has every partition.
     pub is_new: bool,
+    pub opened_at: Instant,
 }
 
 #[derive(Debug)]
@@ -49,6 +51,7 @@ struct Session {
     /// Epoch of the next request.
     epoch: i32,
     connection: u64,
+    opened_at: Instant,
     /// In the order in which they were added.
     partitions: IndexSet<PartitionId>,
 }
@@ -77,7 +80,11 @@ impl Sessions {
     ) -> Result<OpenedSession, ErrorCode> {
         match request.epoch {
             FIRST_EPOCH => self.begin(member, request, sessions_max),
-            FINAL_EPOCH => self.find(member).map(|_| OpenedSession::default()),
+            FINAL_EPOCH => self.find(member).map(|session| OpenedSession {
+                partitions: Vec::new(),
+                is_new: false,
+                opened_at: session.opened_at,
+            }),
             epoch => {
                 let session = self.advance(member, epoch)?;
                 let SessionRequest { added, forgotten, .. } = request;
@@ -89,7 +96,7 @@ impl Sessions {
                 let mut partitions: Vec<PartitionId> = session.partitions.iter().copied().collect();
                 let first = epoch.unsigned_abs() as usize % partitions.len().max(1);
                 partitions.rotate_left(first);
-                Ok(OpenedSession { partitions, is_new: false })
+                Ok(OpenedSession { partitions, is_new: false, opened_at: session.opened_at })
             }
         }
     }
@@ -127,10 +134,12 @@ impl Sessions {
             return Err(ErrorCode::ShareSessionLimitReached);
         }
         let SessionRequest { connection, added, .. } = request;
-        let session = Session { epoch: 1, connection, partitions: added.into_iter().collect() };
+        let opened_at = Instant::now();
+        let session =
+            Session { epoch: 1, connection, opened_at, partitions: added.into_iter().collect() };
         let partitions = session.partitions.iter().copied().collect();
         self.0.insert(member.clone(), session);
-        Ok(OpenedSession { partitions, is_new: true })
+        Ok(OpenedSession { partitions, is_new: true, opened_at })
     }
 
     fn find(&mut self, member: &Member) -> Result<&mut Session, ErrorCode> {

@@ -105,7 +105,7 @@ async fn sessions_outlast_steps_of_the_wall_clock_and_end_in_time() {
     let runtime = tokio::runtime::Handle::current();
     let groups =
         GroupCoordinators::new(runtime, fixture.clock.clone(), Config::default(), log_config);
-    groups.reconcile(1, &[fixture.partition(OFFSETS_TOPIC, 0)]);
+    groups.reconcile(1, &[fixture.partition(OFFSETS_TOPIC, 0)], fixture.partitions().jobs());
     let pass = async |seconds: u64| {
         let duration = Duration::from_secs(seconds);
         fixture.clock.advance(duration);

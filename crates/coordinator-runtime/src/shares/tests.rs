@@ -78,7 +78,7 @@ async fn state_is_read_from_a_log_without_its_redundant_records() {
     let partition = fixture.partition(SHARE_STATE_TOPIC, 0);
     let first = Arc::new(coordinators(&fixture));
     assert_eq!(initialize(&first, topic_id).await, ErrorCode::NotCoordinator);
-    first.reconcile(1, &[Arc::clone(&partition)]);
+    first.reconcile(1, &[Arc::clone(&partition)], fixture.partitions().jobs());
     assert_eq!(initialize(&first, topic_id).await, ErrorCode::None);
     for start in [3, 5, 8] {
         write(&first, topic_id, start).await;
@@ -104,7 +104,7 @@ async fn state_is_read_from_a_log_without_its_redundant_records() {
     first.shutdown();
 
     let second = coordinators(&fixture);
-    second.reconcile(1, &[partition]);
+    second.reconcile(1, &[partition], fixture.partitions().jobs());
     let state = read(&second, topic_id).await;
     assert_eq!((state.error_code, state.start_offset), (ErrorCode::None.code(), 8));
 }

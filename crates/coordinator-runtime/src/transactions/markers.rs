@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::ReplicaManager;
+use ottla_supervision::{Job, JobKind};
 use ottla_transaction_coordinator::{Markers, Partitions as Named};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{EndedTransaction, ProducerEpoch};
@@ -40,6 +41,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MARKERS: &str = "transaction markers";
 /// For partitions whose last marker was late: they must not delay the markers of others.
 const LATE_MARKERS: &str = "late transaction markers";
+
+const MARKER_WRITES: JobKind = JobKind {
+    name: "transaction-markers",
+    summary: "Transaction markers cannot be written",
+    hint: "The transactions cannot complete, and read_committed consumers of these partitions wait. Check that the \
+           partitions have leaders and enough in-sync replicas.",
+    grace: JobKind::GRACE,
+};
 
 /// Writes markers into partitions.
 pub struct MarkerWriter {
@@ -145,6 +154,8 @@ impl MarkerWriter {
             transaction_version: markers.transaction_version,
         };
         let mut done = Named::new();
+        // Created with the first failure, so that other transactions do not take the monitor's lock.
+        let mut job: Option<Job> = None;
         let topics = markers.partitions.iter();
         let places =
             topics.flat_map(|(topic, all)| all.iter().map(|index| (topic.as_str(), *index)));
@@ -181,9 +192,14 @@ impl MarkerWriter {
                             code,
                             "transaction marker not written, will retry"
                         );
+                        job.get_or_insert_with(|| self.partitions.jobs().job(&MARKER_WRITES))
+                            .failed(format!("{topic}-{index}"), code);
                         failed.push((topic, index));
                     }
                     _ => {
+                        if let Some(job) = &job {
+                            job.succeeded(format!("{topic}-{index}"));
+                        }
                         done.entry(topic.to_owned()).or_default().insert(index);
                     }
                 }
@@ -301,6 +317,32 @@ mod tests {
 
     use super::*;
     use crate::transactions::tests::markers;
+
+    #[tokio::test(start_paused = true)]
+    async fn markers_that_keep_failing_are_listed_while_they_are_retried() {
+        let mut fixture = Fixture::new();
+        fixture.create_replicated("slow", 1, &[], &[BROKER, 2], &[BROKER, 2]);
+        let writer = markers(&fixture);
+        writer.publish(&fixture.image);
+        let ended = Markers {
+            transactional_id: "id".to_owned(),
+            prepared_at: 0,
+            producer_id: 1,
+            producer_epoch: 0,
+            is_commit: true,
+            transaction_version: 0,
+            partitions: [("slow".to_owned(), [0].into())].into(),
+        };
+        let jobs = fixture.partitions().jobs();
+        let attempts = std::cell::Cell::new(0);
+        let is_not_listed = || {
+            assert!(attempts.replace(attempts.get() + 1) < 10, "the failure is never listed");
+            fixture.clock.advance(JobKind::GRACE);
+            !jobs.failing().iter().any(|job| job.subjects == ["slow-0"])
+        };
+        assert_eq!(writer.write_all(&ended, 0, is_not_listed).await, Some(Named::new()));
+        assert_eq!(jobs.failing(), []);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn deleted_partitions_are_forgotten() {

@@ -93,6 +93,7 @@ mod tests {
     use ottla_replicas::fixture::Fixture;
 
     use super::*;
+    use crate::failures::ShardFailures;
     use crate::metrics::LoopMetrics;
     use crate::runtime::Queue;
     use crate::transactions::tests::{LOG_CONFIG, markers};
@@ -122,6 +123,7 @@ mod tests {
             },
             queue: queue.downgrade(),
             metrics,
+            failures: ShardFailures::new(fixture.partitions().jobs(), TRANSACTIONS_TOPIC, 0),
         };
         fixture.lead_elsewhere(transactions, 2);
         assert!(partition.leader().1 > context.leader_epoch);

@@ -65,7 +65,11 @@ async fn transaction_version_reaches_a_shard_whose_queue_is_full() {
     let mut fixture = Fixture::new();
     fixture.create_replicated(TRANSACTIONS_TOPIC, 1, &[], &[BROKER], &[BROKER]);
     let coordinators = coordinators(&fixture, 2);
-    coordinators.reconcile(1, &[fixture.partition(TRANSACTIONS_TOPIC, 0)]);
+    coordinators.reconcile(
+        1,
+        &[fixture.partition(TRANSACTIONS_TOPIC, 0)],
+        fixture.partitions().jobs(),
+    );
     let queue = coordinators.at(0).expect("a shard");
     while queue.send_internal(Request::from(Body::TransactionVersion(2))) {}
     coordinators.set_transaction_version(1);
@@ -134,7 +138,7 @@ async fn transactions_are_listed_or_refused_while_other_replicas_are_down() {
     let values = BrokerValues::new(Arc::default(), BROKER, &fixture.image);
     let log_config = CoordinatorLogConfig::of_transactions(&values);
     let coordinators = coordinators_with(&fixture, 2, log_config);
-    coordinators.reconcile(3, &led);
+    coordinators.reconcile(3, &led, fixture.partitions().jobs());
     let time_passes = async {
         let second = Duration::from_secs(1);
         let mut seconds = tokio::time::interval(second);

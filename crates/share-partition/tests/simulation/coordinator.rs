@@ -2,20 +2,35 @@
 
 use std::collections::BTreeMap;
 
-use ottla_share_partition::{StateBatch, StoredState, StoredWindow, Write};
+use ottla_share_partition::{NO_START, StateBatch, StoredState, StoredWindow, Write};
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Coordinator {
     pub leader_epoch: u32,
     start_offset: i64,
+    /// The number of finished records after the start offset, as the last write has reported it.
+    delivered: i64,
     /// The higher delivery count wins, then the higher state.
     records: BTreeMap<i64, (i16, StoredState)>,
 }
 
 impl Coordinator {
+    pub fn new() -> Self {
+        Self { leader_epoch: 0, start_offset: NO_START, delivered: 0, records: BTreeMap::new() }
+    }
+
     /// Reads the state for a new leader. Writes of earlier ones are refused from now on.
     pub fn read(&mut self) -> StoredWindow {
         self.leader_epoch += 1;
+        self.state()
+    }
+
+    /// The offset from which the group's lag is computed.
+    pub fn progress(&self) -> i64 {
+        self.start_offset + self.delivered
+    }
+
+    pub fn state(&self) -> StoredWindow {
         let batches = self.records.iter().map(|(offset, (delivery_count, state))| StateBatch {
             first_offset: *offset,
             last_offset: *offset,
@@ -41,6 +56,8 @@ impl Coordinator {
             return false;
         }
         assert!(write.start_offset >= self.start_offset, "the start never goes back");
+        let kept = if write.start_offset == self.start_offset { self.delivered } else { 0 };
+        self.delivered = kept.max(write.delivered);
         self.start_offset = write.start_offset;
         for batch in &write.batches {
             assert!(batch.first_offset <= batch.last_offset);

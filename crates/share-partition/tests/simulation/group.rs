@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_share_partition::{
-    AcknowledgeType, Acknowledgement, AcquiredRange, Acquisition, GivenUp, Limits, SharePartition,
-    StoredWindow, Write,
+    AcknowledgeType, Acknowledgement, AcquiredRange, Acquisition, GivenUp, Limits, NO_START,
+    SharePartition, StoredWindow, Write,
 };
 use ottla_sim::Dice;
 
@@ -29,6 +29,8 @@ pub struct Group {
     coordinator: Coordinator,
     leader_epoch: u32,
     partition: SharePartition,
+    /// The start offset with which the present leader has loaded the stored state.
+    loaded_start: Option<i64>,
     limits: Limits,
     write: Option<Write>,
     /// Dead letters on their way.
@@ -56,9 +58,10 @@ impl Group {
         Self {
             now: Duration::ZERO,
             log: Log::default(),
-            coordinator: Coordinator::default(),
+            coordinator: Coordinator::new(),
             leader_epoch: 0,
-            partition: SharePartition::load(StoredWindow::default(), limits),
+            partition: SharePartition::begin(0, limits),
+            loaded_start: None,
             limits,
             write: None,
             letters: None,
@@ -78,10 +81,12 @@ impl Group {
             70..75 => self.write_dead_letters(),
             75..88 => self.end_write(true),
             88..93 => self.pass_time(),
-            93..96 => self.leave(),
+            93..95 => self.leave(),
+            95..96 => self.change_settings(),
             96..97 => self.log.compact(&self.dice),
             97..98 if self.dice.one_in(4) => self.log.delete_records(&self.dice),
-            98..100 if self.dice.one_in(4) => self.change_leader(),
+            // Often at first, while the start offset may not be stored yet.
+            98..100 if self.log.end < 100 || self.dice.one_in(4) => self.change_leader(),
             _ => {}
         }
         self.check();
@@ -107,10 +112,33 @@ impl Group {
 
     fn check(&mut self) {
         if self.write.is_none() {
+            self.check_stored_state();
             self.write = self.partition.take_write();
         }
         let start = self.partition.start_offset();
         self.records.moved_to(start, &self.log, &self.limits);
+    }
+
+    /// Compares the leader's state with the coordinator's, while no write is out.
+    fn check_stored_state(&self) {
+        let stored = self.coordinator.state();
+        assert!(self.partition.continues(&stored), "{stored:?} for {:?}", self.partition);
+        if self.partition.has_unstored_changes() {
+            return;
+        }
+        let start = self.partition.start_offset();
+        let is_stored = self.coordinator.progress() >= start || self.loaded_start == Some(start);
+        assert!(is_stored, "the move to {start} is not stored");
+        for start_offset in [NO_START, start + 1] {
+            let reset = StoredWindow { start_offset, batches: Vec::new() };
+            assert!(!self.partition.continues(&reset), "{reset:?} is not noticed");
+        }
+    }
+
+    fn change_settings(&mut self) {
+        self.limits.in_flight_max = self.dice.between(10, 100);
+        self.limits.backoff = Duration::from_millis(self.dice.pick(&[0, 30]));
+        self.partition.set_limits(self.limits);
     }
 
     fn fetch(&mut self) {
@@ -138,8 +166,13 @@ impl Group {
         assert!(!is_stuck || batches.is_empty(), "{batches:?} of {:?}", self.partition);
         for range in &acquired {
             self.records.acquired(range, self.limits.deliveries_max);
-            if self.limits.is_ordered {
-                (range.first_offset..=range.last_offset).for_each(|at| self.check_order(at));
+            for offset in range.first_offset..=range.last_offset {
+                let is_ordered = self.limits.is_ordered && self.log.key(offset).is_some();
+                let worker = (member, self.now + self.limits.lock_duration);
+                self.records.work(offset, worker, self.now, is_ordered);
+                if is_ordered {
+                    self.check_order(offset);
+                }
             }
         }
         self.held[member].extend(acquired);
@@ -181,6 +214,9 @@ impl Group {
         ];
         let kind = self.dice.pick(&kinds);
         let acknowledgement = Acknowledgement { first_offset, last_offset, kind };
+        if kind != AcknowledgeType::Renew {
+            self.records.end_work(member, first_offset, last_offset);
+        }
         let answer =
             self.partition.acknowledge(&self.members[member], &[acknowledgement], self.now);
         if self.dice.one_in(10) {
@@ -221,7 +257,13 @@ impl Group {
 
     fn leave(&mut self) {
         let member = self.dice.below(MEMBERS as u64) as usize;
-        self.partition.release(&self.members[member], self.now);
+        if self.dice.one_in(2) {
+            // The member has only lost its connection, and continues to work.
+            self.partition.disconnect(&self.members[member], self.now);
+        } else {
+            self.records.end_work(member, 0, i64::MAX);
+            self.partition.release(&self.members[member], self.now);
+        }
     }
 
     /// Another leader begins with the stored state. A write on its way may come before it, or too late.
@@ -233,7 +275,14 @@ impl Group {
         }
         let stored = self.coordinator.read();
         self.leader_epoch = self.coordinator.leader_epoch;
-        self.partition = SharePartition::load(stored, self.limits);
+        if stored.start_offset == NO_START {
+            self.records.begin_at(self.log.end);
+            self.partition = SharePartition::begin(self.log.end, self.limits);
+        } else {
+            self.partition = SharePartition::load(stored, self.limits);
+            self.loaded_start = Some(self.partition.start_offset());
+            self.partition.await_former_locks(self.log.end, self.now + self.limits.lock_duration);
+        }
         self.waiting.clear();
         self.letters = None;
         self.records.leader_changed();

@@ -2,6 +2,7 @@
 //!
 //! The log grows, is compacted and loses its start; writes fail, or succeed and are reported as failed; leaders change
 //! while a write is out; members acknowledge late, twice or never. Some groups have dead letters, some order by key.
+//! A group begins at the latest offset, its settings change, and its state is compared with the coordinator's.
 //! Then the faults stop, and every record comes to its end.
 //!
 //! - `log`: the log of the partition; `coordinator`: the stored state; `records`: judges each record's way

@@ -1,6 +1,7 @@
 //! The way of each record, as its group's members see it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ottla_share_partition::{AcknowledgeType, AcquiredRange, GivenUp, Limits};
 
@@ -19,6 +20,8 @@ struct Seen {
     /// True once a member has accepted it.
     is_accepted: bool,
     has_dead_letter: bool,
+    /// The member that is working on it, and the end of the lock that the member was promised.
+    worker: Option<(usize, Duration)>,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +42,32 @@ impl Records {
             assert!(seen.deliveries <= range.delivery_count, "{offset} has lost a delivery");
             seen.count = seen.count.max(range.delivery_count);
         }
+    }
+
+    /// Records that a member works on a record. With `is_exclusive`, no other delivery of it may be in progress.
+    pub fn work(
+        &mut self,
+        offset: i64,
+        worker: (usize, Duration),
+        now: Duration,
+        is_exclusive: bool,
+    ) {
+        let before = self.seen.entry(offset).or_default().worker.replace(worker);
+        let is_free = before.is_none_or(|(_, until)| until <= now);
+        assert!(is_free || !is_exclusive, "{offset} is given out while {before:?} works on it");
+    }
+
+    /// Ends a member's work on a range of offsets.
+    pub fn end_work(&mut self, member: usize, first: i64, last: i64) {
+        for (_, seen) in self.seen.range_mut(first..=last) {
+            seen.worker.take_if(|(worker, _)| *worker == member);
+        }
+    }
+
+    /// Sets the offset at which the group begins.
+    pub fn begin_at(&mut self, start: i64) {
+        assert!(self.seen.is_empty(), "the group begins again at {start}, after a delivery");
+        self.start = start;
     }
 
     pub fn judged(&mut self, first: i64, last: i64, kind: AcknowledgeType) {

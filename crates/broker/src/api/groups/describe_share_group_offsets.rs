@@ -184,9 +184,14 @@ fn described(
     result: &PartitionResult,
     ends: &HashMap<(String, i32), Result<i64, ErrorCode>>,
 ) -> DescribeShareGroupOffsetsResponsePartition {
-    // A partition without state is one without a start offset.
-    if result.error_code != ErrorCode::None.code() {
-        return failed(result.partition, ErrorCode::None);
+    match ErrorCode::from_code(result.error_code) {
+        ErrorCode::None => {}
+        // A partition that does not exist has no start offset.
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidRequest => {
+            return failed(result.partition, ErrorCode::None);
+        }
+        // Kafka reports no start offset here too, which a client cannot tell from a group that has not begun.
+        _ => return failed(result.partition, ErrorCode::CoordinatorNotAvailable),
     }
     let lag = match ends.get(&(topic.to_owned(), result.partition)) {
         Some(Ok(end)) => end - result.start_offset - i64::from(result.delivery_complete_count),

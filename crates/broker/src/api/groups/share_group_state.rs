@@ -17,17 +17,24 @@ pub(super) fn is_in_use(broker: &Broker) -> bool {
     broker.image().feature_level(SHARE_VERSION) > 0
 }
 
-/// Initializes the state of share partitions, and reports the result to the group's coordinator.
+/// Initializes the state of share partitions, and reports the result to the group's coordinator. The partitions fail
+/// if the report does: the coordinator would initialize them again, and replace the offsets that were set.
 pub(super) async fn initialize(
     persister: &Persister,
     groups: &GroupCoordinators,
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
     let group_id = request.group_id.clone();
-    let response = persister.initialize(request).await;
+    let mut response = persister.initialize(request).await;
     let body =
         Body::ShareStateInitialized { group_id: group_id.clone(), response: response.clone() };
-    report(groups, &group_id, body).await;
+    if let Err(code) = report(groups, &group_id, body).await {
+        let results = response.results.iter_mut().flat_map(|topic| &mut topic.partitions);
+        for result in results.filter(|result| result.error_code == ErrorCode::None.code()) {
+            result.error_code = code.code();
+            result.error_message = Some(code.message().to_owned());
+        }
+    }
     response
 }
 
@@ -47,15 +54,16 @@ pub(super) async fn delete(
         response.results.iter().filter(has_gone).map(|topic| topic.topic_id).collect();
     if !topics.is_empty() {
         let body = Body::ShareStateDeleted { group_id: group_id.clone(), topics };
-        report(groups, &group_id, body).await;
+        // The state is gone either way, and the deletion can be repeated.
+        let _ = report(groups, &group_id, body).await;
     }
     response
 }
 
 /// Reports a result. If it is lost, the group's next coordinator has the request made again.
-async fn report(groups: &GroupCoordinators, group_id: &str, body: Body) {
+async fn report(groups: &GroupCoordinators, group_id: &str, body: Body) -> Result<(), ErrorCode> {
     let request = Request { caller: Caller::default(), body };
-    if let Err(code) = groups.ask(group_id, request).await {
+    groups.ask(group_id, request).await.map(drop).inspect_err(|code| {
         tracing::warn!(group = group_id, %code, "state of share partitions is not recorded");
-    }
+    })
 }

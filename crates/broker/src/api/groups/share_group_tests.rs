@@ -5,7 +5,9 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
     DeleteGroupsRequest, DescribeShareGroupOffsetsRequest, FeatureLevelRecord, MetadataRecord,
     ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
-    describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup,
+    describe_share_group_offsets_request::{
+        DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
+    },
 };
 
 use super::{
@@ -64,4 +66,30 @@ async fn share_groups_are_served_once_their_feature_is() {
     let request = DeleteGroupsRequest { groups_names: groups, ..Default::default() };
     let deleted = delete_groups(&fixture.broker, &context(2), request).await;
     assert_eq!(deleted.results[0].error_code, ErrorCode::NonEmptyGroup.code());
+}
+
+/// The controller of the fixture does not create the topic of the share coordinators.
+#[tokio::test(start_paused = true)]
+async fn unavailable_share_coordinator_is_an_error_and_not_a_missing_offset() {
+    let mut fixture = Fixture::new();
+    fixture.create("t", 1, &[]);
+    fixture.apply([MetadataRecord::FeatureLevel(FeatureLevelRecord {
+        name: SHARE_VERSION.to_owned(),
+        feature_level: 1,
+        ..FeatureLevelRecord::default()
+    })]);
+    let topic = DescribeShareGroupOffsetsRequestTopic {
+        topic_name: "t".to_owned(),
+        partitions: vec![0],
+        ..Default::default()
+    };
+    let group = DescribeShareGroupOffsetsRequestGroup {
+        group_id: "g".to_owned(),
+        topics: Some(vec![topic]),
+        ..Default::default()
+    };
+    let request = DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() };
+    let response = describe_share_group_offsets(&fixture.broker, &context(1), request).await;
+    let partition = &response.groups[0].topics[0].partitions[0];
+    assert_eq!(partition.error_code, ErrorCode::CoordinatorNotAvailable.code());
 }

@@ -3,9 +3,10 @@
 //! # Layout
 //! - `writer`: from records that are given up to batches that a topic has acknowledged
 //! - `topic`: the topics that may take dead letters; `letters`: their headers and batches
-//! - `originals`: the records that they copy
+//! - `originals`: the records that they copy; `settings`: the groups' dead-letter topics that cannot work
 mod letters;
 mod originals;
+mod settings;
 mod topic;
 mod writer;
 

@@ -1,22 +1,27 @@
 //! From records that are given up to dead letters that their topic has acknowledged.
 //!
-//! As in Kafka, records whose letters can't be written are archived all the same, with an error in the log: a topic that is
-//! missing must not stop the queue.
+//! A topic that is missing or rejects dead letters must not stop the queue: as in Kafka, the records are archived all the
+//! same, with an error in the log. A retriable error, such as a topic without a leader, is retried without a limit. The
+//! records are stored as archiving meanwhile, and the share partition's window bounds their number.
 
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ottla_metadata::config::DeadLetterConfig;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::{BrokerValues, DeadLetterConfig};
 use ottla_replicas::{ReplicaManager, Until, Waiter};
 use ottla_share_partition::GivenUp;
+use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::BuildError;
 use ottla_world::{Clock, Random};
+use parking_lot::Mutex;
 
 use super::letters::{Added, Letters, Origin};
 use super::originals::Originals;
+use super::settings::DeadLetterSettings;
 use super::topic::{Destination, ENABLE, Unfit, destination};
 use crate::internal_topics::TopicCreator;
 use crate::producer::{Parcel, Producer};
@@ -29,6 +34,23 @@ const RANGES_MAX: usize = 1_000;
 /// Longest wait for remote records before they are asked for again.
 const REMOTE_WAIT_MAX: Duration = Duration::from_secs(1);
 
+const WRITES: JobKind = JobKind {
+    name: "dead-letter-write",
+    summary: "Dead-letter records cannot be written",
+    hint: "The write is retried, and the share partition stops delivering once its window is full. Check that the \
+           dead-letter topic has leaders and enough in-sync replicas.",
+    grace: JobKind::GRACE,
+};
+
+const DROPS: JobKind = JobKind {
+    name: "dead-letter-drop",
+    summary: "Share groups have dropped records without a dead-letter record",
+    hint: "The broker's log has their offsets. Correct the dead-letter topic or the group's \
+           errors.deadletterqueue.topic.name. This is listed until that setting changes, or the broker writes a \
+           dead-letter record for the group.",
+    grace: Duration::ZERO,
+};
+
 /// Writes the dead letters of all share partitions of a broker.
 pub(crate) struct DeadLetterWriter {
     node_id: i32,
@@ -38,6 +60,10 @@ pub(crate) struct DeadLetterWriter {
     random: Arc<dyn Random>,
     written: AtomicU64,
     failed: AtomicU64,
+    jobs: JobMonitor,
+    /// Dropped records, by group.
+    drops: Job,
+    settings: Mutex<DeadLetterSettings>,
 }
 
 /// The reason why dead letters were not written.
@@ -45,6 +71,12 @@ enum Failure {
     Unfit(Unfit),
     Refused(ErrorCode),
     Unbuildable(BuildError),
+}
+
+impl Failure {
+    fn is_retriable(&self) -> bool {
+        matches!(self, Self::Refused(code) if code.is_retriable())
+    }
 }
 
 impl fmt::Display for Failure {
@@ -73,7 +105,21 @@ impl DeadLetterWriter {
             random,
             written: AtomicU64::new(0),
             failed: AtomicU64::new(0),
+            jobs: replicas.jobs().clone(),
+            drops: replicas.jobs().job(&DROPS),
+            settings: Mutex::default(),
         }
+    }
+
+    /// Warns of dead-letter topics that cannot work, after a change of settings or features.
+    pub fn check_settings(&self, image: &MetadataImage, broker: &BrokerValues) {
+        let current = DeadLetterSettings::new(image, broker);
+        let mut known = self.settings.lock();
+        for warning in current.warnings(&known) {
+            tracing::warn!("{warning}");
+        }
+        self.drops.retain(|group| current.topic_of(group) == known.topic_of(group));
+        *known = current;
     }
 
     /// The number of dead letters that were written, and of those that could not be.
@@ -83,16 +129,23 @@ impl DeadLetterWriter {
 
     /// Writes the dead letters of a share partition, one batch at a time, until this broker has ceased to lead it.
     pub(in crate::shares) async fn serve(&self, leader: &ShareLeader) {
+        let job = self.jobs.job(&WRITES);
+        let mut retries = Retries::default();
         loop {
+            // Each attempt uses the group's current settings.
             let (given_up, config) = leader.given_up(RANGES_MAX).await;
-            // The group has had a topic when it gave them up, and wants no letters any more.
             let Some(config) = &config.dead_letters else {
+                // The group had a topic when it gave them up, and wants no letters any more.
                 leader.archive(&given_up);
+                job.succeeded(leader);
                 continue;
             };
-            match self.write(leader, &given_up, config).await {
+            let waiter = Waiter::for_commit();
+            let joined = leader.partition().waiters().join(&waiter, Until::Committed(i64::MAX));
+            match self.attempt(leader, &given_up, config).await {
                 Ok(written) => {
                     self.written.fetch_add(count(&written), Ordering::Relaxed);
+                    self.drops.succeeded(leader.group_id());
                     leader.archive(&written);
                 }
                 // The next leader writes them.
@@ -100,44 +153,49 @@ impl DeadLetterWriter {
                     leader.end(ErrorCode::NotLeaderOrFollower);
                     return;
                 }
-                Err(reason) => {
-                    let (topic, partition) = (leader.partition().topic(), leader.id().1);
-                    tracing::error!(
-                        group = %leader.group_id(), %topic, partition, offsets = %offsets(&given_up),
-                        "records are archived without dead letters: cannot write to topic {}: {reason}",
-                        config.topic
-                    );
-                    self.failed.fetch_add(count(&given_up), Ordering::Relaxed);
-                    leader.archive(&given_up);
+                Err(Failure::Refused(ErrorCode::OffsetMovedToTieredStorage)) => {
+                    job.failed(leader, "the records to copy have not arrived from object storage");
+                    let _ = tokio::time::timeout(REMOTE_WAIT_MAX, waiter.woken()).await;
+                    continue;
                 }
+                Err(failure) if failure.is_retriable() => {
+                    drop(joined);
+                    let error = format!("cannot write to topic {}: {failure}", config.topic);
+                    tracing::warn!(
+                        group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().1,
+                        "dead-letter records are delayed, will retry: {error}"
+                    );
+                    job.failed(leader, error);
+                    retries.pause_without_limit(self.random.as_ref()).await;
+                    continue;
+                }
+                Err(failure) => self.drop_records(leader, &given_up, config, &failure),
             }
+            job.succeeded(leader);
+            retries = Retries::default();
         }
     }
 
-    /// Writes letters for as many of the records as fit into a batch, and returns those.
-    async fn write(
+    /// Archives records whose dead letters can never be written.
+    fn drop_records(
         &self,
         leader: &ShareLeader,
         given_up: &[GivenUp],
         config: &DeadLetterConfig,
-    ) -> Result<Vec<GivenUp>, Failure> {
-        let mut retries = Retries::default();
-        loop {
-            let waiter = Waiter::for_commit();
-            let _joined = leader.partition().waiters().join(&waiter, Until::Committed(i64::MAX));
-            let outcome = self.attempt(leader, given_up, config).await;
-            // The records are not lost, however long the store is away.
-            if matches!(outcome, Err(Failure::Refused(ErrorCode::OffsetMovedToTieredStorage))) {
-                let _ = tokio::time::timeout(REMOTE_WAIT_MAX, waiter.woken()).await;
-                continue;
-            }
-            let may_pass = matches!(&outcome, Err(Failure::Refused(code)) if code.is_retriable());
-            if !may_pass || !retries.pause(self.random.as_ref()).await {
-                return outcome;
-            }
-        }
+        failure: &Failure,
+    ) {
+        let error = format!("cannot write to topic {}: {failure}", config.topic);
+        let (topic, partition) = (leader.partition().topic(), leader.id().1);
+        tracing::error!(
+            group = %leader.group_id(), %topic, partition, offsets = %offsets(given_up),
+            "records are archived without dead letters: {error}"
+        );
+        self.failed.fetch_add(count(given_up), Ordering::Relaxed);
+        self.drops.failed(leader.group_id(), error);
+        leader.archive(given_up);
     }
 
+    /// Writes letters for as many of the records as fit into a batch, and returns those.
     async fn attempt(
         &self,
         leader: &ShareLeader,

@@ -6,14 +6,16 @@ use ottla_log::Isolation;
 use ottla_metadata::ResourceType;
 use ottla_replicas::fixture::remote::{Bucket, TIERED, offload};
 use ottla_replicas::{Fetch, PartitionRequest};
+use ottla_supervision::JobKind;
 use ottla_wire::Uuid;
 use ottla_wire::messages::{ConfigRecord, MetadataRecord, ShareFetchRequest};
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches, Compression, CompressionType};
 use tokio::time::Instant;
 
 use super::share_fetch;
-use super::tests::{ACCEPT, RELEASE, acquired, fixture, on_connection, put, request};
+use super::tests::{ACCEPT, RELEASE, acquired, fixture, initialize, on_connection, put, request};
 use crate::fixture::{Fixture, START_MS, append, config, metrics};
+use crate::internal_topics::SHARE_STATE_TOPIC;
 
 const REJECT: i8 = 3;
 const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
@@ -29,8 +31,14 @@ struct Queue {
 
 impl Queue {
     async fn with(settings: &[(&str, &str)]) -> Self {
-        let (mut fixture, topic_id) = fixture().await;
-        fixture.apply(settings.iter().map(|(name, value)| {
+        let (fixture, topic_id) = fixture().await;
+        let mut queue = Self { fixture, topic_id, epoch: 0 };
+        queue.configure(settings);
+        queue
+    }
+
+    fn configure(&mut self, settings: &[(&str, &str)]) {
+        self.fixture.apply(settings.iter().map(|(name, value)| {
             MetadataRecord::Config(ConfigRecord {
                 resource_type: ResourceType::Group.code(),
                 resource_name: "g".to_owned(),
@@ -39,7 +47,13 @@ impl Queue {
                 ..ConfigRecord::default()
             })
         }));
-        Self { fixture, topic_id, epoch: 0 }
+    }
+
+    /// The names and subjects of the jobs that would be listed as failing after their grace period.
+    fn failing_jobs(&self) -> Vec<String> {
+        self.fixture.clock.advance(JobKind::GRACE);
+        let failing = self.fixture.partitions().jobs().failing();
+        failing.iter().map(|job| format!("{} {}", job.kind.name, job.subjects.join(","))).collect()
     }
 
     /// Acknowledges records, and waits for the next ones.
@@ -218,4 +232,108 @@ async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() 
     ottla_replicas::fixture::remote::until(|| queue.letters().len() == 12).await;
     let letter = |number| format!("{number} a 0 {number} g 1 Offset rejected by client.");
     assert_eq!(queue.letters(), (0..12).map(letter).collect::<Vec<_>>());
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_letters_are_retried_and_listed_while_their_topic_is_unavailable() {
+    let mut queue = Queue::with(&[TO_TOPIC]).await;
+    let letters = queue.fixture.create("dlq.a", 1, &[ENABLED]);
+    queue.fixture.lead_elsewhere(letters, 7);
+    put(&queue.fixture, &["x"]);
+    assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
+    assert_eq!(queue.fetch(&[(0, 0, REJECT)], 120_000).await, []);
+    assert_eq!(queue.failing_jobs(), ["dead-letter-write g (a-0)"]);
+    queue.fixture.lead_elsewhere(letters, queue.fixture.broker.node_id);
+    assert_eq!(queue.fetch(&[], 20_000).await, []);
+    assert_eq!(queue.letters(), ["null a 0 0 g 1 Offset rejected by client."]);
+    assert!(queue.failing_jobs().is_empty());
+}
+
+#[tokio::test]
+async fn dropped_records_are_listed_until_the_setting_changes_or_a_write_succeeds() {
+    let mut queue = Queue::with(&[(TO_TOPIC.0, "a-dlq")]).await;
+    for offset in 0..3 {
+        put(&queue.fixture, &["x"]);
+        assert_eq!(queue.next(&[]).await, [(offset, offset, 1)]);
+        queue.fetch(&[(offset, offset, REJECT)], 0).await;
+        queue.until_done().await;
+        match offset {
+            0 => {
+                queue.configure(&[COPIED]);
+                assert_eq!(queue.failing_jobs(), ["dead-letter-drop g"]);
+                queue.configure(&[TO_TOPIC]);
+                assert!(queue.failing_jobs().is_empty());
+            }
+            1 => {
+                queue.fixture.create("dlq.a", 1, &[ENABLED]);
+                assert_eq!(queue.failing_jobs(), ["dead-letter-drop g"]);
+            }
+            _ => assert!(queue.failing_jobs().is_empty()),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unavailable_share_coordinator_is_listed_until_it_is_back() {
+    let mut queue = Queue::with(&[]).await;
+    let states = queue.fixture.partition(SHARE_STATE_TOPIC, 0).topic_id();
+    let node_id = queue.fixture.broker.node_id;
+    put(&queue.fixture, &["x"]);
+    // First the load fails, then a write.
+    for (given, expected) in [(&[][..], (0, 0, 1)), (&[(0, 0, ACCEPT)][..], (0, 0, 2))] {
+        queue.fixture.lead_elsewhere(states, 7);
+        assert_eq!(queue.fetch(given, 20_000).await, []);
+        assert_eq!(queue.failing_jobs(), ["share-state g (a-0)"]);
+        queue.fixture.lead_elsewhere(states, node_id);
+        assert_eq!(queue.fetch(&[], 60_000).await, [expected]);
+    }
+    assert_eq!(queue.fetch(&[(0, 0, ACCEPT)], 20_000).await, []);
+    assert!(queue.failing_jobs().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn reset_with_the_same_state_epoch_reaches_a_session_that_stays_open() {
+    let mut queue = Queue::with(&[]).await;
+    put(&queue.fixture, &["x"]);
+    assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
+    assert_eq!(queue.fetch(&[(0, 0, ACCEPT)], 0).await, []);
+    initialize(&queue.fixture, queue.topic_id).await;
+    let mut delivered = queue.next(&[]).await;
+    for _ in 0..2 {
+        delivered.extend(queue.next(&[]).await);
+    }
+    assert_eq!(delivered, [(0, 0, 1)]);
+}
+
+#[tokio::test]
+async fn recreated_topic_has_none_of_the_state_of_the_deleted_one() {
+    let mut queue = Queue::with(&[]).await;
+    put(&queue.fixture, &["x", "y"]);
+    assert_eq!(queue.next(&[]).await, [(0, 1, 1)]);
+    queue.fetch(&[(0, 0, ACCEPT)], 0).await;
+    queue.fixture.delete(queue.topic_id);
+    queue.topic_id = queue.fixture.create("a", 1, &[]);
+    initialize(&queue.fixture, queue.topic_id).await;
+    put(&queue.fixture, &["z"]);
+    queue.epoch = 0;
+    assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
+}
+
+#[tokio::test]
+async fn offsets_set_in_a_later_leader_epoch_are_not_taken_for_a_truncated_log() {
+    let mut queue = Queue::with(&[]).await;
+    queue.fixture.lead_elsewhere(queue.topic_id, queue.fixture.broker.node_id);
+    for round in 0..3 {
+        put(&queue.fixture, &["x"]);
+        // After the reset the state names leader epoch 0, although it has batches of the current one.
+        let expected = if round == 1 { (0, 1, 1) } else { (round, round, 1) };
+        queue.epoch = 0;
+        assert_eq!(queue.next(&[]).await, [expected]);
+        queue.fetch(&[(expected.0, expected.1, ACCEPT)], 0).await;
+        queue.fixture.broker.disconnected(1);
+        until(|| queue.fixture.broker.share_groups.in_flight().is_empty()).await;
+        if round == 0 {
+            initialize(&queue.fixture, queue.topic_id).await;
+        }
+    }
 }

@@ -66,12 +66,13 @@ pub(super) async fn read(
         return Vec::new();
     }
     let leaders = leaders(broker, context, member, &opened.partitions);
+    let fetch = wanted.of_partition(member, opened);
     let waiter = Waiter::for_bytes(1);
     let mut joined = None;
     loop {
         let is_over = Instant::now() >= wanted.deadline;
-        let readings = if is_over || has_enough(&leaders, wanted, member) {
-            acquire(&leaders, wanted, member)
+        let readings = if is_over || has_enough(&leaders, wanted, &fetch) {
+            acquire(&leaders, &fetch)
         } else {
             let without = leaders.iter().map(|(id, leader)| {
                 let outcome = leader.as_ref().map(|_| None).map_err(|code| *code);
@@ -103,11 +104,10 @@ fn leaders(
     partitions: &[PartitionId],
 ) -> Vec<Led> {
     let image = broker.image();
-    let config = broker.share_group_config(&member.group_id);
     let mut topics = Topics::new(broker, context, &image);
     let mut leader = |id: PartitionId| {
         let partition = topics.find(id)?;
-        broker.share_leader(&member.group_id, id.0, &partition, &config)
+        broker.share_leader(&member.group_id, id.0, &partition)
     };
     partitions.iter().map(|id| (*id, leader(*id))).collect()
 }
@@ -120,26 +120,25 @@ fn join(leaders: &[Led], waiter: &Waiter) -> Vec<Registration> {
 }
 
 /// True when the partitions together have the bytes that a request wants at the least, or one of them has ended.
-fn has_enough(leaders: &[Led], wanted: &Wanted, member: &Member) -> bool {
+fn has_enough(leaders: &[Led], wanted: &Wanted, fetch: &ShareFetch) -> bool {
     if wanted.bytes_min <= 1 {
         return true;
     }
-    let fetch = wanted.of_partition(member, leaders.len(), wanted.records_max);
     let found = leaders.iter().filter_map(|(_, leader)| leader.as_ref().ok());
     if found.clone().any(|leader| !leader.leads_in(leader.leader_epoch())) {
         return true;
     }
-    found.map(|leader| leader.readable_bytes(&fetch)).sum::<usize>() >= wanted.bytes_min
+    found.map(|leader| leader.readable_bytes(fetch)).sum::<usize>() >= wanted.bytes_min
 }
 
 /// Acquires records in one partition after the other, as far as the limits go.
-fn acquire(leaders: &[Led], wanted: &Wanted, member: &Member) -> Vec<Reading> {
-    let mut records_left = wanted.records_max;
+fn acquire(leaders: &[Led], fetch: &ShareFetch) -> Vec<Reading> {
+    let mut records_left = fetch.records_max;
     let readings = leaders.iter().map(|(id, leader)| {
         let outcome = match leader {
             Err(code) => Err(*code),
             Ok(_) if records_left <= 0 => Ok(None),
-            Ok(leader) => leader.fetch(&wanted.of_partition(member, leaders.len(), records_left)),
+            Ok(leader) => leader.fetch(&ShareFetch { records_max: records_left, ..fetch.clone() }),
         };
         if let (Ok(Some(found)), Ok(leader)) = (&outcome, leader) {
             let records =
@@ -153,12 +152,13 @@ fn acquire(leaders: &[Led], wanted: &Wanted, member: &Member) -> Vec<Reading> {
 }
 
 impl Wanted {
-    /// The part of one of so many partitions: each has the same number of bytes.
-    fn of_partition(&self, member: &Member, count: usize, records_max: i64) -> ShareFetch {
+    /// The part of one of the session's partitions: each has the same number of bytes.
+    fn of_partition(&self, member: &Member, opened: &OpenedSession) -> ShareFetch {
         ShareFetch {
             member_id: Arc::clone(&member.member_id),
-            bytes_max: (self.bytes_max / count.max(1)).max(1),
-            records_max,
+            session_opened_at: opened.opened_at,
+            bytes_max: (self.bytes_max / opened.partitions.len().max(1)).max(1),
+            records_max: self.records_max,
             range_records: self.range_records,
             is_exact: self.is_exact,
         }

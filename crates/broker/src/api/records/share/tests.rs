@@ -37,6 +37,12 @@ pub(super) async fn fixture() -> (Fixture, Uuid) {
     })]);
     fixture.create(SHARE_STATE_TOPIC, 1, &[]);
     let topic_id = fixture.create("a", 1, &[]);
+    initialize(&fixture, topic_id).await;
+    (fixture, topic_id)
+}
+
+/// Sets the start offset of group `g` to 0, always with the same state epoch.
+pub(super) async fn initialize(fixture: &Fixture, topic_id: Uuid) {
     let part = Initialized { start_offset: 0, state_epoch: 1, ..Initialized::default() };
     let topic =
         InitializeStateData { topic_id, partitions: vec![part], ..InitializeStateData::default() };
@@ -47,7 +53,6 @@ pub(super) async fn fixture() -> (Fixture, Uuid) {
     };
     let response = fixture.broker.persister.initialize(request).await;
     assert_eq!(response.results[0].partitions[0].error_code, 0, "{response:?}");
-    (fixture, topic_id)
 }
 
 /// Appends a batch of values.

@@ -1,0 +1,62 @@
+//! Pure. The dead-letter topics of all groups, and warnings for those that cannot work.
+//!
+//! A topic may be created after the group's setting, so the setting is accepted, as in Kafka.
+
+use std::collections::BTreeMap;
+
+use ottla_metadata::config::{BrokerValues, ShareGroupConfig};
+use ottla_metadata::{MetadataImage, ResourceType};
+
+use super::topic::destination;
+
+const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
+
+/// The setting of each group that has a dead-letter topic.
+#[derive(Debug, Default)]
+pub(super) struct DeadLetterSettings(BTreeMap<String, Setting>);
+
+#[derive(Debug, PartialEq, Eq)]
+struct Setting {
+    topic: String,
+    /// The reason why the topic gets no dead-letter records.
+    problem: Option<String>,
+}
+
+impl DeadLetterSettings {
+    pub fn new(image: &MetadataImage, broker: &BrokerValues) -> Self {
+        let groups =
+            image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Group);
+        let settings = groups.filter_map(|(group, values)| {
+            let topic = values.get(TOPIC_NAME)?.trim();
+            if topic.is_empty() {
+                return None;
+            }
+            let problem =
+                match ShareGroupConfig::of(&group.name, image, broker.layers()).dead_letters {
+                    None => Some("dead-letter topics need share.version=2".to_owned()),
+                    Some(_) => {
+                        destination(topic, 0, image, broker).err().map(|unfit| unfit.to_string())
+                    }
+                };
+            Some((group.name.clone(), Setting { topic: topic.to_owned(), problem }))
+        });
+        Self(settings.collect())
+    }
+
+    pub fn topic_of(&self, group: &str) -> Option<&str> {
+        self.0.get(group).map(|setting| setting.topic.as_str())
+    }
+
+    /// Returns a warning for each problem that is new since `before`.
+    pub fn warnings(&self, before: &Self) -> Vec<String> {
+        let changed = self.0.iter().filter(|(group, now)| before.0.get(*group) != Some(*now));
+        let warnings = changed.filter_map(|(group, Setting { topic, problem })| {
+            Some(format!(
+                "share group {group} cannot use {topic} as its dead-letter topic, and drops the records that it \
+                 gives up: {}",
+                problem.as_ref()?
+            ))
+        });
+        warnings.collect()
+    }
+}

@@ -1,0 +1,152 @@
+//! The beginning of a share partition on its leader: from the stored state, or from `share.auto.offset.reset`.
+//!
+//! A log can lose its end, in a power failure or an unclean election. New records then get offsets that the stored state
+//! calls finished, so a state that extends beyond the point of truncation is set back to that point. The log may have
+//! grown again by the time of the load; its leader epochs still show where the old records end.
+
+use ottla_log::Isolation;
+use ottla_metadata::config::{ShareGroupConfig, ShareOffsetReset};
+use ottla_replicas::{OffsetQuery, timestamp};
+use ottla_share_partition::{Limits, NO_START, SharePartition, StoredWindow};
+use ottla_wire::ErrorCode;
+use ottla_world::Clock;
+use tokio::time::Instant;
+
+use super::keeper::Keeper;
+use super::leader::{Beginning, ShareLeader};
+use super::state_store::ReadState;
+
+/// The reason why a share partition was not loaded.
+pub(super) enum LoadError {
+    /// An error of the share coordinator.
+    Coordinator(ErrorCode),
+    /// An error of the partition, which members see as it is.
+    Partition(ErrorCode),
+}
+
+/// The attempts to load one share partition.
+pub(super) struct Loader<'a> {
+    keeper: &'a Keeper,
+    /// The leader epoch in which the state was loaded before. It is read only once, because reading the state replaces it.
+    last_leader_epoch: Option<i32>,
+}
+
+impl<'a> Loader<'a> {
+    pub fn new(keeper: &'a Keeper) -> Self {
+        Self { keeper, last_leader_epoch: None }
+    }
+
+    /// Reads the state, and starts to serve it.
+    pub async fn load(&mut self) -> Result<(), LoadError> {
+        let Keeper { leader, groups, clock, .. } = self.keeper;
+        let store = self.keeper.store();
+        if leader.leader_epoch() > 0 && self.last_leader_epoch.is_none() {
+            let epoch = store.last_leader_epoch().await.map_err(LoadError::Coordinator)?;
+            self.last_leader_epoch = Some(epoch);
+        }
+        let ReadState { read_at, state_epoch, window } =
+            store.read().await.map_err(LoadError::Coordinator)?;
+        let beginning = if window.start_offset == NO_START {
+            let config =
+                leader.config().ok_or(LoadError::Partition(ErrorCode::NotLeaderOrFollower))?;
+            let offset = first_offset(leader, &config, clock.as_ref()).await;
+            Beginning::At(offset.map_err(LoadError::Partition)?)
+        } else {
+            Beginning::Stored {
+                window: self.fit_to_log(state_epoch, window).await?,
+                pauses: groups.take_pauses(leader),
+                takeover: self.takeover().map_err(LoadError::Partition)?,
+            }
+        };
+        if leader.leader_epoch() > 0 {
+            groups.in_term(leader, |term| term.add_load(leader.group_id()));
+        }
+        leader.loaded(state_epoch, read_at, beginning);
+        Ok(())
+    }
+
+    /// Sets a state back that refers to records which the log has lost.
+    async fn fit_to_log(
+        &self,
+        state_epoch: i32,
+        stored: StoredWindow,
+    ) -> Result<StoredWindow, LoadError> {
+        let leader = &self.keeper.leader;
+        let known_end = self.known_end(&stored).map_err(LoadError::Partition)?;
+        let stored_end = stored.end();
+        if stored_end <= known_end {
+            return Ok(stored);
+        }
+        let unfinished = SharePartition::load(stored, Limits::default()).start_offset();
+        let start_offset = unfinished.min(known_end);
+        let initialized = self.keeper.store().initialize(state_epoch, start_offset).await;
+        initialized.map_err(LoadError::Coordinator)?;
+        tracing::warn!(
+            group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().1,
+            "the share group had reached offset {stored_end}, but the log no longer has its records from offset \
+             {known_end} on: the group continues at offset {start_offset}"
+        );
+        Ok(StoredWindow { start_offset, batches: Vec::new() })
+    }
+
+    /// The offset after the last record that the stored state can refer to.
+    fn known_end(&self, stored: &StoredWindow) -> Result<i64, ErrorCode> {
+        let Keeper { leader, groups, .. } = self.keeper;
+        let was_loaded = || groups.in_term(leader, |term| term.may_have_loaded(leader.group_id()));
+        let last_epoch = match self.last_leader_epoch {
+            Some(epoch) if epoch > 0 => epoch,
+            // Epoch 0 may also stand for a reset of offsets in any later epoch. But only leaders write batches, and this
+            // leader has not written any.
+            Some(_) if !stored.batches.is_empty() && !was_loaded() => leader.leader_epoch() - 1,
+            _ => leader.leader_epoch(),
+        };
+        epoch_end(leader, last_epoch)
+    }
+
+    /// The log end offset and the time at which this broker took the partition over. `None` for its first leader.
+    fn takeover(&self) -> Result<Option<(i64, Instant)>, ErrorCode> {
+        let Keeper { leader, groups, .. } = self.keeper;
+        if leader.leader_epoch() <= 0 {
+            return Ok(None);
+        }
+        let end = epoch_end(leader, leader.leader_epoch() - 1)?;
+        Ok(Some((end, groups.in_term(leader, |term| term.since))))
+    }
+}
+
+/// The offset after the last record of a leader epoch and all earlier ones.
+fn epoch_end(leader: &ShareLeader, leader_epoch: i32) -> Result<i64, ErrorCode> {
+    match leader.partition().epoch_end(Some(leader.leader_epoch()), leader_epoch)? {
+        Some(end) => Ok(end.end_offset),
+        None => Ok(leader.partition().log_offsets()?.log_end),
+    }
+}
+
+/// The offset at which a group begins that has not read from the partition yet.
+async fn first_offset(
+    leader: &ShareLeader,
+    config: &ShareGroupConfig,
+    clock: &dyn Clock,
+) -> Result<i64, ErrorCode> {
+    let timestamp = match config.offset_reset {
+        ShareOffsetReset::Latest => timestamp::LATEST,
+        ShareOffsetReset::Earliest => timestamp::EARLIEST,
+        ShareOffsetReset::Age(age) => {
+            clock.now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
+        }
+    };
+    let query = |timestamp| OffsetQuery {
+        timestamp,
+        current_leader_epoch: Some(leader.leader_epoch()),
+        isolation: Some(Isolation::HighWatermark),
+        only_from_leader: true,
+    };
+    let found = match leader.partition().offset_in_any_tier(&query(timestamp), None).await {
+        // No record is that young.
+        Ok(None) => leader.partition().offset_for(&query(timestamp::LATEST))?,
+        // Members try again after this error.
+        Err(ErrorCode::RequestTimedOut) => return Err(ErrorCode::KafkaStorageError),
+        found => found?,
+    };
+    found.map(|found| found.offset).ok_or(ErrorCode::UnknownServerError)
+}

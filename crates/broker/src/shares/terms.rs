@@ -1,0 +1,70 @@
+//! The leader epochs in which this broker has taken partitions over, and the time at which each began.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use ottla_metadata::{Changes, MetadataImage};
+use tokio::time::Instant;
+
+use super::sessions::PartitionId;
+
+/// The number of groups that a term remembers.
+const LOADED_GROUPS_MAX: usize = 1_000;
+
+/// The current term of each partition that this broker leads. Leader epoch 0 has no predecessor, and is left out.
+#[derive(Debug, Default)]
+pub(super) struct Terms(HashMap<PartitionId, Term>);
+
+/// One leader epoch of a partition.
+#[derive(Debug)]
+pub(super) struct Term {
+    leader_epoch: i32,
+    pub since: Instant,
+    /// The groups that have loaded the partition in this term.
+    loaded: HashSet<Arc<str>>,
+}
+
+impl Term {
+    pub fn add_load(&mut self, group_id: &Arc<str>) {
+        if self.loaded.len() < LOADED_GROUPS_MAX {
+            self.loaded.insert(Arc::clone(group_id));
+        }
+    }
+
+    /// Returns false if the group has certainly not loaded the partition in this term.
+    pub fn may_have_loaded(&self, group_id: &str) -> bool {
+        self.loaded.len() >= LOADED_GROUPS_MAX || self.loaded.contains(group_id)
+    }
+}
+
+impl Terms {
+    /// Follows a change of the metadata.
+    pub fn update(&mut self, node_id: i32, changes: &Changes, image: &MetadataImage) {
+        for (topic_id, change) in &changes.topics {
+            let topic = image.topics.by_id(*topic_id);
+            for index in &change.partitions {
+                let id = (*topic_id, *index);
+                match topic.and_then(|topic| topic.partition(*index)) {
+                    Some(partition)
+                        if partition.leader == node_id && partition.leader_epoch > 0 =>
+                    {
+                        self.term(id, partition.leader_epoch);
+                    }
+                    _ => {
+                        self.0.remove(&id);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the latest term of a partition. A leader epoch that is new begins now.
+    pub fn term(&mut self, id: PartitionId, leader_epoch: i32) -> &mut Term {
+        let begin = || Term { leader_epoch, since: Instant::now(), loaded: HashSet::new() };
+        let term = self.0.entry(id).or_insert_with(begin);
+        if term.leader_epoch < leader_epoch {
+            *term = begin();
+        }
+        term
+    }
+}

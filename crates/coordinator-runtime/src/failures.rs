@@ -1,0 +1,69 @@
+//! The failures of a shard, as the job monitor sees them.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_wire::ErrorCode;
+use parking_lot::Mutex;
+
+const LOAD: JobKind = JobKind {
+    name: "coordinator-load",
+    summary: "Coordinators cannot load their partitions",
+    hint: "The groups and transactions of these partitions are unavailable. Check the log directory, or move the \
+           leadership to another replica.",
+    grace: JobKind::GRACE,
+};
+
+const WRITE: JobKind = JobKind {
+    name: "coordinator-write",
+    summary: "Coordinators cannot write to their partitions",
+    hint: "Offset commits, rebalances, transactions or acknowledgements fail. Check the free disk space, and that \
+           these partitions have enough in-sync replicas.",
+    grace: JobKind::GRACE,
+};
+
+/// Time without a failed write after which a shard counts as recovered. A shard does not repeat a write, and its clients
+/// may give up, so no success may ever follow. This is shorter than the grace period: a single failure is never listed.
+const RECOVERY: Duration = Duration::from_secs(12);
+
+/// Reports the failures of one shard.
+pub(crate) struct ShardFailures {
+    /// The partition, such as `__consumer_offsets-3`.
+    subject: String,
+    load: Job,
+    write: Job,
+    /// The monotonic time at which the last failed write is withdrawn.
+    recovers_at: Mutex<Option<Duration>>,
+}
+
+impl ShardFailures {
+    pub fn new(jobs: &JobMonitor, topic: &str, partition: i32) -> Self {
+        Self {
+            subject: format!("{topic}-{partition}"),
+            load: jobs.job(&LOAD),
+            write: jobs.job(&WRITE),
+            recovers_at: Mutex::default(),
+        }
+    }
+
+    pub fn report_load<T, E: Display>(&self, outcome: &Result<T, E>) {
+        self.load.report(&self.subject, outcome);
+    }
+
+    pub fn write_failed(&self, code: ErrorCode, now: Duration) {
+        self.write.failed(&self.subject, format_args!("{}: {}", code.name(), code.message()));
+        *self.recovers_at.lock() = Some(now + RECOVERY);
+    }
+
+    /// The time at which [`ShardFailures::check_recovery`] has something to do.
+    pub fn due(&self) -> Option<Duration> {
+        *self.recovers_at.lock()
+    }
+
+    pub fn check_recovery(&self, now: Duration) {
+        if self.recovers_at.lock().take_if(|at| *at <= now).is_some() {
+            self.write.succeeded(&self.subject);
+        }
+    }
+}

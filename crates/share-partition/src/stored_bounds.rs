@@ -1,0 +1,53 @@
+//! A leader's knowledge of the state that the share coordinator has.
+//!
+//! A reset of offsets, or the deletion of a group, replaces the stored state without telling the leader. The state epoch
+//! does not always show this: a group that is created again under its old name counts its epochs from the beginning.
+//! Writes never lower the start offset and never remove a batch after it, so a stored state outside these bounds was
+//! replaced.
+
+use crate::storage::{NO_START, StoredWindow, Write};
+
+/// Bounds of the stored state. A write that has failed may have been stored nevertheless.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StoredBounds {
+    /// The start offset that was loaded, or that of the last successful write.
+    start_min: i64,
+    /// The highest start offset that was loaded or sent.
+    start_max: i64,
+    /// The first offset after everything that is known to be stored.
+    end: i64,
+    /// The offset from which the group's lag is computed: the start offset plus the number of finished records after it.
+    /// A read does not return that number, so after a load this is the first offset that is not finished.
+    progress: i64,
+}
+
+impl StoredBounds {
+    /// The bounds of a share partition without a stored start offset.
+    pub const EMPTY: Self =
+        Self { start_min: NO_START, start_max: NO_START, end: NO_START, progress: NO_START };
+
+    /// The bounds of a state that was loaded.
+    pub fn loaded(start_offset: i64, end: i64, progress: i64) -> Self {
+        Self { start_min: start_offset, start_max: start_offset, end, progress }
+    }
+
+    /// Records that a write is sent, and returns the bounds that apply if it succeeds.
+    pub fn send(&mut self, write: &Write) -> Self {
+        assert!(write.start_offset >= self.start_max, "the start offset never decreases");
+        self.start_max = write.start_offset;
+        let end = write.batches.last().map_or(write.start_offset, |last| last.last_offset + 1);
+        Self::loaded(write.start_offset, self.end.max(end), write.start_offset + write.delivered)
+    }
+
+    pub fn has_start(&self) -> bool {
+        self.start_min != NO_START
+    }
+
+    pub fn progress(&self) -> i64 {
+        self.progress
+    }
+
+    pub fn contain(&self, stored: &StoredWindow) -> bool {
+        (self.start_min..=self.start_max).contains(&stored.start_offset) && stored.end() >= self.end
+    }
+}
