@@ -69,15 +69,21 @@ impl Herder {
         };
         let group = client_settings::group_of_sink(&self.context.config, name, config);
         let committed = self.admin_of(config)?.list_group_offsets(&group, None).await;
-        let pairs = committed.map_err(failed)?.into_iter().filter_map(|(key, committed)| {
-            let offset = committed.ok()??.offset;
+        let mut pairs = Vec::new();
+        for (key, committed) in committed.map_err(failed)? {
+            let Some(committed) = committed.map_err(|error| failed(error.into()))? else {
+                continue;
+            };
             let partition = Json::object([
                 ("kafka_topic", Json::from(&*key.topic)),
                 ("kafka_partition", i64::from(key.partition).into()),
             ]);
-            Some((partition, Json::object([("kafka_offset", Json::Integer(offset))])))
-        });
-        Ok(pairs.collect())
+            pairs.push((
+                partition,
+                Json::object([("kafka_offset", Json::Integer(committed.offset))]),
+            ));
+        }
+        Ok(pairs)
     }
 
     /// Sets offsets of a stopped connector; `None` resets all of them. Returns what was done.

@@ -9,7 +9,7 @@ use ottla_command_line::output;
 
 use super::entity::{Entities, Kind};
 use super::trouble::Trouble;
-use super::{describe, quotas};
+use super::{dead_letters, describe, quotas};
 
 /// Runs `--alter`.
 pub(super) async fn alter(
@@ -27,6 +27,8 @@ pub(super) async fn alter(
             if kind == Kind::BrokerLoggers {
                 check_loggers(admin, name, added.keys().chain(&deleted)).await?;
             }
+            let dead_letter_topic =
+                added.get(dead_letters::TOPIC_NAME).filter(|topic| !topic.is_empty()).cloned();
             let deletions = deleted.into_iter().map(|key| (key, AlterConfigOp::Delete));
             let settings = added.into_iter().map(|(key, value)| (key, AlterConfigOp::Set(value)));
             let alteration = ConfigAlteration {
@@ -35,6 +37,9 @@ pub(super) async fn alter(
             };
             for (_, outcome) in admin.alter_configs(&[alteration], false).await? {
                 outcome?;
+            }
+            if let Some(topic) = dead_letter_topic.filter(|_| kind == Kind::Groups) {
+                dead_letters::warn_if_unusable(admin, name, &topic).await;
             }
         }
     }

@@ -104,7 +104,10 @@ async fn all_of(admin: &Admin, kind: Kind) -> Result<Vec<String>, Trouble> {
         }
         Kind::ClientMetrics => configured(admin, ConfigResourceKind::ClientMetrics).await?,
         Kind::Groups => {
-            let (listings, _) = admin.list_groups(&GroupsFilter::default()).await?;
+            let (listings, errors) = admin.list_groups(&GroupsFilter::default()).await?;
+            if let Some(error) = errors.into_iter().next() {
+                return Err(error.into());
+            }
             let mut names: Vec<String> =
                 listings.into_iter().map(|listing| listing.group_id).collect();
             match configured(admin, ConfigResourceKind::Group).await {

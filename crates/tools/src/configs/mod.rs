@@ -8,9 +8,11 @@
 //! - `declared`, `quota_names`: the options and the keys that their help lists
 //! - `entity`: what is configured, and which command lines make sense
 //! - `describe`, `change`: topics, brokers, loggers, client metrics, groups
+//! - `dead_letters`: a warning for a share group's dead-letter topic that cannot work
 //! - `quotas`: users, clients and addresses; `scram`: credentials of users
 
 mod change;
+mod dead_letters;
 mod declared;
 mod describe;
 mod entity;

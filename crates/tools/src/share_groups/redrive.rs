@@ -88,6 +88,14 @@ impl Redrive<'_> {
         let progress_group = format!("{}.redrive", self.group);
         let partitions = whole_topics(self.admin, &[&topic.to_owned()]).await?;
         let progress = current(self.admin, &progress_group).await?;
+        // Only this tool writes to that group, and always an offset. Apache Kafka's brokers list a partition without one
+        // while its share coordinator is unavailable.
+        if let Some(unknown) = partitions.iter().find(|key| progress.get(key) == Some(&None)) {
+            return Err(Failure::Work(format!(
+                "cannot tell which dead-letter records of {unknown} were sent before: share group \
+                 '{progress_group}' has no offset for it\nhint: its share coordinator may be unavailable; try again"
+            )));
+        }
         let starts = offsets(self.admin, &partitions, OffsetSpec::Earliest).await?;
         let ends = offsets(self.admin, &partitions, OffsetSpec::Latest).await?;
         let mut reader = Reader::over(self.admin);

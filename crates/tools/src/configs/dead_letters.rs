@@ -1,0 +1,73 @@
+//! A warning for a share group's dead-letter topic that cannot work. Brokers accept any name, as Kafka's do.
+
+use std::time::Duration;
+
+use ottla_client::admin::{Admin, ConfigEntry};
+use ottla_command_line::output;
+use ottla_metadata::version::SHARE_VERSION;
+use ottla_wire::ErrorCode;
+
+use super::describe::entries;
+use super::entity::Kind;
+use super::trouble::Trouble;
+
+/// The group's setting.
+pub(super) const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
+const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
+const ENABLE: &str = "errors.deadletterqueue.group.enable";
+
+/// The level of `share.version` that has dead-letter topics.
+const LEVEL: i16 = 2;
+
+/// Time for a broker to learn of a topic that was just created.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Prints a warning if the topic would get no dead-letter records.
+pub(super) async fn warn_if_unusable(admin: &Admin, group: &str, topic: &str) {
+    // The setting is stored, so a user who may not see these facts still succeeds. The brokers log the same warning.
+    if let Ok(Some(problem)) = problem(admin, topic).await {
+        output::warn(format_args!(
+            "share group {group} cannot use {topic} as its dead-letter topic, and drops the records that it gives \
+             up: {problem}"
+        ));
+    }
+}
+
+async fn problem(admin: &Admin, topic: &str) -> Result<Option<String>, Trouble> {
+    let features = admin.describe_features(None).await?.finalized;
+    if !features.iter().any(|(name, levels)| name == SHARE_VERSION && levels.max >= LEVEL) {
+        return Ok(Some(format!(
+            "dead-letter topics need {SHARE_VERSION}={LEVEL}\nhint: ottla features upgrade --feature {SHARE_VERSION}={LEVEL}"
+        )));
+    }
+    // Brokers learn of a new topic one after the other.
+    let image = admin.cluster().metadata_once_known(&[topic], CREATION_TIMEOUT).await?;
+    let Some(broker_id) = image.nodes.keys().next() else { return Ok(None) };
+    let broker = entries(admin, Kind::Brokers, &broker_id.to_string(), true).await?;
+    if let Some(prefix) = value(&broker, PREFIX).filter(|prefix| !topic.starts_with(prefix)) {
+        return Ok(Some(format!("its name does not begin with \"{prefix}\" ({PREFIX})")));
+    }
+    if topic.starts_with("__") {
+        return Ok(Some("its name begins with __".to_owned()));
+    }
+    if image.refused.get(topic) == Some(&ErrorCode::UnknownTopicOrPartition) {
+        return Ok((!is_true(&broker, AUTO_CREATE)).then(|| {
+            format!("it does not exist\nhint: ottla topics --create --topic {topic} --config {ENABLE}=true")
+        }));
+    }
+    let configs = entries(admin, Kind::Topics, topic, true).await?;
+    Ok((!is_true(&configs, ENABLE)).then(|| {
+        format!(
+            "it does not have {ENABLE}=true\nhint: ottla configs --alter --topic {topic} --add-config {ENABLE}=true"
+        )
+    }))
+}
+
+fn value<'a>(entries: &'a [ConfigEntry], name: &str) -> Option<&'a str> {
+    entries.iter().find(|entry| entry.name == name)?.value.as_deref()
+}
+
+fn is_true(entries: &[ConfigEntry], name: &str) -> bool {
+    value(entries, name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
