@@ -1,4 +1,14 @@
 //! Share groups on three nodes: order by key, dead letters and their way back, while a leader is killed.
+//!
+//! - `single`: a node with one queue, for `changes` (settings and offsets of a running group) and `restarts`
+//! - `workers`: members that are slow
+//! - `recreated_state`: services whose state topic is deleted and created again
+
+mod changes;
+mod recreated_state;
+mod restarts;
+mod single;
+mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,6 +28,7 @@ const JOBS: usize = 120;
 const KEYS: usize = 6;
 
 const SETTINGS: &str = "group.share.min.heartbeat.interval.ms=200\ngroup.share.heartbeat.interval.ms=200\n\
+    group.share.min.record.lock.duration.ms=1000\n\
     offsets.topic.num.partitions=1\nshare.coordinator.state.topic.num.partitions=2\n";
 
 fn is_bad(job: usize) -> bool {
@@ -28,10 +39,11 @@ fn job_of(record: &ConsumerRecord) -> usize {
     text(record.value.as_ref()).parse().expect("a number")
 }
 
-async fn member(cluster: &Cluster) -> ShareConsumer {
+async fn member(servers: &str, settings: &[(&str, &str)]) -> ShareConsumer {
     let own = [("group.id", GROUP), ("share.acknowledgement.mode", "explicit")];
-    let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let config = ShareConsumerConfig::from_pairs(at(&cluster.bootstrap()).into_iter().chain(own));
+    let own =
+        own.iter().chain(settings).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    let config = ShareConsumerConfig::from_pairs(at(servers).into_iter().chain(own));
     let mut member = ShareConsumer::new(config.expect("good properties")).expect("a consumer");
     member.subscribe([TOPIC]).await.expect("subscribed");
     member
@@ -47,7 +59,8 @@ async fn cluster_with_jobs() -> Cluster {
         cluster.lead(topic, leader);
     }
     let configs = format!(
-        "share.auto.offset.reset=earliest,share.ordering=key,errors.deadletterqueue.topic.name={LETTERS}"
+        "share.auto.offset.reset=earliest,share.ordering=key,share.record.lock.duration.ms=10000,\
+         errors.deadletterqueue.topic.name={LETTERS}"
     );
     cluster.tool("configs", &["--group", GROUP, "--alter", "--add-config", &configs]);
     let jobs = (0..JOBS).map(|job| {
@@ -69,7 +82,7 @@ async fn dead_letters(cluster: &Cluster) -> BTreeSet<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
     let mut cluster = cluster_with_jobs().await;
-    let mut member = member(&cluster).await;
+    let mut member = member(&cluster.bootstrap(), &[]).await;
     let bad: BTreeSet<usize> = (0..JOBS).filter(|job| is_bad(*job)).collect();
     // The last job of each key.
     let mut last: BTreeMap<usize, usize> = BTreeMap::new();
