@@ -7,8 +7,10 @@
 //! - `shop`: the processes, in a folder that is packed and unpacked
 //! - `application`: the steps of the application; `statements`: those in SQL; `schemas`: requests to the registry
 //! - `inventory`: ids and names, which must stay
+//! - `depot`: the state of a later release, with share groups, object storage, Iceberg tables and SQL joins
 
 mod application;
+mod depot;
 pub mod inventory;
 mod schemas;
 pub mod shop;

@@ -49,6 +49,7 @@ impl Shop {
         let never = i32::MAX;
         let setup = setup
             .set("log.retention.check.interval.ms", never)
+            .set("log.initial.task.delay.ms", never)
             .set("offsets.retention.minutes", never)
             .set("transactional.id.expiration.ms", never)
             .set("group.initial.rebalance.delay.ms", 0)
@@ -300,7 +301,7 @@ fn amount(topic: &str, customer: &str, second: i64, amount: i64) -> ProducerReco
 }
 
 #[track_caller]
-fn run(command: &mut Command) {
+pub(super) fn run(command: &mut Command) {
     let output = command.output().expect("the program starts");
     assert!(output.status.success(), "{output:?}");
 }

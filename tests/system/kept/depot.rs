@@ -1,0 +1,90 @@
+//! A node with its bucket, as release 743e85b4 left it: a share group, tiered and diskless topics, an Iceberg table and SQL
+//! joins over several partitions.
+//!
+//! # Layout
+//! - `node`: the processes, in a directory that is packed and unpacked
+//! - `storage`: the topics and the table in the bucket; `queue`: the share group; `joins`: the SQL queries
+
+mod joins;
+mod node;
+mod queue;
+mod storage;
+
+use std::fs;
+
+use self::node::{Depot, STORE_URL, pack, setup, unpack};
+use super::golden;
+use crate::harness::node::Setup;
+use crate::restore::identity::confirmed_id;
+use crate::restore::stage::{folder, has, run, url};
+
+const ARCHIVE: &str = "depot.tar.gz";
+const INVENTORY: &str = "depot-inventory.txt";
+
+/// Checks that the depot has all its state, and continues its work.
+fn continues(setup: Setup) {
+    let mut depot = Depot::start(setup);
+    confirmed_id(&depot.setup, &folder(&depot.setup));
+    storage::continue_topics(&depot);
+    storage::continue_table(&depot);
+    queue::continue_group(&depot);
+    let inventory = fs::read_to_string(golden().join(INVENTORY)).expect("readable");
+    joins::continue_queries(&mut depot, &inventory);
+    depot.node.stop();
+}
+
+#[test]
+fn depot_opens_whole_and_continues() {
+    continues(unpack(&golden().join(ARCHIVE)));
+}
+
+#[test]
+fn depot_is_restored_from_its_bucket_and_continues() {
+    let setup = unpack(&golden().join(ARCHIVE));
+    for state in ["data", "sql/state"] {
+        fs::remove_dir_all(setup.folder().join(state)).expect("removed");
+    }
+    let data = format!("log.dirs={}", setup.data.display());
+    run(&setup, &["--from", STORE_URL, "--override", &data]).expect("restored");
+    continues(setup);
+}
+
+#[test]
+fn bucket_without_images_is_adopted_and_an_empty_one_is_not() {
+    let setup = unpack(&golden().join(ARCHIVE)).set("ottla.remote.snapshot.interval.ms", -1);
+    fs::remove_dir_all(folder(&setup).join("metadata")).expect("removed");
+    let empty = setup.folder().join("empty");
+    let setup = setup.set("ottla.remote.storage.url", url(&empty));
+    has(&setup.fail().output, &["has no objects of this cluster", "replace.id=none"]);
+    assert!(!empty.exists(), "the node wrote to the wrong bucket");
+
+    // The records of the diskless topic must come from the bucket.
+    fs::remove_dir_all(setup.data.join(format!("{}-0", storage::DISKLESS_TOPIC))).expect("removed");
+    let depot = Depot::start(setup.set("ottla.remote.storage.url", STORE_URL));
+    confirmed_id(&depot.setup, &folder(&depot.setup));
+    storage::continue_topics(&depot);
+}
+
+/// Writes the archive with the program that `OTTLA_TEST_PROGRAM` names: see `tests/golden/state`.
+#[test]
+fn write_the_depot() {
+    if std::env::var_os("OTTLA_TEST_WRITE_STATE").is_none() {
+        return;
+    }
+    let mut depot = Depot::start(setup());
+    storage::begin(&depot);
+    let inventory = joins::begin(&mut depot);
+    fs::write(golden().join(INVENTORY), inventory).expect("written");
+    let member = queue::begin(&depot);
+    // A clean shutdown writes the last snapshots. The member still holds its records then.
+    let Depot { node, setup, runtime, .. } = depot;
+    node.stop();
+    runtime.block_on(async { drop(member) });
+
+    // The last diskless records are only in the journal.
+    let setup = setup.set("ottla.remote.snapshot.interval.ms", i32::MAX);
+    let node = setup.start();
+    storage::append_to_journal(node.address);
+    node.kill();
+    pack(&setup, &golden().join(ARCHIVE));
+}

@@ -1,0 +1,81 @@
+//! The node of the depot, and its SQL server.
+
+use std::net::SocketAddrV4;
+use std::path::Path;
+use std::process::Command;
+
+use ottla_client::ProducerRecord;
+use tokio::runtime::Runtime;
+
+use crate::harness::client::Client;
+use crate::harness::node::{Node, Setup};
+use crate::harness::part::Part;
+use crate::harness::records::{self, Settings};
+use crate::kept::shop::run;
+use crate::restore::stage::OFTEN;
+use crate::tiered::stage::node_with;
+
+/// The directory `store` in the node's working directory. An Iceberg table stores absolute locations, so the URL has to be
+/// the same wherever the archive is unpacked.
+pub const STORE_URL: &str = "file:///proc/self/cwd/store";
+
+/// Nothing expires, however old the archive gets.
+const SETTINGS: &str = "log.retention.ms=-1\noffsets.retention.minutes=2147483647\nauto.create.topics.enable=false\n\
+    offsets.topic.num.partitions=1\nshare.coordinator.state.topic.num.partitions=1\n\
+    log.message.timestamp.after.max.ms=9223372036854775807\n\
+    group.share.min.heartbeat.interval.ms=200\ngroup.share.heartbeat.interval.ms=200\n";
+
+pub struct Depot {
+    /// Started by the steps that need it.
+    pub sql: Part,
+    pub node: Node,
+    pub setup: Setup,
+    pub runtime: Runtime,
+}
+
+/// A node without data.
+pub fn setup() -> Setup {
+    let setup = node_with(&format!("{OFTEN}{SETTINGS}"));
+    let catalog = format!("{}:8181", setup.address().ip());
+    setup.set("ottla.remote.storage.url", STORE_URL).set("ottla.iceberg.listener", catalog)
+}
+
+pub fn unpack(archive: &Path) -> Setup {
+    let setup = setup();
+    run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(setup.folder()));
+    setup
+}
+
+pub fn pack(setup: &Setup, archive: &Path) {
+    let mut tar = Command::new("tar");
+    tar.args(["--sparse", "--exclude=.uploads", "--owner=0", "--group=0", "-C"])
+        .arg(setup.folder());
+    run(tar.env("GZIP", "-9").arg("-czf").arg(archive).args(["data", "store", "sql/state"]));
+}
+
+impl Depot {
+    pub fn start(setup: Setup) -> Depot {
+        let node = setup.start();
+        let settings = format!(
+            "bootstrap.servers={}\nksql.streams.state.dir=state\nksql.streams.commit.interval.ms=100\n\
+             ksql.streams.cache.max.bytes.buffering=0\nksql.streams.auto.offset.reset=earliest\n\
+             ksql.streams.num.stream.threads=1\n",
+            setup.address()
+        );
+        let address = SocketAddrV4::new(*setup.address().ip(), 8088);
+        let sql = Part::sql(&setup.folder().join("sql"), address, &settings);
+        Depot { sql, node, setup, runtime: Runtime::new().expect("a runtime") }
+    }
+
+    pub fn client(&self) -> Client {
+        Client::to(self.node.address)
+    }
+
+    pub fn client_settings(&self) -> Settings {
+        records::at(&self.setup.address().to_string())
+    }
+
+    pub fn write(&self, all: Vec<ProducerRecord>) {
+        self.runtime.block_on(records::write(&self.client_settings(), all));
+    }
+}
