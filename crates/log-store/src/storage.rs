@@ -116,16 +116,25 @@ impl LogStore {
         found(self.request(key, length, self.parts.store.get_range(key, range)).await)
     }
 
-    /// All objects with this prefix. Each page has its own deadline.
+    /// All objects with this prefix.
     pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<Object>> {
+        self.list_after(prefix, None).await
+    }
+
+    /// The objects with this prefix whose keys follow `after`. Each page has its own deadline.
+    pub(crate) async fn list_after(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<Vec<Object>> {
         let mut all: Vec<Object> = Vec::new();
         loop {
-            let after = all.last().map(|last| last.key.as_str());
-            let page = self.request(prefix, 0, self.parts.store.list(prefix, after)).await?;
-            if page.is_empty() {
+            let after = all.last().map(|last| last.key.as_str()).or(after);
+            let page = self.request(prefix, 0, self.parts.store.list_page(prefix, after)).await?;
+            all.extend(page.objects);
+            if page.is_last {
                 return Ok(all);
             }
-            all.extend(page);
         }
     }
 

@@ -104,6 +104,12 @@ impl<View: ClusterView> Sweep<'_, View> {
             Newest::Flawed { number, flaw } => {
                 return Err(store.flawed(&key.manifest(number), flaw));
             }
+            // The last manifest of a topic that exists is never deleted, so it was lost, and the pieces may be the only
+            // copy of their records.
+            Newest::None if is_wanted == Some(true) => {
+                let detail = "the partition has pieces, but no manifest; put the manifest back, or delete the folder";
+                return Err(store.unreadable(&format!("{SNAPSHOTS}{key}/"), detail));
+            }
             // A leader writes a manifest before its first piece, so these came late.
             Newest::None => {
                 let is_due = self.has_passed(folder.modified_ms, self.grace).await?;
@@ -153,8 +159,16 @@ impl<View: ClusterView> Sweep<'_, View> {
             Some(epoch) => epoch > id.broker_epoch,
             None => self.cluster.metadata_offset() > id.broker_epoch,
         };
-        if !is_over || !is_unclaimed {
+        if !is_unclaimed {
             return self.store.cut_journal(id, listing, listing.start()).await;
+        }
+        if !is_over {
+            // A broker trims its own journal, unless it never returns. Its fences stay for as long as it is registered.
+            let end = self.store.written_end(id, listing).await?;
+            let is_abandoned =
+                end > listing.start() && self.has_passed(listing.modified_ms, self.grace).await?;
+            let start = if is_abandoned { end } else { listing.start() };
+            return self.store.cut_journal(id, listing, start).await;
         }
         if self.has_passed(listing.modified_ms, FENCE_LIFE).await? {
             return self.store.delete(listing.keys_before(id, u64::MAX)).await;

@@ -13,6 +13,7 @@ use std::time::Duration;
 use ottla_broker::log_levels::LogLevels;
 use ottla_http_server::{HttpListener, tls_settings};
 use ottla_metadata::config::ServerConfig;
+use ottla_object_store::ObjectStore;
 use ottla_replicas::BrokerListener;
 use ottla_supervision::JobMonitor;
 use ottla_world::{Clock, Disk, OsRandom, Random, RealDisk, SystemClock};
@@ -27,7 +28,7 @@ use crate::known_topics::KnownTopics;
 use crate::membership::{Membership, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{Bound, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions};
-use crate::remote_storage::{ControllerDuties, Images, Tiering};
+use crate::remote_storage::{Bucket, ControllerDuties, Tiering};
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
 use crate::starting_logs::UntouchedStorage;
@@ -92,7 +93,8 @@ pub struct Node {
     broker: Option<RunningBroker>,
     controller: Option<RunningController>,
     metadata: MetadataSource,
-    images: Option<Images>,
+    bucket: Option<Bucket>,
+    jobs: JobMonitor,
     http_server: Option<MetricsServer>,
     ready: Arc<AtomicBool>,
     fatal: mpsc::Receiver<FatalError>,
@@ -162,9 +164,10 @@ impl Node {
             controller_security: &peers.controllers,
         };
         let mut metadata = MetadataSource::open(&source, stopper.clone())?;
-        let images = Images::start(node, &storage.cluster_id, &metadata, &stopper)?;
-        metadata.duties = images.as_ref().filter(|_| membership.is_controller).map(|images| {
-            ControllerDuties::start(node, &storage.cluster_id, &metadata.quorum, images.store())
+        let bucket = Bucket::start(node, &storage.cluster_id, &metadata, &stopper)?;
+        let log_store = bucket.as_ref().and_then(Bucket::log_store);
+        metadata.duties = log_store.filter(|_| membership.is_controller).map(|store| {
+            ControllerDuties::start(node, &storage.cluster_id, &metadata.quorum, store)
         });
         let quorum = Arc::clone(&metadata.quorum);
         authentication.follow(Arc::new(move || quorum.image()), peers.stores);
@@ -185,8 +188,8 @@ impl Node {
         let cluster_id = storage.cluster_id.clone();
         let starting = async {
             if membership.is_broker {
-                if let (Some(images), Some(tiering)) = (&images, &mut tiering) {
-                    images.guard(tiering, node, &metadata).await?;
+                if let (Some(bucket), Some(tiering)) = (&bucket, &mut tiering) {
+                    bucket.admit_broker(tiering, node, &metadata).await?;
                 }
                 let parts = BrokerStart {
                     node,
@@ -245,7 +248,8 @@ impl Node {
             broker,
             controller,
             metadata,
-            images,
+            bucket,
+            jobs: environment.jobs.clone(),
             http_server,
             ready,
             fatal,
@@ -267,6 +271,22 @@ impl Node {
         KnownTopics::new(Arc::clone(&self.metadata.quorum))
     }
 
+    /// The monitor to which the services beside the broker report their background jobs.
+    #[must_use]
+    pub fn jobs(&self) -> JobMonitor {
+        self.jobs.clone()
+    }
+
+    /// Wraps a store that was opened from this node's settings, so that its requests fail unless the bucket is this
+    /// cluster's.
+    #[must_use]
+    pub fn guard_store(&self, store: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
+        match &self.bucket {
+            Some(bucket) => bucket.guard(store),
+            None => store,
+        }
+    }
+
     /// Stops in order: finishes accepted requests, flushes, writes the clean-shutdown marker.
     pub fn stop(self) -> Boxed<'static, ()> {
         Box::pin(self.end())
@@ -281,8 +301,8 @@ impl Node {
         if let Some(controller) = &self.controller {
             controller.stop_registering();
         }
-        if let Some(images) = self.images {
-            images.stop().await;
+        if let Some(bucket) = self.bucket {
+            bucket.stop().await;
         }
         let metadata = self.metadata;
         let closing = tokio::task::spawn_blocking(move || {

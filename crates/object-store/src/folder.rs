@@ -64,13 +64,13 @@ impl Paths {
     /// Creates the directory of a new upload, and returns its id.
     fn begin(&self) -> io::Result<String> {
         let id = format!("{:016x}", OsRandom.next_u64());
-        match fs::create_dir_all(self.uploads.join(&id)) {
-            // Another writer of the key has just ended, and removed the directory between.
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                fs::create_dir_all(self.uploads.join(&id))?;
-            }
-            created => created?,
-        }
+        let create = || fs::create_dir_all(self.uploads.join(&id));
+        // Another writer of the key may have just finished, and removed the directory between.
+        create().or_else(|_| create()).map_err(|error| match error.kind() {
+            // These errors are about a directory, such as a link whose target is not mounted, and not about the object.
+            ErrorKind::AlreadyExists | ErrorKind::NotFound => io::Error::other(error),
+            _ => error,
+        })?;
         Ok(id)
     }
 

@@ -18,5 +18,5 @@ mod upload;
 
 pub use memory::{Faults, MemoryStore};
 pub use settings::{Credentials, Encryption, Environment, Secret, StoreSettings};
-pub use store::{Object, ObjectStore, StoreError, list_all};
+pub use store::{Object, ObjectStore, Page, StoreError, list_all};
 pub use upload::{PART_BYTES_MIN, Upload};

@@ -34,6 +34,14 @@ pub struct Object {
     pub modified_ms: i64,
 }
 
+/// One response to a listing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page {
+    pub objects: Vec<Object>,
+    /// True if no objects follow. A page without objects is always the last.
+    pub is_last: bool,
+}
+
 /// A store of objects. An object is there whole or not at all, and is durable once its write has returned.
 #[async_trait]
 pub trait ObjectStore: Debug + Send + Sync {
@@ -58,6 +66,13 @@ pub trait ObjectStore: Debug + Send + Sync {
 
     /// The next objects whose keys begin with the text `prefix` and follow `after`, in order; none at the end.
     async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError>;
+
+    /// As [`ObjectStore::list`]. A store that bills requests overrides this to report its last page, which saves the
+    /// request for an empty one.
+    async fn list_page(&self, prefix: &str, after: Option<&str>) -> Result<Page, StoreError> {
+        let objects = self.list(prefix, after).await?;
+        Ok(Page { is_last: objects.is_empty(), objects })
+    }
 
     /// Deletes an object; fine if there is none.
     async fn delete(&self, key: &str) -> Result<(), StoreError>;
@@ -93,11 +108,11 @@ pub trait ObjectStore: Debug + Send + Sync {
 pub async fn list_all(store: &dyn ObjectStore, prefix: &str) -> Result<Vec<Object>, StoreError> {
     let mut all: Vec<Object> = Vec::new();
     loop {
-        let page = store.list(prefix, all.last().map(|last| last.key.as_str())).await?;
-        if page.is_empty() {
+        let page = store.list_page(prefix, all.last().map(|last| last.key.as_str())).await?;
+        all.extend(page.objects);
+        if page.is_last {
             return Ok(all);
         }
-        all.extend(page);
     }
 }
 

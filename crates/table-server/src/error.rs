@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_client::cluster::Backoff;
 use ottla_object_store::StoreError;
+use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_world::{OsRandom, Random as _};
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -12,6 +13,25 @@ const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// Time between two warnings about one outage.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Reading a topic into its table. The subject is the topic.
+pub(crate) const COMMIT: JobKind = JobKind {
+    name: "iceberg-commit",
+    summary: "Records cannot be committed to Iceberg tables",
+    hint: "The tables lag, and will lack records that retention deletes in the meantime. Check the bucket, the catalog \
+           and the schema registry.",
+    grace: JobKind::GRACE,
+};
+
+/// Merging files, expiring snapshots and deleting orphans. The subject is the topic. One round may lose a race with
+/// another writer, so the grace period includes the next round.
+pub(crate) const UPKEEP: JobKind = JobKind {
+    name: "iceberg-upkeep",
+    summary: "Iceberg tables cannot be maintained",
+    hint: "Small files and old snapshots accumulate, so queries slow down and storage grows. Check the permissions on \
+           the bucket and the catalog.",
+    grace: Duration::from_mins(11),
+};
 
 /// A fault. None is final: the step is tried again.
 #[derive(Debug, thiserror::Error)]
@@ -36,16 +56,18 @@ pub(crate) struct Outage<'a> {
     step: &'static str,
     failures: u32,
     warned_at: Option<Instant>,
+    job: Job,
 }
 
 impl<'a> Outage<'a> {
-    pub fn new(topic: &'a str, step: &'static str) -> Self {
-        Self { topic, step, failures: 0, warned_at: None }
+    pub fn new(topic: &'a str, step: &'static str, jobs: &JobMonitor) -> Self {
+        Self { topic, step, failures: 0, warned_at: None, job: jobs.job(&COMMIT) }
     }
 
     /// Warns, unless it did so lately, and returns the pause before the next try.
     pub fn pause(&mut self, error: &impl Display) -> Sleep {
         self.failures = self.failures.saturating_add(1);
+        self.job.failed(self.topic, format_args!("cannot {}: {error}", self.step));
         if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned_at = Some(Instant::now());
             let (topic, step) = (self.topic, self.step);
@@ -56,7 +78,9 @@ impl<'a> Outage<'a> {
 
     /// Notes that the step has succeeded.
     pub fn end(&mut self) {
-        self.failures = 0;
+        if std::mem::take(&mut self.failures) > 0 {
+            self.job.succeeded(self.topic);
+        }
         if self.warned_at.take().is_some() {
             let (topic, step) = (self.topic, self.step);
             tracing::info!(topic, "the Iceberg table goes on: can {step} again");

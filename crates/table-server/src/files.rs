@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_object_store::{ObjectStore, StoreError, list_all};
+use ottla_supervision::JobMonitor;
 use ottla_tables::{Error, Files};
 
 use crate::error::Outage;
@@ -12,18 +13,24 @@ use crate::error::Outage;
 /// Beginning of the keys of all tables. The folders of topics' segments have a hyphen and an id in their names.
 pub(crate) const ROOT: &str = "iceberg/";
 
-/// The folder `iceberg/CATALOG/TABLE/`. Reads and writes wait for a store that is away.
-pub(crate) struct TableFiles {
+/// The folder `iceberg/CATALOG/TABLE/`.
+pub(crate) struct TableFolder {
     store: Arc<dyn ObjectStore>,
-    topic: String,
     /// Its key and its location, with a slash at their ends.
     key: String,
     location: String,
 }
 
-impl TableFiles {
-    /// The folder at the location of a topic's table.
-    pub fn new(store: Arc<dyn ObjectStore>, topic: &str, location: &str) -> Result<Self, Error> {
+/// The files in a folder. Reads and writes wait while the store is unavailable.
+pub(crate) struct TableFiles {
+    pub folder: TableFolder,
+    pub topic: String,
+    pub jobs: JobMonitor,
+}
+
+impl TableFolder {
+    /// The folder at the location of a table.
+    pub fn new(store: Arc<dyn ObjectStore>, location: &str) -> Result<Self, Error> {
         let (root, location) = (store.url(ROOT), location.trim_end_matches('/'));
         let Some(folder) = location.strip_prefix(&root).filter(|folder| folder.contains('/'))
         else {
@@ -31,7 +38,7 @@ impl TableFiles {
             return Err(Error::Unsupported(reason));
         };
         let (key, location) = (format!("{ROOT}{folder}/"), format!("{location}/"));
-        Ok(Self { store, topic: topic.to_owned(), key, location })
+        Ok(Self { store, key, location })
     }
 
     /// Location and time of writing of each file.
@@ -52,13 +59,15 @@ impl TableFiles {
         let outside = || Error::Unsupported(format!("{location} lies outside its folder"));
         Ok(format!("{}{}", self.key, location.strip_prefix(&self.location).ok_or_else(outside)?))
     }
+}
 
+impl TableFiles {
     /// Repeats a request until the store answers it.
     async fn answered<T, A>(&self, request: impl Fn() -> A) -> Result<T, Error>
     where
         A: Future<Output = Result<T, StoreError>>,
     {
-        let mut outage = Outage::new(&self.topic, "reach the store");
+        let mut outage = Outage::new(&self.topic, "reach the store", &self.jobs);
         loop {
             let pause = match request().await {
                 Err(error @ StoreError::Failed { .. }) => outage.pause(&error),
@@ -75,12 +84,12 @@ impl TableFiles {
 #[async_trait]
 impl Files for TableFiles {
     async fn read(&self, location: &str) -> Result<Bytes, Error> {
-        let key = self.key_of(location)?;
-        self.answered(|| self.store.get(&key)).await
+        let key = self.folder.key_of(location)?;
+        self.answered(|| self.folder.store.get(&key)).await
     }
 
     async fn write(&self, location: &str, bytes: Bytes) -> Result<(), Error> {
-        let key = self.key_of(location)?;
-        self.answered(|| self.store.put(&key, bytes.clone())).await
+        let key = self.folder.key_of(location)?;
+        self.answered(|| self.folder.store.put(&key, bytes.clone())).await
     }
 }

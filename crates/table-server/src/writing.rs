@@ -21,6 +21,7 @@ use ottla_client::ClientConfig;
 use ottla_http_server::StartError;
 use ottla_object_store::ObjectStore;
 use ottla_registry_client::RegistryClient;
+use ottla_supervision::JobMonitor;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -29,6 +30,7 @@ use tokio::time::{sleep, timeout};
 use self::election::{Election, Member};
 use crate::catalog::{BucketCatalog, Catalog, ForeignCatalog};
 use crate::config::{TablesConfig, invalid};
+use crate::error::COMMIT;
 use crate::topics::{LOOKUP_INTERVAL, TableTopic, Wanted};
 
 /// Tables of a node that merge files at the same time. Each holds a group of files in memory.
@@ -49,19 +51,23 @@ struct Shared {
     catalog: Arc<dyn Catalog>,
     registry: Option<RegistryClient>,
     merges: Semaphore,
+    jobs: JobMonitor,
 }
 
 impl TableServer {
     /// Writes this node's share of the tables that `wanted` names from time to time. Nothing connects before it names one.
+    /// `guard` wraps the store in the node's check that the bucket belongs to this cluster.
     ///
     /// # Errors
     /// The settings of the store or of the registry are wrong.
     pub fn start(
         config: TablesConfig,
         node_id: i32,
+        jobs: JobMonitor,
+        guard: impl FnOnce(Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore>,
         wanted: impl Fn() -> Wanted + Send + 'static,
     ) -> Result<Self, StartError> {
-        let store = config.store.open().map_err(invalid)?;
+        let store = guard(config.store.open().map_err(invalid)?);
         let catalog: Arc<dyn Catalog> = match config.foreign {
             Some(foreign) => Arc::new(ForeignCatalog::new(foreign, Arc::clone(&store))),
             None => Arc::new(BucketCatalog::new(Arc::clone(&store))),
@@ -69,7 +75,8 @@ impl TableServer {
         let registry = config.registry.map(RegistryClient::new).transpose().map_err(invalid)?;
         let member = Member { node_id, has_registry: registry.is_some() };
         let merges = Semaphore::new(MERGES_MAX);
-        let shared = Arc::new(Shared { client: config.client, store, catalog, registry, merges });
+        let shared =
+            Arc::new(Shared { client: config.client, store, catalog, registry, merges, jobs });
         let (stop, stopped) = oneshot::channel();
         let supervisor = tokio::spawn(supervise(shared, member, Box::new(wanted), stopped));
         Ok(Self { stop, supervisor })
@@ -93,7 +100,8 @@ async fn supervise(
     loop {
         let Wanted { mut topics, has_other_brokers } = wanted();
         if has_other_brokers && !topics.is_empty() {
-            let election = election.get_or_insert_with(|| Election::join(&shared.client, member));
+            let join = || Election::join(&shared.client, member, shared.jobs.job(&COMMIT));
+            let election = election.get_or_insert_with(join);
             topics.retain(|topic| election.is_won(topic));
         }
         tasks.keep(topics, &shared);

@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use tokio::runtime::Runtime;
 
 use super::stage::{
-    SNAPSHOTS, append, folder, has, node, restore, settle, store, topic_id, url, values,
+    DISKLESS, SNAPSHOTS, append, copy, folder, has, node, restore, settle, store, tool, topic_id,
+    url, values,
 };
 use crate::harness::client::Client;
 use crate::harness::node::Setup;
+use crate::harness::wait::until_true;
 use crate::tiered::stage::{TIERED, TOPIC, files, offloaded, write};
 
 /// A node that has stopped, and the ids of its tiered topic and of `ledger`.
@@ -117,4 +119,67 @@ fn nodes_of_other_histories_leave_a_store_alone() {
     fs::remove_dir_all(&lost.data).expect("removed");
     fs::rename(&kept, &lost.data).expect("moved");
     has(&lost.fail().output, &["another cluster was restored", "keep this node down"]);
+}
+
+#[test]
+fn running_cluster_is_restored_only_from_a_copy_of_its_bucket() {
+    let living = node("");
+    let running = living.start();
+    let mut client = Client::to(running.address);
+    client.create_topic("orders", 1, &[DISKLESS]);
+    append(&mut client, "orders", &["first"]);
+    settle(&store(&folder(&living)), running.address, |_| true);
+
+    let trial = node("");
+    std::os::unix::fs::symlink(folder(&living), folder(&trial)).expect("a link");
+    has(&restore(&trial, &[]).expect_err("it is running"), &["still running", "--force"]);
+    assert!(!trial.data.exists());
+    restore(&trial, &["--dry-run"]).expect("a report");
+    restore(&trial, &["--force"]).expect("restored, and never started");
+    fs::remove_dir_all(&trial.data).expect("removed");
+    fs::remove_file(folder(&trial)).expect("removed");
+
+    // The copy has a fresh heartbeat.
+    running.kill();
+    copy(&folder(&living), &folder(&trial));
+    let running = living.start();
+    let (identity, aside) = (folder(&trial).join("identity.json"), trial.folder().join("aside"));
+    fs::rename(&identity, &aside).expect("moved");
+    has(&restore(&trial, &["--force"]).expect_err("a partial copy"), &["incomplete bucket"]);
+    fs::rename(&aside, &identity).expect("moved");
+    restore(&trial, &[]).expect("restored");
+    let (restored, runtime) = (trial.start(), Runtime::new().expect("a runtime"));
+    for (address, value) in [(restored.address, "trial"), (running.address, "second")] {
+        append(&mut Client::to(address), "orders", &[value]);
+        assert_eq!(values(&runtime, address, "orders"), ["first", value]);
+    }
+}
+
+#[test]
+fn turning_snapshots_off_deletes_the_images_with_their_credentials() {
+    let setup = node("");
+    let running = setup.start();
+    let images = folder(&setup).join("metadata");
+    tool(
+        &setup,
+        "configs --alter --entity-type users --entity-name ann --add-config SCRAM-SHA-256=[password=secret]",
+    );
+    settle(&store(&folder(&setup)), running.address, |_| false);
+    running.stop();
+
+    let setup = setup.set("ottla.remote.snapshot.interval.ms", -1);
+    let running = setup.start();
+    until_true("the images are deleted", || files(&images).is_empty());
+    running.stop();
+    has(&restore(&setup, &["--dry-run"]).expect_err("no images"), &["has no image"]);
+}
+
+#[test]
+fn node_does_not_start_when_it_cannot_tell_whether_a_restore_has_finished() {
+    let setup = Setup::new();
+    setup.start().stop();
+    let marker = setup.data.join("ottla-restore-unfinished");
+    // Looking at a link to itself is an IO error, even for root.
+    std::os::unix::fs::symlink(&marker, &marker).expect("a link");
+    has(&setup.fail().output, &["cannot open log directory", "symbolic links"]);
 }

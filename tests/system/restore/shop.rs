@@ -25,8 +25,7 @@ const RECORDS: [&str; 15] = [
 
 #[test]
 fn shop_goes_on_where_it_was_lost() {
-    // Its records are older than their retention.
-    let mut shop = Shop::start(node("log.initial.task.delay.ms=2147483647"));
+    let mut shop = Shop::start(node(""));
     shop.begin();
     let (names, snapshots) = (inventory::of(&shop), format!("{}={}", SNAPSHOTS.0, SNAPSHOTS.1));
     shop.stop_work();

@@ -56,8 +56,9 @@ impl Tables {
             let (config, warnings) = TablesConfig::from_properties(&values, store.clone())?;
             warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
             let topics = node.topics();
-            let writers =
-                TableServer::start(config, node.node_id, move || wanted(&topics.image()))?;
+            let guard = |store| node.guard_store(store);
+            let wanted = move || wanted(&topics.image());
+            let writers = TableServer::start(config, node.node_id, node.jobs(), guard, wanted)?;
             let catalog = match listener {
                 Some(_) => catalog(around, &values, store).await.inspect_err(beside::warn).ok(),
                 None => None,

@@ -50,6 +50,7 @@ fn restore() -> Command {
     let config = "The configuration file that the node will be started with. Without one: the defaults of `ottla start`.";
     let set = "Sets a key, whatever the file says, as for `ottla start`. May be repeated.";
     let skip = "Goes on without the records of damaged or missing objects.";
+    let force = "Does not check that the cluster has stopped. Two running clusters in one bucket lose records.";
     Command::new("restore")
         .help("Bring a lost cluster back from its object store, as a single node in empty directories.")
         .argument(Argument::new(&["--from"], from).placeholder("URL").required())
@@ -57,6 +58,7 @@ fn restore() -> Command {
         .argument(Argument::new(&["--override"], set).placeholder("KEY=VALUE").append())
         .argument(Argument::new(&["--dry-run"], "Prints what the store holds, and writes nothing.").flag())
         .argument(Argument::new(&["--skip-damaged"], skip).flag())
+        .argument(Argument::new(&["--force"], force).flag())
 }
 
 fn format(config: Argument) -> Command {

@@ -24,6 +24,7 @@ pub(super) fn restore(arguments: &Arguments) -> Result<(), Stop> {
     let mut restore = Restore::new(&config, Arc::new(RealDisk), clock, Arc::new(OsRandom));
     restore.is_dry_run = is_dry_run;
     restore.skips_damaged = arguments.has("skip-damaged");
+    restore.is_forced = arguments.has("force");
     output::log_to_stderr();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let report = runtime.map_err(Stop::refused)?.block_on(restore.run()).map_err(Stop::refused)?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_metadata::ResourceType;
+use ottla_metadata::config::tiering::STORE_ID;
 use ottla_wire::messages::alter_configs_request::AlterConfigsResource;
 use ottla_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
 use ottla_wire::messages::{AlterConfigsRequest, AlterConfigsResponse, MetadataRecord};
@@ -35,7 +36,9 @@ impl Controller {
             current.get(**name) != **value || resource.kind == ResourceType::Broker
         });
         let set = set.map(|(name, value)| ((*name).to_owned(), value.cloned()));
-        let dropped = current.keys().filter(|name| !by_name.contains_key(name.as_str()));
+        // The controller has recorded the bucket's identity, so a client that replaces its own settings does not name it.
+        let dropped =
+            current.keys().filter(|name| !by_name.contains_key(name.as_str()) && *name != STORE_ID);
         let dropped = dropped.map(|name| (name.clone(), None));
         self.write(&resource, set.chain(dropped).collect())
     }

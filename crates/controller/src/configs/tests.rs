@@ -325,3 +325,17 @@ fn requests_for_more_than_ten_thousand_records_are_refused() {
 fn text(value: &str) -> Option<String> {
     Some(value.to_owned())
 }
+
+#[test]
+fn replacing_all_cluster_settings_keeps_the_identity_of_the_bucket() {
+    let mut lab = Lab::without_elr(&[1]);
+    for (name, value) in [("ottla.remote.storage.id", "first"), ("log.retention.ms", "5")] {
+        assert_eq!(alter(&mut lab, (BROKER, ""), (name, Some(value), 0)).1, 0);
+    }
+    let resource =
+        alter_configs_request::AlterConfigsResource { resource_type: BROKER, ..Default::default() };
+    let request = AlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let (records, _) = lab.call(request, 2);
+    let [MetadataRecord::Config(deleted)] = &records[..] else { panic!("{records:?}") };
+    assert_eq!(deleted.name, "log.retention.ms");
+}

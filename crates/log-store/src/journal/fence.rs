@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::object::Index;
-use super::reading::Fronts;
+use super::reading::{Fronts, Rebuilds};
 use crate::error::{Error, Result};
 use crate::keys::{JournalId, PartitionKey};
 use crate::rebuild::Tail;
@@ -18,12 +18,13 @@ use crate::storage::LogStore;
 /// Farthest that a fence is placed ahead of a busy writer.
 const AHEAD_MAX: u64 = 1 << 12;
 
-/// The take-overs of a node. They share fences and indexes, until the last one has ended.
+/// The readers of other brokers' journals. Take-overs share fences and indexes, until the last one has ended.
 #[derive(Debug, Default)]
 pub(crate) struct Takers {
     /// Ticket and rank of each new leader.
     waiting: BTreeMap<PartitionKey, (u64, Rank)>,
     journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Fenced>>>,
+    pub(super) rebuilds: Rebuilds,
 }
 
 /// A journal that is being taken from.
@@ -87,7 +88,8 @@ impl LogStore {
 
     /// Writes a fence at the first free number from `first` on, and returns that.
     async fn place(&self, id: JournalId, first: u64, fence: Bytes) -> Result<u64> {
-        let listing = self.list_journal(&id.folder()).await?;
+        let start = self.list_journal(&id.starts()).await?.start();
+        let listing = self.list_journal_from(id, start.max(first)).await?;
         let mut free = self.written_end(id, &listing).await?.max(first);
         while listing.objects.contains(&free) {
             free += 1;
@@ -101,7 +103,7 @@ impl LogStore {
         }
         if ahead > 1 {
             // The writer cannot get past the fence ahead, so this race ends.
-            let listing = self.list_journal(&id.folder()).await?;
+            let listing = self.list_journal_from(id, free).await?;
             for gap in (free + 1).max(listing.start())..free + ahead {
                 if !listing.objects.contains(&gap)
                     && self.put_if_absent(&id.object(gap), fence.clone()).await?

@@ -2,12 +2,16 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::pin::pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use ottla_object_store::StoreError;
+use ottla_remote_log::PartitionId;
 
+use super::Listing;
 use super::object::Index;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::format::{Flaw, frame_bytes};
 use crate::keys::{JournalId, PartitionKey};
 use crate::rebuild::{Source, Tail};
@@ -18,6 +22,10 @@ use crate::storage::{LogStore, REQUESTS_MAX};
 const FRONT_BYTES: usize = 128 << 10;
 /// Bytes of batches that are kept with the indexes of one journal.
 const CACHED_BYTES_MAX: usize = 64 << 20;
+/// Journals whose batches are kept for rebuilds. Of further journals only the indexes are kept.
+const CACHED_JOURNALS_MAX: usize = 4;
+
+const WAY_OUT: &str = "it may hold acknowledged records: put it back, or replace it with an empty object to continue without them";
 
 /// The first bytes of an object.
 #[derive(Debug)]
@@ -35,16 +43,71 @@ pub(super) struct Fronts {
     cached_bytes: usize,
 }
 
+/// The journals that rebuilds have read. A restore rebuilds every partition, and reads each object once for all of them.
+#[derive(Debug, Default)]
+pub(super) struct Rebuilds {
+    journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Listed>>>,
+    /// For each partition, a missing object that may have held its last records.
+    missing: BTreeMap<PartitionKey, String>,
+}
+
+/// A journal as far as it was listed.
+#[derive(Debug)]
+struct Listed {
+    /// The number after the last object with entries.
+    end: u64,
+    fronts: Fronts,
+}
+
+impl Rebuilds {
+    fn journal(&mut self, id: JournalId) -> Arc<tokio::sync::Mutex<Listed>> {
+        let has_room = self.journals.len() < CACHED_JOURNALS_MAX;
+        let cached_bytes = if has_room { 0 } else { CACHED_BYTES_MAX };
+        let listed = Listed { end: 0, fronts: Fronts { cached_bytes, ..Fronts::default() } };
+        Arc::clone(self.journals.entry(id).or_insert_with(|| Arc::new(listed.into())))
+    }
+}
+
 impl LogStore {
-    /// The tail that the claimed journal has now, without a fence.
+    /// The tail that the claimed journal has now, without a fence. A missing object is not an error here, so that a
+    /// restore can keep the other records: see [`LogStore::missing_journal_object`].
     pub(crate) async fn listed_tail(&self, key: PartitionKey, manifest: &Manifest) -> Result<Tail> {
+        self.takers.lock().rebuilds.missing.remove(&key);
         let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
-        let listing = self.list_journal(&claim.journal.folder()).await?;
-        let numbers = listing.start()..self.written_end(claim.journal, &listing).await?;
-        self.tail(key, manifest, claim, numbers, &mut Fronts::default()).await
+        let shared = self.takers.lock().rebuilds.journal(claim.journal);
+        let mut listed = shared.lock().await;
+        let listing = self.list_journal_from(claim.journal, listed.end).await?;
+        listed.end = listed.end.max(self.written_end(claim.journal, &listing).await?);
+        let numbers = listing.start()..listed.end;
+        let (tail, missing) =
+            self.read_tail(key, manifest, claim, numbers, &mut listed.fronts).await?;
+        self.takers.lock().rebuilds.missing.extend(missing.map(|object| (key, object)));
+        Ok(tail)
     }
 
-    /// The records that a claim has moved, and its entries in the objects with these numbers.
+    /// The URL of a journal object that the last [`LogStore::rebuild`] of a partition did not find, and that may have held
+    /// records after the end of the rebuilt log.
+    #[must_use]
+    pub fn missing_journal_object(&self, partition: &PartitionId) -> Option<String> {
+        let takers = self.takers.lock();
+        let object = takers.rebuilds.missing.get(&PartitionKey::of(partition))?;
+        Some(self.parts.store.url(object))
+    }
+
+    /// Lists the objects of a journal from a number on, and all its starts. In a versioned bucket, a listing of the whole
+    /// folder would have to pass the delete marker of every object that was ever trimmed.
+    pub(super) async fn list_journal_from(&self, id: JournalId, first: u64) -> Result<Listing> {
+        let after = first.checked_sub(1).map(|before| id.object(before));
+        let mut listing = Listing::default();
+        for object in self.list_after(&id.folder(), after.as_deref()).await? {
+            if let Some((_, name)) = JournalId::parse(&object.key) {
+                listing.add(name, &object);
+            }
+        }
+        Ok(listing)
+    }
+
+    /// The records that a claim has moved, and its entries in the objects with these numbers, all of which were written.
     pub(super) async fn tail(
         &self,
         key: PartitionKey,
@@ -53,6 +116,23 @@ impl LogStore {
         numbers: Range<u64>,
         fronts: &mut Fronts,
     ) -> Result<Tail> {
+        match self.read_tail(key, manifest, claim, numbers, fronts).await? {
+            (tail, None) => Ok(tail),
+            (_, Some(object)) => {
+                Err(self.unreadable(&object, format!("it does not exist; {WAY_OUT}")))
+            }
+        }
+    }
+
+    /// As [`LogStore::tail`], with the key of a missing object that may have held the last records.
+    async fn read_tail(
+        &self,
+        key: PartitionKey,
+        manifest: &Manifest,
+        claim: &Claim,
+        numbers: Range<u64>,
+        fronts: &mut Fronts,
+    ) -> Result<(Tail, Option<String>)> {
         let (id, first) = (claim.journal, numbers.start.max(claim.first));
         let numbers = first..numbers.end.max(first);
         self.read_fronts(id, numbers.clone(), fronts).await?;
@@ -60,6 +140,7 @@ impl LogStore {
         let mut tail = Tail { sources, log_start: claim.log_start, time_ms: 0 };
         // Offsets show whether a lost object had records of the partition, but only if a later one has some.
         let mut doubt = None;
+        let mut missing = None;
         for number in numbers {
             let (front, index) = match fronts.by_number.get(&number).map(|it| (it, &it.index)) {
                 Some((front, Ok(index))) => (front, index),
@@ -67,12 +148,16 @@ impl LogStore {
                     doubt = Some((number, flaw.clone()));
                     continue;
                 }
-                None => continue,
+                None => {
+                    missing = Some(number);
+                    continue;
+                }
             };
             let Some(entry) = index.entry(key, manifest.rank.leader_epoch) else { continue };
             (tail.log_start, tail.time_ms) = (tail.log_start.max(entry.log_start), index.time_ms);
             if entry.bytes > 0 {
                 doubt = None;
+                missing = None;
                 let within = entry.position as usize..entry.position as usize + entry.bytes;
                 tail.sources.push(Source {
                     key: id.object(number),
@@ -85,11 +170,19 @@ impl LogStore {
                 });
             }
         }
-        let Some((number, mut flaw)) = doubt else { return Ok(tail) };
-        if let Flaw::Damaged(detail) = &mut flaw {
-            detail.push_str("; it may hold acknowledged records: delete it to go on without them");
+        if let Some((number, mut flaw)) = doubt {
+            if let Flaw::Damaged(detail) = &mut flaw {
+                *detail = format!("{detail}; {WAY_OUT}");
+            }
+            return Err(self.flawed(&id.object(number), flaw));
         }
-        Err(self.flawed(&id.object(number), flaw))
+        // The start is raised before objects are trimmed, so a missing object at or after the start was lost.
+        if let Some(number) = missing
+            && self.list_journal(&id.starts()).await?.start() <= number
+        {
+            return Ok((tail, Some(id.object(number))));
+        }
+        Ok((tail, None))
     }
 
     async fn read_fronts(
@@ -98,7 +191,7 @@ impl LogStore {
         numbers: Range<u64>,
         fronts: &mut Fronts,
     ) -> Result<()> {
-        // A damaged object may have been mended or deleted since.
+        // A damaged object may have been repaired or replaced since.
         fronts.by_number.retain(|_, front| front.index.is_ok());
         let unread: Vec<u64> = numbers.filter(|it| !fronts.by_number.contains_key(it)).collect();
         let read = |number: u64| async move {
@@ -120,16 +213,22 @@ impl LogStore {
     pub(super) async fn read_front(&self, id: JournalId, number: u64) -> Result<Option<Front>> {
         let (key, mut wanted) = (id.object(number), FRONT_BYTES.min(self.object_bytes));
         loop {
-            let Some(bytes) = self.get_range(&key, 0..wanted as u64).await? else {
-                return Ok(None);
+            let bytes = match self.get_range(&key, 0..wanted as u64).await {
+                // An empty object has no range to read.
+                Err(refusal @ Error::Store(StoreError::Refused { .. })) => {
+                    Some(self.get(&key).await?.filter(Bytes::is_empty).ok_or(refusal)?)
+                }
+                read => read?,
             };
+            let Some(bytes) = bytes else { return Ok(None) };
             let index_bytes = frame_bytes(&bytes).unwrap_or(0);
             if bytes.len() == wanted && index_bytes > wanted {
                 wanted = index_bytes;
                 continue;
             }
             let batches = bytes.slice(index_bytes.min(bytes.len())..);
-            let index = Index::decode(&bytes);
+            // An operator gives up the records of a lost or damaged object by putting an empty one in its place.
+            let index = if bytes.is_empty() { Ok(Index::default()) } else { Index::decode(&bytes) };
             return Ok(Some(Front { index, index_bytes: index_bytes as u64, batches }));
         }
     }

@@ -12,6 +12,9 @@ pub const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 /// The key that names the store.
 pub const STORE_URL: &str = "ottla.remote.storage.url";
 
+/// The cluster-wide setting in which the active controller records the identity of the bucket.
+pub const STORE_ID: &str = "ottla.remote.storage.id";
+
 /// The key whose value begins the keys of the storage plug-in.
 pub const STORAGE_PREFIX: &str = "remote.log.storage.manager.impl.prefix";
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_object_store::{Object, ObjectStore, StoreError};
+use ottla_object_store::{Object, ObjectStore, Page, StoreError};
 
 #[derive(Debug)]
 pub(super) struct Prefixed {
@@ -46,12 +46,16 @@ impl ObjectStore for Prefixed {
     }
 
     async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
+        Ok(self.list_page(prefix, after).await?.objects)
+    }
+
+    async fn list_page(&self, prefix: &str, after: Option<&str>) -> Result<Page, StoreError> {
         let after = after.map(|key| self.key(key));
-        let mut objects = self.store.list(&self.key(prefix), after.as_deref()).await?;
-        for object in &mut objects {
+        let mut page = self.store.list_page(&self.key(prefix), after.as_deref()).await?;
+        for object in &mut page.objects {
             object.key = object.key.strip_prefix(&self.prefix).unwrap_or(&object.key).to_owned();
         }
-        Ok(objects)
+        Ok(page)
     }
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORAGE_PREFIX, STORE_URL};
-use ottla_object_store::{Credentials, Environment, ObjectStore, Secret, StoreSettings};
+use ottla_object_store::{
+    Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
+};
 
 use super::plug_in::PlugInKeys;
 use super::prefixed::Prefixed;
@@ -12,6 +14,8 @@ use crate::error::StartError;
 
 const OWN_ENDPOINT: &str = "ottla.remote.storage.endpoint";
 const OWN_REGION: &str = "ottla.remote.storage.region";
+const SSE: &str = "ottla.remote.storage.sse";
+const SSE_KEY_ID: &str = "ottla.remote.storage.sse.kms.key.id";
 
 const BACKEND: &str = "storage.backend.class";
 const BUCKET: &str = "storage.s3.bucket.name";
@@ -90,6 +94,7 @@ fn settings_in(
     settings.region = either(OWN_REGION, REGION);
     settings.is_bucket_in_host = keys.parsed(PATH_STYLE)? == Some(false);
     settings.credentials = credentials(keys)?;
+    settings.encryption = encryption(config)?;
     Ok(Some(settings))
 }
 
@@ -119,6 +124,16 @@ fn name_prefix(config: &ServerConfig) -> &str {
 
 fn own<'a>(config: &'a ServerConfig, key: &str) -> Option<&'a str> {
     config.text(key).filter(|value| !value.is_empty())
+}
+
+fn encryption(config: &ServerConfig) -> Result<Option<Encryption>, String> {
+    match (own(config, SSE), own(config, SSE_KEY_ID)) {
+        (Some("aws:kms"), key_id) => Ok(Some(Encryption::Kms(key_id.map(str::to_owned)))),
+        (_, Some(_)) => Err(format!("{SSE_KEY_ID} requires {SSE}=aws:kms")),
+        (Some("AES256"), None) => Ok(Some(Encryption::Managed)),
+        (Some(other), None) => Err(format!("{SSE} must be AES256 or aws:kms, not {other}")),
+        (None, None) => Ok(None),
+    }
 }
 
 fn credentials(keys: PlugInKeys<'_>) -> Result<Option<Credentials>, String> {
@@ -166,6 +181,22 @@ mod tests {
             let config = config(&file);
             let url = store_url(&config);
             assert_eq!(url.as_deref().map(|url| (url, name_prefix(&config))), expected, "{file}");
+        }
+    }
+
+    #[test]
+    fn server_side_encryption_is_requested_or_its_settings_are_rejected() {
+        let kms = Encryption::Kms(Some("alias/kafka".to_owned()));
+        for (file, expected) in [
+            (String::new(), Some(None)),
+            (format!("{SSE}=AES256"), Some(Some(Encryption::Managed))),
+            (format!("{SSE}=aws:kms\n{SSE_KEY_ID}=alias/kafka"), Some(Some(kms))),
+            (format!("{SSE_KEY_ID}=alias/kafka"), None),
+            (format!("{SSE}=kms"), None),
+        ] {
+            let settings = settings_in(&config(&format!("{S3}{file}")), Environment::default());
+            let found = settings.ok().map(|settings| settings.expect("a store").encryption);
+            assert_eq!(found, expected, "{file}");
         }
     }
 

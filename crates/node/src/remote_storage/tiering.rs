@@ -9,7 +9,7 @@ use ottla_metadata::config::tiering::{
     DISKLESS_ENABLE, METADATA_PREFIX, Retention, STORE_URL, SYSTEM_ENABLE, is_enabled,
 };
 use ottla_metadata::config::{Layers, ServerConfig, broker, resolve, topic};
-use ottla_metadata::{MetadataImage, ResourceType};
+use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
 use ottla_object_store::ObjectStore;
 use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
@@ -124,13 +124,22 @@ pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartErr
         let primary = format!("cannot serve the diskless topic {}", topic.name);
         return Err(StartError::new(primary, detail).hint(hint));
     }
-    let mut configs = image.configs.iter();
-    let tiered =
-        configs.find(|(resource, own)| resource.kind == ResourceType::Topic && is_enabled(own));
-    let Some((topic, _)) = tiered else { return Ok(()) };
+    let Some(topic) = tiered_topics(image).next() else { return Ok(()) };
     let detail = "You have to delete all topics with the property remote.storage.enable=true before disabling tiered storage \
                   cluster-wide";
     Err(StartError::new(format!("cannot serve the tiered topic {}", topic.name), detail).hint(hint))
+}
+
+/// True if a topic may have records that only the bucket holds.
+pub(super) fn needs_bucket(image: &MetadataImage) -> bool {
+    image.diskless_topics().next().is_some() || tiered_topics(image).next().is_some()
+}
+
+pub(super) fn tiered_topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
+    let configs = image.configs.iter();
+    let tiered =
+        configs.filter(|(resource, own)| resource.kind == ResourceType::Topic && is_enabled(own));
+    tiered.filter_map(|(resource, _)| image.topics.by_name(&resource.name))
 }
 
 fn refused(detail: impl std::fmt::Display) -> StartError {

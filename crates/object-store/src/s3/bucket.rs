@@ -16,7 +16,7 @@ use object_store::{ObjectStore as _, ObjectStoreExt as _, PutMode, RetryConfig};
 use super::http::Connections;
 use super::{errors, login};
 use crate::store::{PAGE_OBJECTS, check_key};
-use crate::{Encryption, Object, ObjectStore, StoreError, StoreSettings};
+use crate::{Encryption, Object, ObjectStore, Page, StoreError, StoreSettings};
 
 /// Repetitions of a request at once, and the time after which there is none. Longer outages are the caller's.
 const RETRIES: usize = 2;
@@ -162,6 +162,10 @@ impl ObjectStore for Bucket {
     }
 
     async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
+        Ok(self.list_page(prefix, after).await?.objects)
+    }
+
+    async fn list_page(&self, prefix: &str, after: Option<&str>) -> Result<Page, StoreError> {
         let whole = format!("{}{prefix}", self.prefix);
         let mut options = PaginatedListOptions {
             offset: after.map(|after| format!("{}{after}", self.prefix)),
@@ -181,8 +185,9 @@ impl ObjectStore for Bucket {
                 |key: &str| key.starts_with(prefix) && after.is_none_or(|last| key > last);
             let objects: Vec<Object> = objects.filter(|object| is_next(&object.key)).collect();
             // A page may be empty and not the last.
-            if !objects.is_empty() || page.page_token.is_none() {
-                return Ok(objects);
+            let is_last = page.page_token.is_none();
+            if !objects.is_empty() || is_last {
+                return Ok(Page { objects, is_last });
             }
             options.page_token = page.page_token;
         }

@@ -2,13 +2,14 @@
 //!
 //! # Layout
 //! - `bucket`: the operations; `unfinished`: uploads that nobody has completed
-//! - `login`: the choice of credentials
+//! - `login`: the choice of credentials; `profile`: those in the profile file
 //! - `http`: requests of the library over our own client; `errors`: its errors as ours
 
 mod bucket;
 mod errors;
 mod http;
 mod login;
+mod profile;
 mod unfinished;
 
 pub(crate) use bucket::Bucket;

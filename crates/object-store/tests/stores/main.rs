@@ -1,11 +1,14 @@
 //! The contract of a store, on a folder and in memory. The tests of the binary put a real bucket to the same.
 
 mod contract;
+mod responses;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_object_store::{Environment, Faults, MemoryStore, ObjectStore as _, StoreSettings};
+use ottla_object_store::{
+    Environment, Faults, MemoryStore, ObjectStore as _, StoreError, StoreSettings,
+};
 
 #[tokio::test]
 async fn a_folder_and_the_memory_keep_the_contract() {
@@ -28,4 +31,15 @@ async fn a_late_write_outlives_the_deletion_that_followed_it() {
     store.get("a").await.expect_err("away");
     tokio::time::advance(late_max).await;
     assert_eq!(store.get("a").await, Ok(Bytes::new()));
+}
+
+#[tokio::test]
+async fn link_without_a_target_is_not_taken_for_an_existing_object() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let link = folder.path().join("link");
+    std::os::unix::fs::symlink(folder.path().join("not-mounted"), &link).expect("a link");
+    let url = format!("file://{}", link.display());
+    let store = StoreSettings::new(&url, Environment::default()).open().expect("a folder");
+    let outcome = store.put_if_absent("a", Bytes::new()).await;
+    assert!(matches!(outcome, Err(StoreError::Failed { .. })), "{outcome:?}");
 }

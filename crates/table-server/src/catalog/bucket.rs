@@ -13,7 +13,7 @@ use ottla_tables::{Commit, Mode, TableMetadata};
 
 use super::{Catalog, NAMESPACE, Version, now_ms, random};
 use crate::error::Error;
-use crate::files::{ROOT, TableFiles};
+use crate::files::{ROOT, TableFolder};
 
 pub(crate) struct BucketCatalog {
     store: Arc<dyn ObjectStore>,
@@ -53,6 +53,13 @@ impl BucketCatalog {
     }
 
     async fn create(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+        // The hint is written after a version. A new table would delete the data files of the old one as orphans.
+        match self.store.size(&hint_key(name)).await {
+            Err(StoreError::NotFound { .. }) => {}
+            Err(error) => return Err(error.into()),
+            // Another writer may have created the table just now.
+            Ok(_) => return self.load(name).await?.ok_or_else(|| self.lost_metadata(name)),
+        }
         let table = TableMetadata::new(&self.store.url(&folder(name)), mode, random(), now_ms());
         match self.store.put_if_absent(&key(name, 1), table.to_bytes().into()).await {
             Ok(()) => tracing::info!(topic = name, at = table.location, "created an Iceberg table"),
@@ -60,6 +67,14 @@ impl BucketCatalog {
             Err(error) => return Err(error.into()),
         }
         self.load(name).await?.ok_or(Error::Outdated("the new table is not listed in the store"))
+    }
+
+    fn lost_metadata(&self, name: &str) -> Error {
+        Error::Catalog(format!(
+            "the table at {} has lost its metadata files; hint: put them back, or delete the whole folder to write the \
+             table from scratch",
+            self.store.url(&folder(name))
+        ))
     }
 }
 
@@ -90,7 +105,7 @@ impl Catalog for BucketCatalog {
             return Err(Error::Catalog("another writer has made a later version".to_owned()));
         }
         self.store.put(&hint_key(name), number.to_string().into()).await?;
-        let files = TableFiles::new(Arc::clone(&self.store), name, &applied.table.location)?;
+        let files = TableFolder::new(Arc::clone(&self.store), &applied.table.location)?;
         if let Err(error) = files.delete(&applied.unused).await {
             tracing::debug!(%error, "an old version of a table is left to the search for orphans");
         }

@@ -9,15 +9,16 @@ use bytes::Bytes;
 use ottla_client::Uuid;
 use ottla_data_files::parquet::Value;
 use ottla_object_store::{Faults, MemoryStore, ObjectStore as _};
+use ottla_supervision::{JobKind, JobMonitor};
 use ottla_tables::upkeep::Limits;
 use ottla_tables::{Mode, Record};
 use ottla_world::Random as _;
-use ottla_world::memory::SeededRandom;
+use ottla_world::memory::{ManualClock, SeededRandom};
 use tokio::time::{advance, timeout};
 
 use crate::catalog::{BucketCatalog, Catalog as _, now_ms, random};
 use crate::error::Error;
-use crate::files::TableFiles;
+use crate::files::TableFolder;
 use crate::topics::TableTopic;
 use crate::writing::table::Table;
 
@@ -33,8 +34,12 @@ const EAGER: Limits = Limits {
 };
 
 async fn open(store: &Arc<MemoryStore>) -> Result<Table, Error> {
+    open_with(store, &JobMonitor::new(Arc::new(ManualClock::new(0)))).await
+}
+
+async fn open_with(store: &Arc<MemoryStore>, jobs: &JobMonitor) -> Result<Table, Error> {
     let topic = TableTopic::read("t", Uuid::default(), 1, |_| Some("raw")).expect("on");
-    Table::open(store.clone(), Arc::new(BucketCatalog::new(store.clone())), &topic).await
+    Table::open(store.clone(), Arc::new(BucketCatalog::new(store.clone())), &topic, jobs).await
 }
 
 /// Appends the next records of the topic, whose values are their offsets, and commits them.
@@ -158,7 +163,7 @@ async fn upkeep_leaves_the_files_of_the_table_and_those_beside_it() {
     let names = BucketCatalog::new(store.clone()).names().await.expect("listed");
     assert_eq!(names, ["t", "t-2", "t0"]);
     for location in ["memory:///", "memory:///iceberg/topics", "s3://other/iceberg/topics/t"] {
-        assert!(TableFiles::new(store.clone(), "t", location).is_err(), "{location}");
+        assert!(TableFolder::new(store.clone(), location).is_err(), "{location}");
     }
 }
 
@@ -167,10 +172,40 @@ async fn a_table_whose_folder_was_deleted_is_written_anew() {
     let store = MemoryStore::new(0, now_ms());
     let mut table = open(&store).await.expect("opened");
     write(&mut table, 2).await.expect("committed");
-    for key in store.keys().iter().filter(|key| key.ends_with(".json")) {
-        store.delete(key).await.expect("deleted");
+    for key in store.keys() {
+        store.delete(&key).await.expect("deleted");
     }
     assert!(matches!(write(&mut table, 2).await, Err(Error::Outdated(_))));
     write(&mut open(&store).await.expect("opened"), 5).await.expect("committed");
     assert_eq!(checked_rows(&store).await, 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn table_that_lost_its_metadata_files_is_not_replaced_by_an_empty_one() {
+    let store = MemoryStore::new(0, now_ms());
+    write(&mut open(&store).await.expect("opened"), 2).await.expect("committed");
+    for key in store.keys().iter().filter(|key| key.ends_with(".json")) {
+        store.delete(key).await.expect("deleted");
+    }
+    let before = store.keys();
+    let error = open(&store).await.err().expect("an error").to_string();
+    assert!(error.contains("has lost its metadata files"), "{error}");
+    assert_eq!(store.keys(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_that_waits_for_the_store_is_a_failing_job_until_it_succeeds() {
+    let store = MemoryStore::new(0, now_ms());
+    let clock = Arc::new(ManualClock::new(0));
+    let jobs = JobMonitor::new(clock.clone());
+    let mut table = open_with(&store, &jobs).await.expect("opened");
+    store.go_away(Duration::from_hours(1));
+    let mut writing = std::pin::pin!(write(&mut table, 3));
+    assert!(timeout(Duration::from_mins(10), &mut writing).await.is_err());
+    clock.advance(JobKind::GRACE);
+    let failing = jobs.failing();
+    assert_eq!(failing[0].kind.name, "iceberg-commit");
+    assert_eq!(failing[0].subjects, ["t"]);
+    writing.await.expect("committed");
+    assert_eq!(jobs.failing(), []);
 }

@@ -12,6 +12,7 @@ use ottla_client::consumer::group::{
 };
 use ottla_client::wire::murmur2::murmur2;
 use ottla_client::{ClientConfig, Cluster, Error};
+use ottla_supervision::Job;
 use ottla_tables::Mode;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -55,11 +56,11 @@ pub(super) struct Election {
 }
 
 impl Election {
-    /// Joins the group, which continues in the background.
-    pub fn join(client: &ClientConfig, own: Member) -> Self {
+    /// Joins the group, which continues in the background and reports its failures to `job`.
+    pub fn join(client: &ClientConfig, own: Member, job: Job) -> Self {
         let (told, members) = watch::channel(Vec::new());
         let (stop, stopped) = oneshot::channel();
-        let following = tokio::spawn(follow(client.clone(), own, told, stopped));
+        let following = tokio::spawn(follow(client.clone(), own, told, job, stopped));
         Self { own, members, stop, following }
     }
 
@@ -106,6 +107,7 @@ async fn follow(
     client: ClientConfig,
     own: Member,
     members: watch::Sender<Vec<Member>>,
+    job: Job,
     mut stopped: oneshot::Receiver<()>,
 ) {
     let cluster = match Cluster::new(client.clone()) {
@@ -118,12 +120,14 @@ async fn follow(
         loop {
             match member.poll().await {
                 Ok(GroupEvent::Assigned { assignment, .. }) => {
+                    job.succeeded("");
                     members.send_replace(Member::decode_all(&assignment));
                 }
                 Ok(GroupEvent::Lost) => drop(members.send_replace(Vec::new())),
                 Ok(_) => {}
                 Err(error) => {
                     tracing::warn!(%error, "cannot join {GROUP}, the group of the nodes that write Iceberg tables, will retry");
+                    job.failed("", format_args!("cannot join the group {GROUP}: {error}"));
                     sleep(RETRY_PAUSE).await;
                 }
             }

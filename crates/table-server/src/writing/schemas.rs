@@ -3,6 +3,7 @@
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
 use ottla_registry_client::{ClientError, RegistryClient};
+use ottla_supervision::JobMonitor;
 
 use crate::error::Outage;
 
@@ -17,8 +18,9 @@ pub(super) async fn find(
     registry: Option<&RegistryClient>,
     topic: &str,
     id: SchemaId,
+    jobs: &JobMonitor,
 ) -> Result<ParsedSchema, String> {
-    let mut outage = Outage::new(topic, "get a schema");
+    let mut outage = Outage::new(topic, "get a schema", jobs);
     loop {
         let error = match registry {
             None => NO_REGISTRY.to_owned(),

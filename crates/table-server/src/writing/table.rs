@@ -6,12 +6,13 @@
 use std::sync::Arc;
 
 use ottla_object_store::ObjectStore;
+use ottla_supervision::JobMonitor;
 use ottla_tables::upkeep::{self, Limits};
 use ottla_tables::{Commit, Mode, Progress, Record, Writer};
 
 use crate::catalog::{Catalog, Version, now_ms, random};
 use crate::error::{Error, Outage};
-use crate::files::TableFiles;
+use crate::files::{TableFiles, TableFolder};
 use crate::topics::TableTopic;
 
 /// Age at which files that wait for their commit are given up, long before they count as orphans.
@@ -37,10 +38,12 @@ impl Table {
         store: Arc<dyn ObjectStore>,
         catalog: Arc<dyn Catalog>,
         topic: &TableTopic,
+        jobs: &JobMonitor,
     ) -> Result<Self, Error> {
         let (name, source) = (topic.name.clone(), topic.source.clone());
         let version = catalog.open(&name, source.mode).await?;
-        let files = Arc::new(TableFiles::new(store, &name, &version.table.location)?);
+        let folder = TableFolder::new(store, &version.table.location)?;
+        let files = Arc::new(TableFiles { folder, topic: name.clone(), jobs: jobs.clone() });
         if Progress::of(&version.table).is_some_and(|found| found.topic_id != source.topic_id) {
             tracing::warn!(
                 topic = name,
@@ -60,7 +63,7 @@ impl Table {
 
     /// Makes the appended records part of the table. Waits while the store or the catalog is away.
     pub async fn commit(&mut self) -> Result<(), Error> {
-        let mut outage = Outage::new(&self.name, "commit");
+        let mut outage = Outage::new(&self.name, "commit", &self.files.jobs);
         while let Some(commit) = self.writer.commit(&self.version.table, now_ms()).await? {
             if self.pending_since_ms.is_some_and(|since| now_ms() - since > PENDING_AGE_MAX_MS) {
                 return Err(Error::Outdated("rows have waited a day for their commit"));
@@ -98,14 +101,14 @@ impl Table {
         if let Some(expiry) = upkeep::expire(&*files, &self.version.table, limits, now_ms()).await?
         {
             self.commit_once(&expiry.commit).await?;
-            files.delete(&expiry.unused).await?;
+            files.folder.delete(&expiry.unused).await?;
         }
         Ok(())
     }
 
     /// Deletes old files that the table does not name.
     pub async fn delete_orphans(&mut self) -> Result<(), Error> {
-        let listing = self.files.list().await?;
+        let listing = self.files.folder.list().await?;
         self.reload().await?;
         let Version { location, table } = &self.version;
         let orphans = upkeep::orphans(&*self.files, table, location, listing, now_ms()).await?;
@@ -113,7 +116,7 @@ impl Table {
             let (topic, files) = (&self.name, orphans.len());
             tracing::info!(topic, files, "deleting files that are no part of the Iceberg table");
         }
-        Ok(self.files.delete(&orphans).await?)
+        Ok(self.files.folder.delete(&orphans).await?)
     }
 
     async fn reload(&mut self) -> Result<(), Error> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::ConsumerRecord;
+use ottla_supervision::Job;
 use ottla_tables::Record;
 use ottla_tables::upkeep::Limits;
 use tokio::sync::watch;
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 use super::reader::Reader;
 use super::table::Table;
 use super::{Shared, schemas};
-use crate::error::{Error, Outage};
+use crate::error::{Error, Outage, UPKEEP};
 use crate::topics::{LOOKUP_INTERVAL, TableTopic};
 
 /// Time for which a table that was quiet collects records before it shows them.
@@ -23,14 +24,17 @@ const UPKEEP_COMMITS: u32 = 16;
 const UPKEEP_INTERVAL: Duration = Duration::from_mins(10);
 /// Time between two searches for orphans, which list all files.
 const ORPHANS_INTERVAL: Duration = Duration::from_hours(24);
+/// Time after which a reopened table that has nothing to commit counts as recovered.
+const RECOVERY_TIME: Duration = Duration::from_secs(10);
 
 /// Writes the table of a topic until the task is aborted. After any fault it begins again where the table ends.
 pub(super) async fn run(shared: Arc<Shared>, topic: watch::Receiver<TableTopic>) {
     let name = topic.borrow().name.clone();
     tracing::info!(topic = name, "this node writes the topic's Iceberg table");
-    let mut outage = Outage::new(&name, "write it");
+    let mut outage = Outage::new(&name, "write it", &shared.jobs);
+    let upkeep = Upkeep { merges: shared.jobs.job(&UPKEEP), orphans: shared.jobs.job(&UPKEEP) };
     loop {
-        let Err(error) = write(&shared, &topic, &mut outage).await;
+        let Err(error) = write(&shared, &topic, &mut outage, &upkeep).await;
         outage.pause(&error).await;
     }
 }
@@ -39,10 +43,12 @@ async fn write(
     shared: &Shared,
     told: &watch::Receiver<TableTopic>,
     outage: &mut Outage<'_>,
+    upkeep: &Upkeep,
 ) -> Result<Infallible, Error> {
     let topic = told.borrow().clone();
     let (store, catalog) = (Arc::clone(&shared.store), Arc::clone(&shared.catalog));
-    let mut table = Table::open(store, catalog, &topic).await?;
+    let mut table = Table::open(store, catalog, &topic, &shared.jobs).await?;
+    let opened_at = Instant::now();
     let mut reader = Reader::new(&shared.client)?;
     let (mut schedule, mut bad_records) = (Schedule::new(), 0);
     loop {
@@ -56,7 +62,8 @@ async fn write(
         for record in polled? {
             let row = borrowed(&record);
             if let Some(id) = table.writer.missing_schema(&row) {
-                let schema = schemas::find(shared.registry.as_ref(), &topic.name, id).await;
+                let registry = shared.registry.as_ref();
+                let schema = schemas::find(registry, &topic.name, id, &shared.jobs).await;
                 table.writer.learn(id, schema);
             }
             table.append(&row).await?;
@@ -81,8 +88,10 @@ async fn write(
                     "the Iceberg table keeps records as bytes that it cannot read"
                 );
             }
+        } else if opened_at.elapsed() >= RECOVERY_TIME {
+            outage.end();
         }
-        match keep_up(shared, &mut table, &mut schedule).await {
+        match keep_up(shared, &mut table, &mut schedule, upkeep, &topic.name).await {
             Err(error @ Error::Outdated(_)) => return Err(error),
             Err(error) => {
                 tracing::warn!(topic = topic.name, %error, "upkeep of the Iceberg table has failed, will retry");
@@ -92,17 +101,34 @@ async fn write(
     }
 }
 
+/// The two parts of upkeep, which succeed and fail independently.
+struct Upkeep {
+    merges: Job,
+    orphans: Job,
+}
+
 /// Does the upkeep that is due.
-async fn keep_up(shared: &Shared, table: &mut Table, schedule: &mut Schedule) -> Result<(), Error> {
+async fn keep_up(
+    shared: &Shared,
+    table: &mut Table,
+    schedule: &mut Schedule,
+    upkeep: &Upkeep,
+    topic: &str,
+) -> Result<(), Error> {
     let now = Instant::now();
     if schedule.commits >= UPKEEP_COMMITS || now >= schedule.upkeep_at {
         (schedule.commits, schedule.upkeep_at) = (0, now + UPKEEP_INTERVAL);
         let _turn = shared.merges.acquire().await;
-        table.keep_up(&Limits::default()).await?;
+        let outcome = table.keep_up(&Limits::default()).await;
+        upkeep.merges.report(topic, &outcome);
+        outcome?;
     }
     if now >= schedule.orphans_at {
-        schedule.orphans_at = now + ORPHANS_INTERVAL;
-        table.delete_orphans().await?;
+        let outcome = table.delete_orphans().await;
+        upkeep.orphans.report(topic, &outcome);
+        schedule.orphans_at =
+            now + if outcome.is_ok() { ORPHANS_INTERVAL } else { UPKEEP_INTERVAL };
+        outcome?;
     }
     Ok(())
 }

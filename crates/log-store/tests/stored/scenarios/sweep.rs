@@ -1,4 +1,4 @@
-//! Objects that no leader deletes.
+//! Objects that no leader deletes, and objects that are lost.
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -83,4 +83,85 @@ async fn a_dead_journal_stays_while_it_is_claimed_and_its_fence_a_day_longer() {
     assert_eq!(world.keys("wal/1/"), left);
     swept(&world, view(11, Some(true))).await;
     assert_eq!(world.keys("wal/1/"), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_of_a_registered_broker_that_never_returns_are_deleted() {
+    let world = World::new(1, &[Kind::Plain], 1000);
+    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let _former = take_over(&first, 0, 0).await;
+    journal_one(&first, 0).await;
+    let _leader = take_over(&second, 0, 1).await;
+    let registered = || View { brokers: [(1, 1), (2, 2)].into(), ..view(11, Some(true)) };
+    assert_eq!(swept(&world, registered()).await, 0, "the grace is not over");
+    pass(2 * HOUR).await;
+    swept(&world, registered()).await;
+    let left = ["wal/1/1/00000000000000000001", "wal/1/1/start-00000000000000000001"];
+    assert_eq!(world.keys("wal/1/"), left);
+    assert_eq!(rebuilt(&world, 0).await.log_end_offset(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pieces_and_journal_stay_when_the_manifest_is_lost() {
+    let world = World::new(1, &[Kind::Plain], 1000);
+    let node = broker(&world, 1);
+    let (mut leader, _handle) = take_over(&node, 0, 0).await;
+    journal_one(&node, 0).await;
+    leader.snapshot().await.unwrap();
+    journal_one(&node, 0).await;
+    for key in world.keys("/manifest-") {
+        world.store.delete(&key).await.unwrap();
+    }
+    let before = world.store.keys();
+    pass(100 * HOUR).await;
+    let error = world.log_store().sweep(&view(11, Some(true)), SWEEP_GRACE).await.unwrap_err();
+    assert!(error.to_string().contains("no manifest"), "{error}");
+    assert_eq!(world.store.keys(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_object_with_the_last_records_of_a_partition_is_reported_until_it_is_given_up() {
+    let world = World::new(1, &[Kind::Plain, Kind::Plain], 1000);
+    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let _former = (take_over(&first, 0, 0).await, take_over(&first, 1, 0).await);
+    for index in [0, 0, 1] {
+        journal_one(&first, index).await;
+    }
+    let lost = "wal/1/1/00000000000000000001";
+    world.store.delete(lost).await.unwrap();
+
+    let (store, mut log) = (world.log_store(), world.new_log(0));
+    store.rebuild(&partition(0), &mut log).await.unwrap();
+    assert_eq!(log.log_end_offset(), 1);
+    assert_eq!(store.missing_journal_object(&partition(0)), Some(world.store.url(lost)));
+    let (mut leader, _handle) = second.lead(0, 1, 10, true);
+    let error = leader.take_over().await.unwrap_err();
+    assert!(error.to_string().contains(lost), "{error}");
+
+    world.store.put(lost, Bytes::new()).await.unwrap();
+    leader.take_over().await.unwrap();
+    assert_eq!(second.log(0, |log| log.log_end_offset()), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rebuilds_of_all_partitions_read_the_journal_once() {
+    const PARTITIONS: usize = 8;
+    const OBJECTS: u64 = 100;
+    let world = World::new(1, &[Kind::Plain; PARTITIONS], 1000);
+    let node = broker(&world, 1);
+    let mut leaders = Vec::new();
+    for index in 0..PARTITIONS {
+        leaders.push(take_over(&node, index, 0).await);
+    }
+    for _ in 0..OBJECTS {
+        journal_one(&node, 0).await;
+    }
+    let (store, before) = (world.log_store(), world.store.requests());
+    for index in 0..PARTITIONS {
+        let mut log = world.new_log(index);
+        store.rebuild(&partition(index), &mut log).await.unwrap();
+        world.histories[index].lock().check(&log).unwrap();
+    }
+    let requests = world.store.requests() - before;
+    assert!(requests < 2 * OBJECTS, "{requests} requests");
 }

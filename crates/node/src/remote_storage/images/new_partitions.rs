@@ -9,23 +9,25 @@ use std::time::Duration;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, is_diskless};
 use ottla_metadata::config::{BrokerValues, Values};
+use ottla_object_store::ObjectStore;
 use ottla_wire::Uuid;
 use tokio::sync::Mutex;
 
 use super::stored::SnapshotObject;
 use super::writer::{WriteError, Writer};
+use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 
 /// Time for the quorum's image to get a partition that the broker has already, and the interval of the looks at it.
 const PUBLISH_TIME_MAX: Duration = Duration::from_secs(10);
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(2);
 
-pub(super) struct NewPartitions {
-    pub quorum: Arc<QuorumHandle>,
-    pub node_id: i32,
-    pub file: Arc<Values>,
+pub(crate) struct NewPartitions {
+    quorum: Arc<QuorumHandle>,
+    node_id: i32,
+    file: Arc<Values>,
     /// The writer, and an image that is not newer than the store's.
-    pub stored: Mutex<(Writer, Arc<MetadataImage>)>,
+    stored: Mutex<(Writer, Arc<MetadataImage>)>,
 }
 
 impl std::fmt::Debug for NewPartitions {
@@ -35,8 +37,22 @@ impl std::fmt::Debug for NewPartitions {
 }
 
 impl NewPartitions {
+    pub(crate) fn new(
+        node: NodeContext<'_>,
+        cluster_id: &str,
+        store: Arc<dyn ObjectStore>,
+        quorum: &Arc<QuorumHandle>,
+    ) -> Self {
+        Self {
+            quorum: Arc::clone(quorum),
+            node_id: node.node_id,
+            file: Arc::new(node.config.values().clone()),
+            stored: Mutex::new((Writer::new(store, cluster_id.to_owned()), Arc::default())),
+        }
+    }
+
     /// Returns when the object with this key may be written, or says why it may not yet.
-    pub(super) async fn admit(&self, key: &str) -> Result<(), String> {
+    pub(crate) async fn admit(&self, key: &str) -> Result<(), String> {
         let first = SnapshotObject::parse(key).filter(|object| object.manifest == Some(1));
         let Some(SnapshotObject { topic_id, index, .. }) = first else { return Ok(()) };
         let image = tokio::time::timeout(PUBLISH_TIME_MAX, self.image_with(topic_id, index)).await;

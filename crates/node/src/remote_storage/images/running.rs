@@ -1,132 +1,91 @@
-//! The task that checks the store's owner at a start, and then writes images while this node is the active controller.
+//! The task that writes images and heartbeats while this node is the active controller, or deletes them if snapshots are
+//! turned off.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, SYSTEM_ENABLE};
+use ottla_metadata::config::tiering::SNAPSHOT_INTERVAL;
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_object_store::ObjectStore;
-use tokio::sync::{Mutex, oneshot, watch};
+use ottla_supervision::{Job, JobKind};
+use ottla_world::Clock;
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::guarded::Guarded;
-use super::new_partitions::NewPartitions;
-use super::ownership::{Claimant, ForeignStore, Ownership};
+use super::heartbeat;
 use super::writer::{WriteError, Writer};
-use crate::error::StartError;
-use crate::fatal_error::{FatalError, NodeStopper};
-use crate::metadata_source::MetadataSource;
-use crate::node::{NodeContext, millis};
+use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
-use crate::remote_storage::store::segment_store;
-use crate::remote_storage::tiering::Tiering;
-use crate::waits::announced;
+use crate::remote_storage::identity::Guard;
+use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_PAUSE, Reminder, is_active};
 
-/// Interval at which the metadata is looked at for changes.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const IMAGE: JobKind = JobKind {
+    name: "metadata-image",
+    summary: "The cluster's metadata in the bucket cannot be updated",
+    hint: "A restore from the bucket would lack recent topics, settings and users, or might not notice that this \
+           cluster is running. Check the active controller's access to the bucket.",
+    grace: JobKind::GRACE,
+};
 
-/// Pause after a failed request.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// Interval at which the log repeats a lasting failure.
-const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
-
-/// Time for which a starting broker waits for the store's first answer.
-const START_TIME_MAX: Duration = Duration::from_secs(5);
+/// Time between two searches for images while snapshots are off. A late upload, or another node, may have added one.
+const PURGE_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// Time for the last image of a node that stops.
 const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The task. It ends with this value.
 pub(crate) struct Images {
-    guarded: Arc<dyn ObjectStore>,
-    ownership: watch::Receiver<Ownership>,
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
 
 struct Task {
     store: Arc<dyn ObjectStore>,
+    guard: Arc<Guard>,
     quorum: Arc<QuorumHandle>,
-    cluster_id: String,
+    clock: Arc<dyn Clock>,
     node_id: i32,
     is_by_itself: bool,
     file: Arc<Values>,
-    ownership: watch::Sender<Ownership>,
-    stopper: NodeStopper,
+    images_job: Job,
+    heartbeat_job: Job,
+}
+
+/// The work of this node at one moment.
+#[derive(Clone, Copy)]
+enum Duty {
+    /// Another node is the active controller, or the bucket must not be used.
+    Idle,
+    /// Keep the newest image at most this old.
+    Write(Duration),
+    /// Snapshots are off. Old images would keep the credentials of deleted users, and a restore would use them.
+    Purge,
 }
 
 impl Images {
-    /// Starts the task; `None` on a node without a store.
-    ///
-    /// # Errors
-    /// The store's settings are wrong.
+    /// Starts the task on a `store` that `guard` protects.
     pub(crate) fn start(
         node: NodeContext<'_>,
         cluster_id: &str,
-        metadata: &MetadataSource,
-        stopper: &NodeStopper,
-    ) -> Result<Option<Self>, StartError> {
-        if !node.config.flag(SYSTEM_ENABLE) {
-            return Ok(None);
-        }
-        let Some(store) = segment_store(node.config)? else { return Ok(None) };
-        let (sender, ownership) = watch::channel(Ownership::Unchecked);
+        store: Arc<dyn ObjectStore>,
+        guard: &Arc<Guard>,
+        quorum: &Arc<QuorumHandle>,
+    ) -> Self {
         let (stop, stopped) = oneshot::channel();
-        let file = Arc::new(node.config.values().clone());
         let writer = Writer::new(Arc::clone(&store), cluster_id.to_owned());
-        let guarded = Arc::new(Guarded {
-            store: Arc::clone(&store),
-            ownership: ownership.clone(),
-            new_partitions: NewPartitions {
-                quorum: Arc::clone(&metadata.quorum),
-                node_id: node.node_id,
-                file: Arc::clone(&file),
-                stored: Mutex::new((writer, Arc::default())),
-            },
-        });
         let task = Task {
             store,
-            quorum: Arc::clone(&metadata.quorum),
-            cluster_id: cluster_id.to_owned(),
+            guard: Arc::clone(guard),
+            quorum: Arc::clone(quorum),
+            clock: Arc::clone(&node.environment.clock),
             node_id: node.node_id,
             is_by_itself: node.membership.is_by_itself,
-            file,
-            ownership: sender,
-            stopper: stopper.clone(),
+            file: Arc::new(node.config.values().clone()),
+            images_job: node.environment.jobs.job(&IMAGE),
+            heartbeat_job: node.environment.jobs.job(&IMAGE),
         };
-        Ok(Some(Self { guarded, ownership, stop, task: tokio::spawn(task.run(stopped)) }))
-    }
-
-    /// The store, for all that changes snapshots and journals.
-    pub(crate) fn store(&self) -> Arc<dyn ObjectStore> {
-        Arc::clone(&self.guarded)
-    }
-
-    /// Waits a moment for the check, and has a broker's store wait for it from then on.
-    ///
-    /// # Errors
-    /// The store is another cluster's, or the metadata can't be loaded.
-    pub(crate) async fn guard(
-        &self,
-        tiering: &mut Tiering,
-        node: NodeContext<'_>,
-        metadata: &MetadataSource,
-    ) -> Result<(), StartError> {
-        let wait_max = millis(node.config.whole("initial.broker.registration.timeout.ms"));
-        announced(|| metadata.missing(), metadata.first_image(wait_max)).await?;
-        let mut ownership = self.ownership.clone();
-        let answered = ownership.wait_for(|now| *now != Ownership::Unchecked);
-        let _ = timeout(START_TIME_MAX, answered).await.map(drop);
-        if let Ownership::Foreign(foreign) = &*ownership.borrow()
-            && foreign.stops_node
-        {
-            let refused = StartError::new("cannot use the store", &foreign.detail);
-            return Err(refused.hint(&foreign.hint));
-        }
-        tiering.store = self.store();
-        Ok(())
+        Self { stop, task: tokio::spawn(task.run(writer, stopped)) }
     }
 
     /// Ends the task, with a last image if the metadata has changed.
@@ -137,119 +96,105 @@ impl Images {
 }
 
 impl Task {
-    async fn run(self, stopped: oneshot::Receiver<()>) {
-        let mut writer = Writer::new(Arc::clone(&self.store), self.cluster_id.clone());
-        let work = async {
-            match self.check().await {
-                Some(foreign) => self.complain(foreign).await,
-                None => self.keep_writing(&mut writer).await,
-            }
-        };
-        let is_orderly = tokio::select! {
+    async fn run(self, mut writer: Writer, stopped: oneshot::Receiver<()>) {
+        let is_clean = tokio::select! {
             stopped = stopped => stopped.is_ok(),
-            () = work => false,
+            () = self.keep_images(&mut writer) => false,
+            () = self.keep_heartbeat() => false,
         };
-        if !is_orderly || *self.ownership.borrow() != Ownership::Own {
+        if !is_clean || !matches!(self.duty(), Duty::Write(_)) {
             return;
         }
-        let failure = match timeout(STOP_TIME_MAX, self.write(&mut writer)).await {
-            Ok(Ok(_)) => return,
+        let finish = async {
+            writer.write(self.quorum.image()).await?;
+            // No other controller continues the heartbeat, so a restore does not have to wait for one.
+            if self.is_by_itself {
+                heartbeat::delete(self.store.as_ref()).await?;
+            }
+            Ok::<(), WriteError>(())
+        };
+        let failure = match timeout(STOP_TIME_MAX, finish).await {
+            Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no answer within {} s", STOP_TIME_MAX.as_secs()),
         };
-        tracing::warn!(error = failure, "the store lacks the last changes of the metadata");
+        tracing::warn!(error = failure, "the store may lack the last changes of the metadata");
     }
 
-    /// Asks until the store answers; `None` if it is this cluster's.
-    async fn check(&self) -> Option<ForeignStore> {
-        let mut state = self.quorum.state();
-        let loaded = state.wait_for(|state| state.first_image.is_some()).await;
-        let first = loaded.ok().and_then(|state| state.first_image.clone());
-        // Without metadata the node does not start.
-        let Some(first) = first else { return std::future::pending().await };
-        let claimant = Claimant {
-            cluster_id: &self.cluster_id,
-            first: &first,
-            quorum: &self.quorum,
-            is_by_itself: self.is_by_itself,
-        };
+    async fn keep_images(&self, writer: &mut Writer) {
         let mut reminder = Reminder::default();
+        let mut purged_at = None;
         loop {
-            let found = claimant.check(self.store.as_ref()).await;
-            let found = found.unwrap_or_else(|error| Ownership::Unanswered(error.to_string()));
-            self.ownership.send_replace(found.clone());
-            match found {
-                Ownership::Own => return None,
-                Ownership::Foreign(foreign) => return Some(foreign),
-                Ownership::Unanswered(error) if reminder.is_due() => tracing::warn!(
-                    error,
-                    "cannot read the store's images of the metadata yet: snapshots and diskless topics wait"
-                ),
-                Ownership::Unanswered(_) | Ownership::Unchecked => {}
-            }
-            sleep(RETRY_PAUSE).await;
-        }
-    }
-
-    async fn complain(&self, ForeignStore { detail, hint, stops_node }: ForeignStore) {
-        if stops_node {
-            return self.stopper.stop(FatalError::ForeignStore { detail, hint });
-        }
-        loop {
-            tracing::error!(
-                "{detail}: this node writes no snapshots and serves no diskless topics; hint: {hint}"
-            );
-            sleep(REMINDER_INTERVAL).await;
-        }
-    }
-
-    async fn keep_writing(&self, writer: &mut Writer) {
-        let mut reminder = Reminder::default();
-        loop {
-            let pause = match self.write(writer).await {
+            let outcome = match self.duty() {
+                Duty::Idle => {
+                    writer.resign();
+                    purged_at = None;
+                    Ok(Duration::ZERO)
+                }
+                Duty::Write(interval) => {
+                    purged_at = None;
+                    // The other half of the interval is for the upload.
+                    writer.write(self.quorum.image()).await.map(|pause| pause.min(interval / 2))
+                }
+                Duty::Purge => self.purge(writer, &mut purged_at).await.map(|()| Duration::ZERO),
+            };
+            self.images_job.report("", &outcome);
+            let pause = match outcome {
                 Ok(pause) => {
                     reminder = Reminder::default();
                     pause
                 }
                 Err(error) => {
-                    if self.is_active() && reminder.is_due() {
+                    if reminder.is_due() {
                         tracing::warn!(%error, "cannot write the metadata to the store yet: a restore would lack its changes");
                     }
                     RETRY_PAUSE
                 }
             };
-            sleep(pause.max(LOOK_INTERVAL)).await;
+            sleep(pause.max(POLL_INTERVAL)).await;
         }
     }
 
-    /// Writes the metadata if that is this node's work. Returns the pause before the next upload.
-    async fn write(&self, writer: &mut Writer) -> Result<Duration, WriteError> {
-        let image = self.quorum.image();
-        let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, &image);
-        let Some(interval) = values.duration(SNAPSHOT_INTERVAL).filter(|_| self.is_active()) else {
-            writer.resign();
-            return Ok(Duration::ZERO);
-        };
-        // The other half of the interval is for the upload.
-        Ok(writer.write(image).await?.min(interval / 2))
-    }
-
-    fn is_active(&self) -> bool {
-        let state = self.quorum.state();
-        state.borrow().controller.as_ref().is_some_and(|active| active.id == self.node_id)
-    }
-}
-
-/// Limits the lines about one lasting failure.
-#[derive(Default)]
-struct Reminder(Option<Instant>);
-
-impl Reminder {
-    fn is_due(&mut self) -> bool {
-        let is_due = self.0.is_none_or(|last| last.elapsed() >= REMINDER_INTERVAL);
-        if is_due {
-            self.0 = Some(Instant::now());
+    async fn purge(
+        &self,
+        writer: &mut Writer,
+        purged_at: &mut Option<Instant>,
+    ) -> Result<(), WriteError> {
+        if purged_at.is_some_and(|at| at.elapsed() < PURGE_INTERVAL) {
+            return Ok(());
         }
-        is_due
+        let images = writer.delete_all().await?;
+        if images > 0 {
+            heartbeat::delete(self.store.as_ref()).await?;
+            tracing::info!(
+                images,
+                "deleted the metadata images, because {SNAPSHOT_INTERVAL} is -1"
+            );
+        }
+        *purged_at = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Runs beside the images, so that a long upload does not interrupt the heartbeat.
+    async fn keep_heartbeat(&self) {
+        loop {
+            let outcome = match self.duty() {
+                Duty::Write(interval) => {
+                    let now_ms = self.clock.now_ms();
+                    heartbeat::write(self.store.as_ref(), self.node_id, now_ms, interval).await
+                }
+                Duty::Idle | Duty::Purge => Ok(POLL_INTERVAL),
+            };
+            self.heartbeat_job.report("", &outcome);
+            sleep(outcome.unwrap_or(RETRY_PAUSE)).await;
+        }
+    }
+
+    fn duty(&self) -> Duty {
+        if !self.guard.is_open() || !is_active(&self.quorum, self.node_id) {
+            return Duty::Idle;
+        }
+        let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, &self.quorum.image());
+        values.duration(SNAPSHOT_INTERVAL).map_or(Duty::Purge, Duty::Write)
     }
 }

@@ -2,19 +2,19 @@
 //!
 //! The newest image is that of the highest offset, whenever it was written: a deposed controller cannot hide it.
 
-use std::time::Duration;
-
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
 use ottla_wire::Uuid;
 
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
+use crate::remote_storage::requests::in_time;
 
-pub(super) const FOLDER: &str = "metadata/";
+pub(crate) const IMAGES: &str = "metadata/";
 pub(crate) const SNAPSHOTS: &str = "snapshots/";
 
-/// Longest wait for one request or listing.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
+/// Least distance between the offsets of an image and of the cluster that is restored from it. A cluster takes years for so
+/// many records.
+pub(crate) const RESTORE_GAP: i64 = 1_000_000_000;
 
 /// The name of an image.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +26,7 @@ pub(crate) struct StoredImage {
 impl StoredImage {
     /// The images of all clusters in a store, oldest first.
     pub(crate) async fn list(store: &dyn ObjectStore) -> Result<Vec<Self>, StoreError> {
-        let objects = in_time(store, FOLDER, list_all(store, FOLDER)).await?;
+        let objects = in_time(store, IMAGES, list_all(store, IMAGES)).await?;
         let mut images: Vec<Self> =
             objects.iter().filter_map(|object| Self::parse(&object.key)).collect();
         images.sort();
@@ -34,12 +34,12 @@ impl StoredImage {
     }
 
     fn parse(key: &str) -> Option<Self> {
-        let (cluster_id, name) = key.strip_prefix(FOLDER)?.rsplit_once('/')?;
+        let (cluster_id, name) = key.strip_prefix(IMAGES)?.rsplit_once('/')?;
         Some(Self { id: SnapshotId::parse(name)?, cluster_id: cluster_id.to_owned() })
     }
 
     pub(crate) fn key(&self) -> String {
-        format!("{FOLDER}{}/{}.checkpoint", self.cluster_id, self.id)
+        format!("{IMAGES}{}/{}.checkpoint", self.cluster_id, self.id)
     }
 
     /// Downloads the image. The inner error says why its content is unusable.
@@ -76,16 +76,4 @@ impl SnapshotObject {
         let manifest = name.strip_prefix("manifest-").and_then(|number| number.parse().ok());
         Some(Self { topic_id: topic_id.parse().ok()?, index: index.parse().ok()?, manifest })
     }
-}
-
-/// Waits for a request about `key`, within the deadline.
-pub(super) async fn in_time<T>(
-    store: &dyn ObjectStore,
-    key: &str,
-    request: impl Future<Output = Result<T, StoreError>>,
-) -> Result<T, StoreError> {
-    tokio::time::timeout(REQUEST_TIME_MAX, request).await.unwrap_or_else(|_| {
-        let detail = format!("no answer within {} s", REQUEST_TIME_MAX.as_secs());
-        Err(StoreError::Failed { url: store.url(key), detail })
-    })
 }

@@ -7,8 +7,9 @@ use ottla_metadata::MetadataImage;
 use ottla_object_store::{ObjectStore, StoreError};
 use tokio::time::Instant;
 
-use super::stored::{FOLDER, StoredImage, in_time};
+use super::stored::{IMAGES, StoredImage};
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
+use crate::remote_storage::requests::in_time;
 
 /// Images that stay in the store. The older ones stand in for a damaged one.
 const KEPT: usize = 3;
@@ -71,7 +72,7 @@ impl Writer {
         let mut older = StoredImage::list(store).await?;
         older.retain(|other| other.cluster_id == own.cluster_id && *other != own);
         if let Some(newest) = older.last().filter(|newest| **newest > own) {
-            let (url, folder) = (store.url(&newest.key()), store.url(FOLDER));
+            let (url, folder) = (store.url(&newest.key()), store.url(IMAGES));
             return Err(WriteError::Behind { url, folder });
         }
         let encoded = Arc::clone(&image);
@@ -90,6 +91,19 @@ impl Writer {
         let owed = self.paid_until.saturating_duration_since(Instant::now()).min(SAVED_MAX) + pause;
         self.paid_until = Instant::now() + owed;
         Ok(owed.saturating_sub(SAVED_MAX))
+    }
+
+    /// Deletes all images of this cluster, and returns their number. The oldest goes first, so that an interruption never
+    /// leaves a restore with an older image than before.
+    pub(super) async fn delete_all(&mut self) -> Result<usize, StoreError> {
+        self.written = None;
+        let store = self.store.as_ref();
+        let mut images = StoredImage::list(store).await?;
+        images.retain(|image| image.cluster_id == self.cluster_id);
+        for key in images.iter().map(StoredImage::key) {
+            in_time(store, &key, store.delete(&key)).await?;
+        }
+        Ok(images.len())
     }
 }
 

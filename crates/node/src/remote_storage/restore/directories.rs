@@ -150,13 +150,17 @@ impl Directories {
 /// Keeps a node from starting on half of a cluster.
 ///
 /// # Errors
-/// A restore into this metadata directory has not ended.
+/// A restore into this metadata directory has not ended, or the disk cannot tell.
 pub(crate) fn refuse_unfinished(disk: &dyn Disk, directory: &Path) -> Result<(), StartError> {
-    if !disk.exists(&directory.join(UNFINISHED)).unwrap_or(false) {
-        return Ok(());
+    match disk.exists(&directory.join(UNFINISHED)) {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(StartError::directory(directory, "a restore into it has not ended")
+            .hint("wait for `ottla storage restore`, or run it again")),
+        // A file cannot hold a restore. Opening the directory reports that mistake.
+        Err(error) if error.kind() == ErrorKind::NotADirectory => Ok(()),
+        Err(error) => Err(StartError::directory_failed(directory, &error)
+            .hint("check the disk, and that the node's user may read and write the directory")),
     }
-    Err(StartError::directory(directory, "a restore into it has not ended")
-        .hint("wait for `ottla storage restore`, or run it again"))
 }
 
 fn require_empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> Result<(), StartError> {

@@ -106,6 +106,10 @@ impl Source<'_> {
             // After damage the log keeps the records before it.
             let rebuilt = self.logs.rebuild(partition, log).await;
             into.snapshot = into.despite_damage(rebuilt)?.flatten().or(into.snapshot.take());
+            let missing = self.logs.missing_journal_object(partition);
+            into.damaged.extend(missing.map(|url| {
+                format!("{url} does not exist, and may have held the last records of {partition}")
+            }));
         }
         // A topic whose tiering was turned off may have segments that are yet to be deleted.
         let own = self.lost.configs.topic(&partition.topic);

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::tiering::STORE_ID;
 use ottla_metadata::{
     ApplyError, MetadataImage, NO_LEADER, Provenance, Replayer, ResourceType, directory,
 };
@@ -20,6 +21,7 @@ use super::records::Failure;
 use crate::controller::bootstrap::{self, listener_name, own_voter};
 use crate::metadata_log::DIRECTORY;
 use crate::metadata_log::snapshot_file::{self, QuorumRecords, SnapshotId};
+use crate::remote_storage::identity::Recorded;
 use crate::remote_storage::images::RESTORE_GAP;
 
 /// Leap of leader and partition epochs. Clients pass over metadata with lower ones than they have seen.
@@ -34,6 +36,8 @@ pub(super) struct SingleNode {
     pub directories: Vec<Uuid>,
     /// Directory and leader epoch, by topic id and partition.
     pub replicas: HashMap<(Uuid, i32), (Uuid, i32)>,
+    /// The identity that the bucket has, which the image may be too old to know.
+    pub bucket: Recorded,
 }
 
 impl SingleNode {
@@ -55,6 +59,9 @@ impl SingleNode {
         };
         let mut records: Vec<_> = lost.records().filter_map(|record| self.kept(record)).collect();
         records.push(MetadataRecord::RegisterBroker(own));
+        if self.bucket != Recorded::Nothing {
+            records.push(MetadataRecord::Config(self.bucket.to_record()));
+        }
         let epoch = lost.provenance.epoch.saturating_add(1);
         let mut replayer = Replayer::default();
         replayer.snapshot(&records, Provenance { offset, epoch, timestamp_ms: now_ms })?;
@@ -66,6 +73,7 @@ impl SingleNode {
         match record {
             MetadataRecord::RegisterBroker(_) | MetadataRecord::RegisterController(_) => None,
             MetadataRecord::Config(config) if !keeps_setting(&config, self.node_id) => None,
+            MetadataRecord::Config(config) if config.name == STORE_ID => None,
             MetadataRecord::Partition(lost) => {
                 let PartitionRecord { topic_id, partition_id, .. } = lost;
                 let (directory, leader_epoch) = *self.replicas.get(&(topic_id, partition_id))?;

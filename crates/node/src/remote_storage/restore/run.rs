@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use ottla_log_store::{LogStore, Parts};
+use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::tiering::{STORE_URL, is_enabled};
-use ottla_metadata::{MetadataImage, ResourceType};
+use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, STORE_URL};
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_remote_log::METADATA_TOPIC;
 use ottla_replicas::SettingsSource;
@@ -22,8 +22,10 @@ use crate::error::StartError;
 use crate::membership::{Membership, node_id};
 use crate::metadata_log::feature_check::first_unsupported;
 use crate::network::Endpoints;
-use crate::remote_storage::images::StoredImage;
+use crate::remote_storage::identity::{IDENTITY, Identity, Recorded};
+use crate::remote_storage::images::{StoredImage, running_controller};
 use crate::remote_storage::store::segment_store;
+use crate::remote_storage::tiering::tiered_topics;
 use crate::storage::random_id;
 
 /// A restore of the cluster in the store that a configuration names, into the directories that it names.
@@ -36,6 +38,8 @@ pub struct Restore<'a> {
     pub is_dry_run: bool,
     /// Goes on without the records of damaged and missing objects.
     pub skips_damaged: bool,
+    /// Does not check that the cluster has stopped.
+    pub is_forced: bool,
 }
 
 impl<'a> Restore<'a> {
@@ -47,14 +51,22 @@ impl<'a> Restore<'a> {
         clock: Arc<dyn Clock>,
         random: Arc<dyn Random>,
     ) -> Self {
-        Self { config, disk, clock, random, is_dry_run: false, skips_damaged: false }
+        Self {
+            config,
+            disk,
+            clock,
+            random,
+            is_dry_run: false,
+            skips_damaged: false,
+            is_forced: false,
+        }
     }
 
     /// Restores. Runs on a tokio runtime, and blocks its thread while the disk works.
     ///
     /// # Errors
-    /// The configuration is not that of a single node, a directory is not empty, the store has no cluster or a damaged
-    /// object, or it or the disk fails.
+    /// The configuration is not that of a single node, a directory is not empty, the cluster is still running, the
+    /// store has no cluster or a damaged object, or the store or the disk fails.
     pub async fn run(&self) -> Result<RestoreReport, StartError> {
         let (config, node_id) = (self.config, node_id(self.config)?);
         if !self.is_dry_run {
@@ -62,6 +74,9 @@ impl<'a> Restore<'a> {
         }
         let store = segment_store(config)?;
         let store = store.ok_or_else(|| StartError::config(STORE_URL, "names no store"))?;
+        if !self.is_dry_run && !self.is_forced {
+            require_stopped(store.as_ref(), self.clock.now_ms()).await?;
+        }
         let (cluster_id, lost) = newest_image(store.as_ref()).await?;
         let lost = self.completed(lost)?;
         let folders = SnapshotFolders::list(store.as_ref()).await.map_err(unreachable)?;
@@ -78,6 +93,7 @@ impl<'a> Restore<'a> {
             unknown_topics: folders.unknown_topics(&lost),
             ..RestoreReport::default()
         };
+        let bucket = self.identity(store.as_ref(), &lost, &mut report).await?;
         let claim = || Directories::claim(config, &self.disk, self.random.as_ref());
         let directories = (!self.is_dry_run).then(claim).transpose()?;
         let logs = LogStore::new(Parts {
@@ -94,7 +110,8 @@ impl<'a> Restore<'a> {
         let logs = Logs::new(&source, directories.as_ref(), self.skips_damaged, &mut report);
         let replicas = logs.restore().await?;
         let Some(directories) = directories else { return Ok(report) };
-        let node = SingleNode { node_id, directories: directories.ids_for_logs(), replicas };
+        let node =
+            SingleNode { node_id, directories: directories.ids_for_logs(), replicas, bucket };
         let image = node.image(&lost, source.now_ms).map_err(|error| unusable(&error))?;
         write_log(directories.metadata(), config, node_id, &image).map_err(|error| {
             StartError::caused("cannot write the metadata log", error.as_ref())
@@ -104,10 +121,42 @@ impl<'a> Restore<'a> {
         Ok(report)
     }
 
+    /// The identity that the restored node expects of its bucket.
+    async fn identity(
+        &self,
+        store: &dyn ObjectStore,
+        lost: &MetadataImage,
+        report: &mut RestoreReport,
+    ) -> Result<Recorded, StartError> {
+        let url = store.url(IDENTITY);
+        match (Identity::read(store).await.map_err(unreachable)?, Recorded::of(lost)) {
+            (Some(found), _) if found.cluster_id != report.cluster_id => {
+                let detail = format!(
+                    "{url} is of cluster {}, and the metadata is of cluster {}",
+                    found.cluster_id, report.cluster_id
+                );
+                Err(StartError::new("cannot tell which cluster to restore", detail).hint(
+                    "copy the objects of one cluster to an empty prefix, and restore from there",
+                ))
+            }
+            (Some(found), _) => Ok(Recorded::Confirmed(found.id)),
+            (None, Recorded::Confirmed(_)) if self.skips_damaged => {
+                report.damaged.push(format!("{url} does not exist"));
+                Ok(Recorded::Nothing)
+            }
+            (None, Recorded::Confirmed(_)) => {
+                let detail = format!("{url} does not exist, so other objects may be missing too");
+                Err(StartError::new("cannot restore from an incomplete bucket", detail).hint(
+                    "copy all objects below the prefix; --skip-damaged continues without this one",
+                ))
+            }
+            (None, _) => Ok(Recorded::Nothing),
+        }
+    }
+
     /// The image, with `__remote_log_metadata` if it is older than that topic.
     fn completed(&self, lost: MetadataImage) -> Result<MetadataImage, StartError> {
-        let is_tiered = (lost.configs.iter())
-            .any(|(resource, own)| resource.kind == ResourceType::Topic && is_enabled(own));
+        let is_tiered = tiered_topics(&lost).next().is_some();
         if !is_tiered || lost.topics.by_name(METADATA_TOPIC).is_some() {
             return Ok(lost);
         }
@@ -128,13 +177,26 @@ fn require_single_node(config: &ServerConfig, node_id: i32) -> Result<(), StartE
     ))
 }
 
+/// Two clusters in one bucket would fence each other's journals and delete each other's snapshots.
+async fn require_stopped(store: &dyn ObjectStore, now_ms: i64) -> Result<(), StartError> {
+    let Some(node_id) = running_controller(store, now_ms).await.map_err(unreachable)? else {
+        return Ok(());
+    };
+    let detail = format!("its controller {node_id} is writing to {}", store.url(""));
+    Err(StartError::new("cannot restore a cluster that is still running", detail).hint(
+        "stop all its nodes first. To rehearse a restore, copy the bucket and restore from the copy, or use --dry-run. \
+         --force skips this check",
+    ))
+}
+
 /// The cluster id and the metadata of the cluster in a store.
 async fn newest_image(store: &dyn ObjectStore) -> Result<(String, MetadataImage), StartError> {
     let images = StoredImage::list(store).await.map_err(unreachable)?;
     let Some(newest) = images.last() else {
         let detail = format!("{} has no image of a cluster's metadata", store.url(""));
         return Err(StartError::new("cannot find a cluster to restore", detail).hint(format!(
-            "give the URL that the lost cluster had in {STORE_URL}, with its prefix"
+            "give the URL that the lost cluster had in {STORE_URL}, with its prefix; a cluster with \
+             {SNAPSHOT_INTERVAL}=-1 cannot be restored"
         )));
     };
     let url = store.url(&newest.key());

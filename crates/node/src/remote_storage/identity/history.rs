@@ -5,14 +5,14 @@
 
 use ottla_metadata::MetadataImage;
 
-/// Least distance between the offsets of an image and of the cluster that is restored from it. A cluster takes years for so
-/// many records.
-pub(crate) const RESTORE_GAP: i64 = 1_000_000_000;
+use crate::remote_storage::images::RESTORE_GAP;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relation {
     /// The image is of this node's cluster.
     Own,
+    /// It has no topics and is not ahead, so it may be of this cluster. Nothing else outlasts the restarts of its brokers.
+    Unproven,
     /// It is of a cluster that was formatted apart from this one.
     Foreign,
     /// It is of a cluster that was restored in this one's place.
@@ -25,14 +25,18 @@ pub(super) fn relation(
     first: &MetadataImage,
     now: &MetadataImage,
 ) -> Relation {
-    let lead = stored.provenance.offset - now.provenance.offset;
-    match shares_ids(stored, first) || shares_ids(stored, now) {
-        true if lead >= RESTORE_GAP / 2 => Relation::Successor,
-        true => Relation::Own,
-        // Nothing outlasts the restarts of a cluster without topics.
-        false if stored.topics.is_empty() && lead <= 0 => Relation::Own,
-        false => Relation::Foreign,
+    if shares_ids(stored, first) || shares_ids(stored, now) {
+        if is_restored(stored.provenance.offset, now) { Relation::Successor } else { Relation::Own }
+    } else if stored.topics.is_empty() && stored.provenance.offset <= now.provenance.offset {
+        Relation::Unproven
+    } else {
+        Relation::Foreign
     }
+}
+
+/// True if an image of the same history at `offset` is so far ahead of `own` that only a restore explains it.
+pub(super) fn is_restored(offset: i64, own: &MetadataImage) -> bool {
+    offset - own.provenance.offset >= RESTORE_GAP / 2
 }
 
 fn shares_ids(stored: &MetadataImage, own: &MetadataImage) -> bool {
@@ -76,7 +80,7 @@ mod tests {
             ("a follower that lags", &stored, image(40, 1, None), Relation::Own),
             ("formatted anew", &stored, image(5, 2, None), Relation::Foreign),
             ("formatted anew, and ahead", &stored, image(90, 2, Some(2)), Relation::Foreign),
-            ("never had topics", &empty, image(90, 2, None), Relation::Own),
+            ("never had topics", &empty, image(90, 2, None), Relation::Unproven),
             ("users alone are kept, too", &empty, image(5, 2, None), Relation::Foreign),
             ("the lost cluster returns", &restored, image(90, 1, Some(1)), Relation::Successor),
             ("the restored one starts", &stored, restored.clone(), Relation::Own),

@@ -1,0 +1,98 @@
+//! The owner of a bucket whose identity the cluster has not recorded, judged by the other objects in it.
+//!
+//! Topic ids are random, so an image, a snapshot or a remote segment with the id of a known topic is this cluster's.
+
+use ottla_metadata::MetadataImage;
+use ottla_object_store::{StoreError, list_all};
+
+use super::history::{Relation, relation};
+use super::ownership::Claimant;
+use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject, StoredImage};
+use crate::remote_storage::requests::in_time;
+use crate::remote_storage::tiering::tiered_topics;
+
+/// The cluster that has written the objects of a bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Contents {
+    /// No object shows an owner.
+    Unclaimed,
+    Own,
+    /// Another cluster, in words.
+    Foreign(String),
+    /// A cluster that was restored in this one's place.
+    Successor,
+}
+
+impl Claimant {
+    pub(super) async fn contents(&self) -> Result<Contents, StoreError> {
+        let by_images = self.contents_by_images().await?;
+        if let Some(contents) = by_images.clone().filter(|found| *found != Contents::Unclaimed) {
+            return Ok(contents);
+        }
+        let store = self.store.as_ref();
+        let snapshots = list_all(store, SNAPSHOTS).await?;
+        let now = self.quorum.image();
+        let manifests = snapshots.iter().filter_map(|object| SnapshotObject::parse(&object.key));
+        let manifests: Vec<_> = manifests.filter(|object| object.manifest.is_some()).collect();
+        let is_known = |object: &SnapshotObject| {
+            [&self.first, &now].iter().any(|image| image.topics.by_id(object.topic_id).is_some())
+        };
+        if manifests.iter().any(is_known) || self.has_segments(&now).await? {
+            return Ok(Contents::Own);
+        }
+        // Beside an image without topics, they are the snapshots of deleted topics that wait for the sweep.
+        if manifests.is_empty() || by_images.is_some() {
+            return Ok(Contents::Unclaimed);
+        }
+        Ok(Contents::Foreign("a cluster with other topics".to_owned()))
+    }
+
+    /// Judges by the newest readable image; `None` if there is none.
+    async fn contents_by_images(&self) -> Result<Option<Contents>, StoreError> {
+        let store = self.store.as_ref();
+        let images = StoredImage::list(store).await?;
+        if let Some(other) = images.iter().find(|image| image.cluster_id != self.cluster_id) {
+            return Ok(Some(Contents::Foreign(self.other_cluster(&other.cluster_id))));
+        }
+        for image in images.iter().rev() {
+            let stored = match image.read(store).await? {
+                Ok(stored) => stored,
+                Err(reason) => {
+                    let url = store.url(&image.key());
+                    tracing::warn!(url, reason, "damaged image of the metadata in the store");
+                    continue;
+                }
+            };
+            let compare = || relation(&stored, &self.first, &self.quorum.image());
+            if compare() == Relation::Foreign {
+                self.catch_up(stored.provenance.offset).await;
+            }
+            return Ok(Some(match compare() {
+                Relation::Own => Contents::Own,
+                Relation::Unproven => Contents::Unclaimed,
+                Relation::Foreign => Contents::Foreign(SAME_ID.to_owned()),
+                Relation::Successor => Contents::Successor,
+            }));
+        }
+        // Without a readable image, only the offset can be compared.
+        let next = self.quorum.image().provenance.offset + 1;
+        let is_ahead = images.last().is_some_and(|newest| newest.id.offset > next);
+        let owner = "a cluster that is ahead of this one, in damaged images";
+        Ok(is_ahead.then(|| Contents::Foreign(owner.to_owned())))
+    }
+
+    async fn has_segments(&self, image: &MetadataImage) -> Result<bool, StoreError> {
+        let store = self.store.as_ref();
+        let folders: Vec<String> =
+            tiered_topics(image).map(|topic| format!("{}-{}/", topic.name, topic.id)).collect();
+        for folder in folders {
+            if !in_time(store, &folder, store.list(&folder, None)).await?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Describes a cluster that was formatted separately, with the same cluster id.
+pub(super) const SAME_ID: &str = "a cluster with this node's cluster id and another history";

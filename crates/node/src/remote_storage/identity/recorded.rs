@@ -1,0 +1,94 @@
+//! The bucket's id in the metadata log. It is a cluster-wide broker setting, because Apache Kafka and earlier releases
+//! keep such a setting without knowing its name.
+
+use ottla_metadata::config::tiering::STORE_ID;
+use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
+use ottla_wire::ErrorCode;
+use ottla_wire::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use ottla_wire::messages::{ConfigRecord, IncrementalAlterConfigsRequest, ResponseBody};
+
+use crate::quorum::QuorumHandle;
+
+const CREATING: &str = "creating:";
+const ALTER_CONFIGS_VERSION: i16 = 1;
+
+/// The cluster's knowledge of its bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Recorded {
+    Nothing,
+    /// The controller has chosen this id, and may have written it to the bucket.
+    Creating(String),
+    /// The bucket has this id.
+    Confirmed(String),
+}
+
+impl Recorded {
+    pub(crate) fn of(image: &MetadataImage) -> Self {
+        let values = image.configs.get(&ConfigResource::all_brokers());
+        let Some(value) = values.and_then(|values| values.get(STORE_ID)) else {
+            return Self::Nothing;
+        };
+        match value.strip_prefix(CREATING) {
+            Some(id) => Self::Creating(id.to_owned()),
+            None => Self::Confirmed(value.clone()),
+        }
+    }
+
+    pub(super) fn id(&self) -> Option<&str> {
+        match self {
+            Self::Nothing => None,
+            Self::Creating(id) | Self::Confirmed(id) => Some(id),
+        }
+    }
+
+    pub(crate) fn to_record(&self) -> ConfigRecord {
+        let value = match self {
+            Self::Nothing => None,
+            Self::Creating(id) => Some(format!("{CREATING}{id}")),
+            Self::Confirmed(id) => Some(id.clone()),
+        };
+        ConfigRecord {
+            resource_type: ResourceType::Broker.code(),
+            name: STORE_ID.to_owned(),
+            value,
+            ..Default::default()
+        }
+    }
+
+    /// Commits this value through the controller in this process. False if the metadata no longer has `previous`.
+    pub(super) async fn replace(
+        &self,
+        previous: &Self,
+        quorum: &QuorumHandle,
+    ) -> Result<bool, String> {
+        // A controller that was just elected may not have published the last records of its predecessor. It responds to a
+        // validation only after it has.
+        self.request(quorum, true).await?;
+        if Self::of(&quorum.image()) != *previous {
+            return Ok(false);
+        }
+        self.request(quorum, false).await.map(|()| true)
+    }
+
+    async fn request(&self, quorum: &QuorumHandle, validate_only: bool) -> Result<(), String> {
+        let ConfigRecord { resource_type, name, value, .. } = self.to_record();
+        let configs = vec![AlterableConfig { name, value, ..Default::default() }];
+        let resources = vec![AlterConfigsResource { resource_type, configs, ..Default::default() }];
+        let request =
+            IncrementalAlterConfigsRequest { resources, validate_only, ..Default::default() };
+        let reason = match quorum.decide(request.into(), ALTER_CONFIGS_VERSION).await {
+            Ok(ResponseBody::IncrementalAlterConfigs(response)) => {
+                let mut results = response.responses.into_iter();
+                match results.find(|result| result.error_code != ErrorCode::None.code()) {
+                    Some(rejected) => rejected.error_message.unwrap_or_default(),
+                    None => return Ok(()),
+                }
+            }
+            Ok(_) => unreachable!("the controller responds to the API of the request"),
+            Err(code) => code.name().to_owned(),
+        };
+        Err(format!("cannot record {STORE_ID}: {reason}"))
+    }
+}

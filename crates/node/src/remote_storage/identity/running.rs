@@ -1,0 +1,250 @@
+//! The task that checks the bucket's identity for as long as the node runs, and creates it on the active controller.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::tiering::SYSTEM_ENABLE;
+use ottla_object_store::ObjectStore;
+use ottla_supervision::{Job, JobKind};
+use ottla_wire::Uuid;
+use ottla_world::Random;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::guarded::{CREATION_PENDING, Guard};
+use super::object::Identity;
+use super::ownership::{Claimant, Ownership, REPLACE_ID, Rejection, Step};
+use super::recorded::Recorded;
+use crate::error::StartError;
+use crate::fatal_error::{FatalError, NodeStopper};
+use crate::node::NodeContext;
+use crate::quorum::QuorumHandle;
+use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_PAUSE, Reminder, is_active};
+use crate::remote_storage::tiering::needs_bucket;
+use crate::storage::random_id;
+
+const CHECK: JobKind = JobKind {
+    name: "bucket-identity",
+    summary: "The bucket cannot be reached, or is not this cluster's",
+    hint: "Diskless topics, tiering, snapshots and Iceberg tables wait. Check ottla.remote.storage.url, the endpoint and \
+           the credentials, and that a directory is mounted.",
+    grace: JobKind::GRACE,
+};
+
+/// Time between two reads of an identity that has matched.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Time between two checks of a bucket that was rejected.
+const REJECTED_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Time for which a starting broker waits for the first result.
+const START_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The task. It ends with this value.
+pub(crate) struct IdentityCheck {
+    pub guard: Arc<Guard>,
+    ownership: watch::Receiver<Ownership>,
+    _task: JoinSet<()>,
+}
+
+struct Task {
+    guard: Arc<Guard>,
+    node_id: i32,
+    random: Arc<dyn Random>,
+    ownership: watch::Sender<Ownership>,
+    /// `None` on a node that uses the bucket only for Iceberg tables.
+    stopper: Option<NodeStopper>,
+    job: Job,
+    reminder: Reminder,
+}
+
+impl IdentityCheck {
+    pub(crate) fn start(
+        node: NodeContext<'_>,
+        cluster_id: &str,
+        store: Arc<dyn ObjectStore>,
+        quorum: &Arc<QuorumHandle>,
+        stopper: &NodeStopper,
+    ) -> Self {
+        let (sender, ownership) = watch::channel(Ownership::Pending);
+        let guard = Arc::new(Guard::new(Arc::clone(&store), ownership.clone()));
+        let task = Task {
+            guard: Arc::clone(&guard),
+            node_id: node.node_id,
+            random: Arc::clone(&node.environment.random),
+            ownership: sender,
+            stopper: node.config.flag(SYSTEM_ENABLE).then(|| stopper.clone()),
+            job: node.environment.jobs.job(&CHECK),
+            reminder: Reminder::default(),
+        };
+        let cluster_id = cluster_id.to_owned();
+        let quorum = Arc::clone(quorum);
+        let is_by_itself = node.membership.is_by_itself;
+        let replaces = node.config.text(REPLACE_ID).map(str::to_owned);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            let mut state = quorum.state();
+            let loaded = state.wait_for(|state| state.first_image.is_some()).await;
+            // Without metadata the node does not start.
+            let Some(first) = loaded.ok().and_then(|state| state.first_image.clone()) else {
+                return;
+            };
+            task.run(Claimant { store, cluster_id, first, quorum, is_by_itself, replaces }).await;
+        });
+        Self { guard, ownership, _task: tasks }
+    }
+
+    /// Waits a moment for the first result. `first` is the metadata at the start of the broker.
+    ///
+    /// # Errors
+    /// The bucket is rejected, and the broker has topics that need it, or no topics at all. Failing here stops a rolling
+    /// restart with a wrong URL at its first broker.
+    pub(crate) async fn admit_broker(&self, first: &MetadataImage) -> Result<(), StartError> {
+        let mut ownership = self.ownership.clone();
+        let decided = ownership.wait_for(|now| *now != Ownership::Pending);
+        let _ = timeout(START_TIME_MAX, decided).await.map(drop);
+        match &*ownership.borrow() {
+            Ownership::Rejected(rejection)
+                if rejection.stops_node || needs_bucket(first) || first.topics.is_empty() =>
+            {
+                Err(StartError::new("cannot use the store", &rejection.detail)
+                    .hint(&rejection.hint))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Task {
+    async fn run(mut self, claimant: Claimant) {
+        let node_id = self.node_id;
+        let quorum = &claimant.quorum;
+        let inputs = || (Recorded::of(&quorum.image()), is_active(quorum, node_id));
+        // The inputs of the last check, if it passed and left nothing to do.
+        let mut settled = None;
+        loop {
+            let current = inputs();
+            let pause = if settled.as_ref() == Some(&current) && self.still_matches().await {
+                VERIFY_INTERVAL
+            } else {
+                let pause = self.attempt(&claimant, &current.0, current.1).await;
+                settled = pause.is_none().then(|| current.clone());
+                pause.unwrap_or(VERIFY_INTERVAL)
+            };
+            let changed = async {
+                while inputs() == current {
+                    sleep(POLL_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = changed => {}
+                () = self.guard.mismatch_seen(), if settled.is_some() => {}
+            }
+        }
+    }
+
+    /// Reads only the identity. False if it has changed, or if that is not known.
+    async fn still_matches(&self) -> bool {
+        let Ownership::Own(Some(identity)) = self.ownership.borrow().clone() else { return true };
+        self.guard.matches(&identity).await == Ok(true)
+    }
+
+    /// Checks and publishes the result. Returns the pause before the next attempt; `None` if none is needed.
+    async fn attempt(
+        &mut self,
+        claimant: &Claimant,
+        recorded: &Recorded,
+        is_active: bool,
+    ) -> Option<Duration> {
+        // This does not wait for the bucket: once a tiered or diskless topic exists, an empty bucket is suspect.
+        if is_active && *recorded == Recorded::Nothing && !needs_bucket(&claimant.first) {
+            return Some(self.take(claimant, recorded, Step::ChooseId).await);
+        }
+        let (ownership, step) = match claimant.check(is_active).await {
+            Ok(checked) => checked,
+            Err(error) => {
+                // An outage says nothing about the owner, so an earlier result stays in force.
+                if matches!(
+                    *self.ownership.borrow(),
+                    Ownership::Pending | Ownership::Unreachable(_)
+                ) {
+                    self.ownership.send_replace(Ownership::Unreachable(error.to_string()));
+                }
+                return Some(self.failed(&error.to_string()));
+            }
+        };
+        let previous = self.ownership.send_replace(ownership.clone());
+        match (ownership, step.filter(|_| is_active)) {
+            (Ownership::Rejected(rejection), _) => {
+                if !matches!(previous, Ownership::Rejected(_)) {
+                    self.reminder = Reminder::default();
+                }
+                self.rejected(rejection);
+                Some(REJECTED_INTERVAL)
+            }
+            (_, Some(step)) => Some(self.take(claimant, recorded, step).await),
+            (Ownership::Own(_), None) => {
+                if matches!(previous, Ownership::Rejected(_)) {
+                    tracing::info!("the bucket is this cluster's again");
+                }
+                self.job.succeeded("");
+                self.reminder = Reminder::default();
+                None
+            }
+            (Ownership::Pending | Ownership::Unreachable(_), None) => {
+                self.job.failed("", CREATION_PENDING);
+                Some(RETRY_PAUSE)
+            }
+        }
+    }
+
+    /// Takes a step, and returns the pause before the next check.
+    async fn take(&mut self, claimant: &Claimant, recorded: &Recorded, step: Step) -> Duration {
+        let Claimant { store, quorum, cluster_id, .. } = claimant;
+        let outcome = match step {
+            Step::ChooseId => {
+                let id = Uuid::from_bytes(random_id(self.random.as_ref())).to_string();
+                Recorded::Creating(id).replace(recorded, quorum).await.map(drop)
+            }
+            Step::WriteObject(id) => {
+                let metadata_offset = quorum.image().provenance.offset;
+                let identity = Identity { id, cluster_id: cluster_id.clone(), metadata_offset };
+                identity.create(store.as_ref()).await.map_err(|error| error.to_string())
+            }
+            Step::Confirm(id) => {
+                let replaced = Recorded::Confirmed(id.clone()).replace(recorded, quorum).await;
+                if replaced == Ok(true) {
+                    tracing::info!(id, "recorded the identity of the bucket");
+                }
+                replaced.map(drop)
+            }
+        };
+        match outcome {
+            Ok(()) => POLL_INTERVAL,
+            Err(error) => self.failed(&error),
+        }
+    }
+
+    fn failed(&mut self, error: &str) -> Duration {
+        self.job.failed("", error);
+        if self.reminder.is_due() {
+            tracing::warn!(error, "cannot check the identity of the bucket, will retry");
+        }
+        RETRY_PAUSE
+    }
+
+    fn rejected(&mut self, Rejection { detail, hint, stops_node }: Rejection) {
+        self.job.failed("", format_args!("{detail}; hint: {hint}"));
+        if let Some(stopper) = self.stopper.take_if(|_| stops_node) {
+            stopper.stop(FatalError::ForeignStore { detail, hint });
+        } else if self.reminder.is_due() {
+            tracing::error!(
+                "{detail}: this node writes no snapshots, remote segments or tables, and serves no diskless topics; \
+                 hint: {hint}"
+            );
+        }
+    }
+}

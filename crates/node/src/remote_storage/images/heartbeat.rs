@@ -1,0 +1,74 @@
+//! The object `heartbeat.json`, which the active controller keeps rewriting while the cluster can be restored.
+//!
+//! A restore waits for the object to change, and does not rely on its age. So it works right after a crash, on a copy of
+//! the bucket, and on a machine whose clock is off by minutes.
+
+use std::time::Duration;
+
+use ottla_object_store::{ObjectStore, StoreError};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::remote_storage::requests::in_time;
+
+const HEARTBEAT: &str = "heartbeat.json";
+
+/// Bounds of the time between two heartbeats. Within them, it is the snapshot interval.
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+const INTERVAL_MAX: Duration = Duration::from_secs(10);
+
+/// Time that a restore allows beyond the interval, for a slow write or an election.
+const SLACK: Duration = Duration::from_secs(5);
+
+/// Time between two reads by a restore.
+const READ_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Age from which a restore does not wait for another heartbeat.
+const STALE_MS: i64 = 15 * 60 * 1000;
+
+/// Writes a heartbeat, and returns the time until the next is due.
+pub(super) async fn write(
+    store: &dyn ObjectStore,
+    node_id: i32,
+    now_ms: i64,
+    snapshot_interval: Duration,
+) -> Result<Duration, StoreError> {
+    let interval = snapshot_interval.clamp(INTERVAL_MIN, INTERVAL_MAX);
+    let object =
+        json!({ "node_id": node_id, "time_ms": now_ms, "interval_s": interval.as_secs_f64() });
+    in_time(store, HEARTBEAT, store.put(HEARTBEAT, format!("{object}\n").into())).await?;
+    Ok(interval)
+}
+
+pub(super) async fn delete(store: &dyn ObjectStore) -> Result<(), StoreError> {
+    in_time(store, HEARTBEAT, store.delete(HEARTBEAT)).await
+}
+
+/// Waits for the next heartbeat, and returns the node id of its writer; `None` if none comes.
+pub(crate) async fn running_controller(
+    store: &dyn ObjectStore,
+    now_ms: i64,
+) -> Result<Option<i64>, StoreError> {
+    let Some(first) = read(store).await? else { return Ok(None) };
+    if first["time_ms"].as_i64().is_some_and(|time_ms| now_ms.saturating_sub(time_ms) > STALE_MS) {
+        return Ok(None);
+    }
+    let interval = first["interval_s"].as_f64().and_then(|s| Duration::try_from_secs_f64(s).ok());
+    let wait = interval.unwrap_or(INTERVAL_MAX).min(INTERVAL_MAX) + SLACK;
+    let deadline = Instant::now() + wait;
+    while Instant::now() < deadline {
+        sleep(READ_INTERVAL).await;
+        if let Some(next) = read(store).await?.filter(|next| *next != first) {
+            return Ok(Some(next["node_id"].as_i64().unwrap_or(-1)));
+        }
+    }
+    Ok(None)
+}
+
+/// A damaged object is read as `null`.
+async fn read(store: &dyn ObjectStore) -> Result<Option<Value>, StoreError> {
+    match in_time(store, HEARTBEAT, store.get(HEARTBEAT)).await {
+        Err(StoreError::NotFound { .. }) => Ok(None),
+        read => Ok(Some(serde_json::from_slice(&read?).unwrap_or_default())),
+    }
+}
