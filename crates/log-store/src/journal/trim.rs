@@ -32,7 +32,7 @@ impl<L: LeaderLog> Journal<L> {
         }
         let start = self.members.lock().first_needed();
         if start > *trimmed {
-            let listing = self.store.list_journal(&self.id.folder()).await?;
+            let listing = self.store.list_journal_from(self.id, *trimmed).await?;
             self.store.cut_journal(self.id, &listing, start).await?;
             *trimmed = start;
         }

@@ -64,7 +64,7 @@ impl ControllerDuties {
         let (file, quorum) = (config.values().clone(), Arc::clone(quorum));
         let sweeper = Sweeper { node_id, file, store, quorum, topic_deleted: Arc::default() };
         let topic_deleted = Arc::clone(&sweeper.topic_deleted);
-        tasks.spawn(sweeper.run());
+        tasks.spawn(sweeper.run(environment.jobs.clone()));
         Self { images, topic_deleted, _tasks: tasks }
     }
 

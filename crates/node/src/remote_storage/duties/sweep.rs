@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_log_store::{ClusterView, LogStore, SWEEP_GRACE, Swept};
 use ottla_metadata::config::{Layers, Values, tiering};
 use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_supervision::{JobKind, JobMonitor};
 use ottla_wire::Uuid;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,6 +22,14 @@ const PAUSE: Duration = Duration::from_secs(30 * 60);
 
 /// Pause after a sweep as a multiple of its duration, however many topics are deleted.
 const REST_FACTOR: u32 = 5;
+
+const SWEEP: JobKind = JobKind {
+    name: "bucket-sweep",
+    summary: "Unused snapshots and journals cannot be deleted from the bucket",
+    hint: "Records of deleted topics stay in the bucket and are billed. Check the active controller's permissions on \
+           the bucket, and the object that the error names.",
+    grace: JobKind::GRACE,
+};
 
 pub(super) struct Sweeper {
     pub node_id: i32,
@@ -39,7 +48,7 @@ struct Cluster<'a> {
 
 impl Sweeper {
     /// Sweeps for as long as this node is the active controller, and whenever it is again.
-    pub(super) async fn run(self) {
+    pub(super) async fn run(self, jobs: JobMonitor) {
         let mut state = self.quorum.state();
         let is_active = |state: &QuorumState| {
             let active = state.controller.as_ref().map(|active| active.id);
@@ -53,12 +62,13 @@ impl Sweeper {
                         return;
                     }
                 }
-                () = self.keep_sweeping() => {}
+                () = self.keep_sweeping(&jobs) => {}
             }
         }
     }
 
-    async fn keep_sweeping(&self) {
+    async fn keep_sweeping(&self, jobs: &JobMonitor) {
+        let job = jobs.job(&SWEEP);
         let mut pause = FIRST_PAUSE;
         loop {
             sleep(pause).await;
@@ -66,6 +76,7 @@ impl Sweeper {
             let cluster = Cluster { file: &self.file, image: self.quorum.image() };
             let swept = self.store.sweep(&cluster, SWEEP_GRACE).await;
             drop(cluster);
+            job.report("", &swept);
             match swept {
                 Ok(Swept { objects, .. }) => {
                     if objects > 0 {
