@@ -53,7 +53,19 @@ pub(super) fn failed_queries(facts: &Facts) -> Vec<Finding> {
         next_step: "remove the cause: the server tries the query again by itself".to_owned(),
         record: None,
     };
-    facts.queries.iter().filter(|query| query.has_failed()).map(finding).collect()
+    facts.queries.iter().filter(|query| query.has_failed()).map(finding).map(with_repair).collect()
+}
+
+/// Describes a query that runs but misses matches. Its cause ends with the steps that repair it.
+fn with_repair(failed: Finding) -> Finding {
+    let Some((cause, repair)) = failed.cause.split_once(" To repair it, ") else { return failed };
+    Finding {
+        summary: "needs repair".to_owned(),
+        cause: cause.to_owned(),
+        stake: "its results are incomplete".to_owned(),
+        next_step: repair.to_owned(),
+        ..failed
+    }
 }
 
 pub(super) fn passed_records(facts: &Facts) -> Vec<Finding> {
