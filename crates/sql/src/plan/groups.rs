@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::items::Item;
 use super::names::Names;
-use super::query::Planner;
+use super::query::{Planner, counts_rows};
 use super::result::Keys;
 use super::{AggregateCall, AggregateStep, Partitioning, PlanVersion, Relation, Step};
 use crate::catalog::{KeyWindow, ROW_COLUMNS, WINDOW_COLUMNS};
@@ -122,7 +122,10 @@ impl Planner<'_> {
                     refuse!("Aggregate functions can not be nested: {}", names.inside(part));
                 }
                 arguments.iter().try_for_each(refuse_window)?;
-                let number = calls.iter().position(|call| call == part).unwrap_or_else(|| {
+                let is_same = |call: &Expr| {
+                    call == part && is_count_star(names, call) == is_count_star(names, part)
+                };
+                let number = calls.iter().position(is_same).unwrap_or_else(|| {
                     calls.push(part.clone());
                     calls.len() - 1
                 });
@@ -244,6 +247,7 @@ impl Planner<'_> {
         call: &Expr,
     ) -> Result<(AggregateCall, SqlType, bool, bool)> {
         let Expr::Call(name, arguments) = call else { refuse!("{call} is no aggregate function") };
+        let is_count_star = is_count_star(names, call);
         let inside: Vec<_> = arguments.iter().map(|argument| names.inside(argument)).collect();
         let typed = inside
             .iter()
@@ -270,11 +274,20 @@ impl Planner<'_> {
             })
             .collect();
         // Each row has a time, so that there is nothing to look at.
-        let counts_rows = name == "COUNT" && inside == [Expr::column(ROW_COLUMNS[0].0)];
+        let counts_rows =
+            is_count_star || name == "COUNT" && inside == [Expr::column(ROW_COLUMNS[0].0)];
         let arguments = if counts_rows { Vec::new() } else { arguments };
         let aggregate = AggregateCall { fold: chosen.made.fold, arguments };
         Ok((aggregate, chosen.made.result, chosen.made.has_nested_state, chosen.serves_tables))
     }
+}
+
+/// True for `COUNT(*)` over a join. It stands for a count of the first source's `ROWTIME`, but must also count the rows in
+/// which an outer join has made that column null. Plans of version 1 do not, and their state depends on it.
+fn is_count_star(names: &Names, call: &Expr) -> bool {
+    names.version > PlanVersion::V1
+        && names.sources.len() > 1
+        && matches!(call, Expr::Call(name, arguments) if name == "COUNT" && counts_rows(arguments))
 }
 
 fn first_column(names: &Names, expression: &Expr) -> Option<String> {

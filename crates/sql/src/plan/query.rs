@@ -77,7 +77,7 @@ fn check_reserved(items: &[SelectItem]) -> Result<()> {
 }
 
 /// True for the argument that `*` became.
-fn counts_rows(arguments: &[Expr]) -> bool {
+pub(super) fn counts_rows(arguments: &[Expr]) -> bool {
     matches!(arguments, [Expr::Column(_, name, at)] if name == "ROWTIME" && at.line == 0)
 }
 
