@@ -4,6 +4,7 @@
 //! leader; then the broker's partitions, then its listeners: clients are accepted once the broker can answer them. A
 //! shutdown ends listeners, coordinators, the metadata log, and partitions (with Kafka's clean-shutdown marker).
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -348,10 +349,14 @@ fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<Bound>, Star
     };
     let broker = endpoints.broker.iter().map(|endpoint| (endpoint, false));
     let controller = endpoints.controller.iter().map(|endpoint| (endpoint, true));
-    broker
-        .chain(controller)
-        .map(|(endpoint, is_controller)| Bound::bind(endpoint.clone(), is_controller, options))
-        .collect()
+    // A listener on 0.0.0.0 takes its port for IPv6 too, unless another listener has it already. So it is bound last.
+    let mut in_bind_order: Vec<_> = broker.chain(controller).enumerate().collect();
+    in_bind_order.sort_by_key(|(_, (endpoint, _))| endpoint.host == "0.0.0.0");
+    let mut bound = BTreeMap::new();
+    for (position, (endpoint, is_controller)) in in_bind_order {
+        bound.insert(position, Bound::bind(endpoint.clone(), is_controller, options)?);
+    }
+    Ok(bound.into_values().collect())
 }
 
 /// The size of a socket's buffer, if the configuration gives it. Kafka's default is not set: the system begins

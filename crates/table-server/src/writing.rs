@@ -22,6 +22,7 @@ use ottla_http_server::StartError;
 use ottla_object_store::ObjectStore;
 use ottla_registry_client::RegistryClient;
 use ottla_supervision::JobMonitor;
+use ottla_supervision::panics::Scope;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -158,6 +159,7 @@ impl Tasks {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             let mut threads = Builder::new_multi_thread();
             threads.worker_threads((cores / 2).max(MERGES_MAX + 1)).thread_name("tables");
+            threads.on_thread_start(|| Scope::Service.adopt_thread());
             let failed = |error: &std::io::Error| {
                 tracing::warn!(%error, "cannot start threads for Iceberg tables, will retry");
             };

@@ -11,6 +11,7 @@ use ottla_metadata::config::ShareGroupConfig;
 use ottla_metadata::{Changes, MetadataImage, ResourceType};
 use ottla_replicas::Partition;
 use ottla_share_partition::{AcknowledgeType, Acknowledgement};
+use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
@@ -33,7 +34,7 @@ const COUNTED: [(AcknowledgeType, &str); 4] = [
 pub(crate) struct ShareGroups {
     /// True once there was a session.
     is_used: AtomicBool,
-    registry: Mutex<Registry>,
+    registry: CriticalMutex<Registry>,
     terms: Mutex<Terms>,
     /// Records by the kind of their acknowledgement.
     acknowledged: [AtomicU64; COUNTED.len()],

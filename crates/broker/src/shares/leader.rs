@@ -18,8 +18,8 @@ use ottla_share_partition::{
     Acknowledgement, AcquiredRange, GivenUp, Limits, Pause, Refusal, SharePartition, StoredWindow,
     Write,
 };
+use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, Uuid};
-use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -46,7 +46,7 @@ pub(crate) struct ShareLeader {
     topic_id: Uuid,
     partition: Arc<Partition>,
     leader_epoch: i32,
-    phase: Mutex<Phase>,
+    phase: CriticalMutex<Phase>,
     /// Fetches that wait for records to be given back, or for room in the window.
     waiters: Arc<Waiters>,
     /// Wakes the keeper.
@@ -178,7 +178,7 @@ impl ShareLeader {
             topic_id,
             partition,
             leader_epoch,
-            phase: Mutex::new(Phase::Loading(config)),
+            phase: CriticalMutex::new(Phase::Loading(config)),
             waiters: Arc::default(),
             has_work: Notify::new(),
             has_given_up: Notify::new(),

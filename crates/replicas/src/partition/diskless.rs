@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_log::Log;
 use ottla_log_store::{Error, Journaled, LeaderLog, LockedLog};
-use parking_lot::MutexGuard;
+use ottla_supervision::panics::CriticalGuard;
 use tokio::sync::Notify;
 
 use super::Partition;
@@ -201,7 +201,7 @@ impl LedLog {
         Ok(())
     }
 
-    fn state(&self) -> Result<MutexGuard<'_, State>, Error> {
+    fn state(&self) -> Result<CriticalGuard<'_, State>, Error> {
         let state = self.partition.state.lock();
         if state.stored.led_epoch == Some(self.leader_epoch) { Ok(state) } else { Err(Error::Over) }
     }

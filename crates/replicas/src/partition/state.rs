@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
 use ottla_log::{AppendPolicy, Log, LogKey, Offsets, TopicPartition};
+use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
@@ -48,7 +49,7 @@ pub(crate) struct Services {
 #[derive(Debug)]
 pub struct Partition {
     pub(super) identity: Identity,
-    pub(super) state: Mutex<State>,
+    pub(super) state: CriticalMutex<State>,
     /// A copy of the log's append policy, so that records are checked without the lock.
     pub(super) policy: ArcSwap<AppendPolicy>,
     pub(super) waiters: Arc<Waiters>,
@@ -105,7 +106,7 @@ impl Partition {
         };
         Self {
             identity,
-            state: Mutex::new(state),
+            state: CriticalMutex::new(state),
             policy,
             waiters: Arc::default(),
             counters: Counters::default(),
