@@ -20,7 +20,7 @@ use ottla_wire::Uuid;
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 
 use super::assignments::{REPLICAS_PER_REQUEST_MAX, grouped};
-use crate::replica_manager::ReplicaManager;
+use crate::replica_manager::{OpenDirectory, ReplicaManager};
 
 impl ReplicaManager {
     /// Replicas to report as lost, as many as fit a request. Call it after the logs on disk are known, and before
@@ -109,8 +109,15 @@ impl ReplicaManager {
                     && self.previous_directories.iter().all(is_intact)
             }
         };
-        let mut inventories = self.directories.iter().map(|open| open.log_directory.inventory());
-        !are_intact || inventories.any(|inventory| inventory.topic_id(name) == Some(topic_id))
+        let had_records = |open: &OpenDirectory| match open.log_directory.inventory().topic_id(name)
+        {
+            Some(listed) => listed == topic_id,
+            // Apache Kafka and earlier releases leave the inventory as it is, but they write checkpoints.
+            None => {
+                open.log_directory.high_watermarks().get(name).is_some_and(|offset| *offset > 0)
+            }
+        };
+        !are_intact || self.directories.iter().any(had_records)
     }
 }
 

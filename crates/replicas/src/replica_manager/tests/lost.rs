@@ -44,6 +44,14 @@ async fn missing_log_is_lost_only_if_it_had_records() {
     assert_eq!(lost_without(fixture, &["/a/t-0", "/b/t-1"]), [1]);
 }
 
+#[tokio::test]
+async fn log_that_another_release_has_written_is_lost_although_the_inventory_lacks_it() {
+    let (fixture, _) = running();
+    let checkpoint = Path::new("/b/replication-offset-checkpoint");
+    replace_file(&fixture.disk, checkpoint, b"0\n1\nt 1 100\n").expect("written");
+    assert_eq!(lost_without(fixture, &["/a/t-0", "/b/t-1"]), [1]);
+}
+
 /// The fixture gives the emptied directory its old id, as an operator does who restores a voter.
 #[tokio::test]
 async fn emptied_directory_may_have_held_any_unassigned_replica() {
