@@ -55,14 +55,12 @@ async fn failed_flush_is_listed_until_its_topic_is_deleted() {
 #[tokio::test]
 async fn failed_retention_and_removal_are_listed() {
     let mut fixture = Fixture::new();
-    let small = [("segment.bytes", "100"), ("segment.index.bytes", "48"), ("retention.bytes", "0")];
-    fixture.create("a", 1, &small);
-    for _ in 0..3 {
-        fixture.partition("a", 0).append(batch(&["x"]), append(1)).expect("appended");
-    }
+    // One segment, because a roll would queue a flush that fails as well.
+    fixture.create("a", 1, &[("retention.ms", "1000")]);
+    fixture.partition("a", 0).append(batch(&["x"]), append(1)).expect("appended");
     let deleted = fixture.create("b", 1, &[]);
     fixture.disk.set_faults(Faults { name_error_one_in: 1, ..Faults::default() });
-    fixture.partitions().run_retention(START_MS);
+    fixture.partitions().run_retention(START_MS + 60_000);
     fixture.delete(deleted);
     assert_eq!(failing(&fixture), ["log-deletion: b-0", "log-retention: a-0"]);
 }
