@@ -8,7 +8,7 @@
 //! | `OTTLA_TEST_SEED` | `--seed` | the first seed |
 //! | `OTTLA_TEST_SEEDS` | `--seeds` | the number of consecutive seeds |
 //! | `OTTLA_TEST_JOBS` | `--jobs` | the number of seeds that run at the same time |
-//! | `OTTLA_TEST_LOGS` | | a directory that receives the output and data of the nodes of failed seeds |
+//! | `OTTLA_TEST_LOGS` | | a directory that receives the operations and node output of all seeds, and the data of failed seeds |
 
 mod admin;
 mod checks;

@@ -35,6 +35,7 @@ pub struct Nodes {
 struct Process {
     running: Option<Node>,
     is_serving: bool,
+    is_paused: bool,
     /// The output of the node's earlier processes.
     earlier_output: String,
 }
@@ -184,8 +185,18 @@ impl Nodes {
         Ok(())
     }
 
-    pub fn is_running(&self, id: i32) -> bool {
-        self.process(id).running.is_some()
+    pub fn set_paused(&self, id: i32, is_paused: bool) -> Attempt<()> {
+        self.check_none_exited()?;
+        let mut process = self.process(id);
+        let node = process.running.as_ref().expect("the plan pauses only running nodes");
+        node.signal(if is_paused { Signal::STOP } else { Signal::CONT });
+        process.is_paused = is_paused;
+        Ok(())
+    }
+
+    fn is_running(&self, id: i32) -> bool {
+        let process = self.process(id);
+        process.running.is_some() && !process.is_paused
     }
 
     pub fn are_all_running(&self) -> bool {
@@ -199,7 +210,7 @@ impl Nodes {
             process.is_serving =
                 process.running.as_ref().is_some_and(|node| node.output().contains("  stop with "));
         }
-        process.is_serving
+        process.is_serving && !process.is_paused
     }
 
     /// Waits until every running node serves.

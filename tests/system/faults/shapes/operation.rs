@@ -28,6 +28,13 @@ pub enum Operation {
     Kill {
         nodes: Vec<i32>,
     },
+    /// Sends SIGSTOP. The node keeps its connections, and does not know afterward that it was replaced as a leader.
+    Pause {
+        node: i32,
+    },
+    Resume {
+        node: i32,
+    },
     /// Gives the listener of all brokers another name, while they are down.
     RenameListener,
     /// Kills a broker and restarts it with an empty log directory, unless the broker has the only replica of a partition.

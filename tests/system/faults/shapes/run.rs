@@ -68,6 +68,8 @@ impl<'a> Run<'a> {
             }
             Operation::Stop { nodes } => cluster.end(nodes, Signal::TERM),
             Operation::Kill { nodes } => cluster.end(nodes, Signal::KILL),
+            Operation::Pause { node } => cluster.set_paused(*node, true),
+            Operation::Resume { node } => cluster.set_paused(*node, false),
             Operation::RenameListener => {
                 self.listener_renames += 1;
                 cluster.configure(&format!("RENAMED{}", self.listener_renames));
