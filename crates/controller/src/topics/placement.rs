@@ -167,8 +167,10 @@ impl Placement {
     }
 }
 
+/// A broker whose controlled shutdown has ended is like any other fenced broker, although its registration keeps the flag.
 fn takes_replicas(broker: &BrokerImage) -> bool {
-    !broker.in_controlled_shutdown && !broker.is_cordoned()
+    let is_shutting_down = broker.in_controlled_shutdown && !broker.fenced;
+    !is_shutting_down && !broker.is_cordoned()
 }
 
 /// Refuses manual assignments with unknown or repeated brokers.
