@@ -129,7 +129,8 @@ impl PartitionChange<'_> {
         (!is_no_change(&record)).then_some(record)
     }
 
-    /// Ends a reassignment once every new replica is in sync.
+    /// Ends a reassignment once every new replica is in sync. A replica that one reassignment began to add and the next
+    /// one removes is in both lists, and is not waited for.
     fn complete_reassignment(&mut self) {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
@@ -141,7 +142,7 @@ impl PartitionChange<'_> {
         let in_sync = |ids: &[i32]| ids.iter().all(|id| isr.contains(id));
         let shrinks = self.adding.len() < self.removing.len();
         if !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty())
-            || !in_sync(&self.adding)
+            || !in_sync(&keep(&self.adding))
             || shrinks && !in_sync(&replicas)
         {
             return;

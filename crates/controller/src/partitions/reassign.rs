@@ -148,9 +148,8 @@ impl Controller {
         let adding = difference(target, &partition.replicas);
         let mut change = self.change((topic.id, index), partition, |id| self.is_active(id));
         change.replicas = [target, &removing].concat();
-        if !removing.is_empty() {
-            change.removing = removing;
-        }
+        // A replica that an earlier reassignment was removing stays if the new target has it.
+        change.removing = removing;
         if !adding.is_empty() {
             change.adding = adding;
         }
