@@ -8,7 +8,7 @@ use tooling::linted;
 
 const BOTH_TESTS: &str = "faults::";
 const LOAD_TEST: &str = "faults::faults_of_one_node";
-const SHAPE_TEST: &str = "faults::shapes::";
+const SHAPE_TEST: &str = "faults::shapes::clusters_of_any_shape";
 
 /// Selection and length of the tests
 #[derive(Debug, clap::Args)]

@@ -22,6 +22,7 @@ mod plan;
 mod problem;
 mod producers;
 mod reader;
+mod regressions;
 mod report;
 mod run;
 mod shape;
@@ -33,6 +34,7 @@ use std::thread;
 use std::time::Instant;
 
 use self::nodes::Nodes;
+use self::operation::Operation;
 use self::report::Report;
 use self::run::Run;
 use self::shape::Shape;
@@ -73,14 +75,18 @@ fn clusters_of_any_shape_keep_what_they_acknowledged() {
 
 /// Runs one seed and prints its result.
 fn passes(seed: u64, host: Ipv4Addr) -> bool {
-    let started = Instant::now();
     let mut random = Random::from_seed(seed);
     let shape = Shape::draw(&mut random);
     let operations = plan::draw(&shape, &mut random);
-    let nodes = Nodes::format(&shape, host);
+    execute(Report::for_seed(seed, &shape), &shape, &operations, host)
+}
+
+/// Runs operations on a new cluster, prints the result, and returns whether all succeeded.
+fn execute(mut report: Report, shape: &Shape, operations: &[Operation], host: Ipv4Addr) -> bool {
+    let started = Instant::now();
+    let nodes = Nodes::format(shape, host);
     let mut run = Run::new(&nodes);
-    let mut report = Report::new(seed, &shape);
-    for operation in &operations {
+    for operation in operations {
         report.record(operation);
         if let Err(problem) = run.execute(operation) {
             report.print_failure(&problem, &nodes);

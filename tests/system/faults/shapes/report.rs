@@ -19,14 +19,20 @@ const LAST_LINES: usize = 12;
 const LAST_WARNINGS: usize = 12;
 
 pub struct Report {
-    seed: u64,
+    name: String,
     /// The shape, followed by the operations that were started.
     lines: Vec<String>,
 }
 
 impl Report {
-    pub fn new(seed: u64, shape: &Shape) -> Report {
-        Report { seed, lines: vec![format!("{shape:?}")] }
+    pub fn new(name: &str, shape: &Shape) -> Report {
+        Report { name: name.to_owned(), lines: vec![format!("{shape:?}")] }
+    }
+
+    pub fn for_seed(seed: u64, shape: &Shape) -> Report {
+        let mut report = Report::new(&format!("seed {seed}"), shape);
+        report.lines[0] += &format!("\nRepeat with: cargo xtask faults --seed {seed} --seeds 1");
+        report
     }
 
     /// Records the start of an operation, with the time of day in UTC as in the output of the nodes.
@@ -44,8 +50,8 @@ impl Report {
     pub fn print_success(&self, elapsed: Duration, model: &Model) {
         let acknowledged = model.batches.iter().filter(|batch| batch.base_offset.is_some()).count();
         println!(
-            "seed {} passed in {elapsed:.1?}: {} operations, {acknowledged} of {} batches acknowledged",
-            self.seed,
+            "{} passed in {elapsed:.1?}: {} operations, {acknowledged} of {} batches acknowledged",
+            self.name,
             self.lines.len() - 1,
             model.batches.len()
         );
@@ -53,13 +59,12 @@ impl Report {
     }
 
     pub fn print_failure(&self, problem: &Problem, nodes: &Nodes) {
-        let seed = self.seed;
-        let mut text = format!("seed {seed} FAILED: {problem}\n{}\n", self.lines.join("\n"));
+        let mut text = format!("{} FAILED: {problem}\n{}\n", self.name, self.lines.join("\n"));
         for id in nodes.shape.node_ids() {
             text += &format!("Output of node {id}:\n{}\n", excerpt(&nodes.output(id)));
         }
         // One call, so that the reports of concurrent seeds are not interleaved.
-        println!("{text}Repeat with: cargo xtask faults --seed {seed} --seeds 1\n");
+        println!("{text}");
         if let Some(directory) = self.keep_operations() {
             keep_nodes(&directory, nodes);
         }
@@ -68,7 +73,7 @@ impl Report {
     /// Writes the operations to a new directory below `OTTLA_TEST_LOGS`, if that is set, and returns the directory.
     fn keep_operations(&self) -> Option<PathBuf> {
         let logs = PathBuf::from(std::env::var_os("OTTLA_TEST_LOGS")?);
-        let directory = logs.join(format!("seed-{}-{}", self.seed, now_ms()));
+        let directory = logs.join(format!("{}-{}", self.name.replace(' ', "-"), now_ms()));
         fs::create_dir_all(&directory).expect("OTTLA_TEST_LOGS is writable");
         fs::write(directory.join("operations"), self.lines.join("\n") + "\n")
             .expect("OTTLA_TEST_LOGS is writable");
