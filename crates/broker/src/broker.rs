@@ -34,6 +34,7 @@ use crate::log_levels::Logging;
 use crate::metrics;
 use crate::metrics::clients::ClientMetrics;
 use crate::metrics::history::{CertificateSource, History};
+use crate::metrics::jobs::ControllerJobs;
 use crate::metrics::requests::RequestMetrics;
 use crate::quotas::Quotas;
 use crate::settings::Settings;
@@ -98,6 +99,8 @@ pub struct Broker {
     pub(crate) history: Mutex<History>,
     /// Set by a process that has listeners.
     pub certificates: OnceLock<CertificateSource>,
+    /// Set once the broker is registered.
+    pub controller_jobs: OnceLock<ControllerJobs>,
     /// The last changes and refusals.
     pub activity: Arc<Activity>,
     pub(crate) quotas: Quotas,
@@ -175,6 +178,7 @@ impl Broker {
             client_metrics,
             history,
             certificates: OnceLock::new(),
+            controller_jobs: OnceLock::new(),
             activity,
             quotas,
             permissions,
@@ -212,9 +216,7 @@ impl Broker {
             self.shares.metadata_changed(image, has_deleted);
         }
         self.image.store(Arc::clone(image));
-        if !changes.topics.is_empty() {
-            self.share_groups.leadership_changed(self.node_id);
-        }
+        self.publish_to_share_groups(changes, image);
         self.transactions.markers().publish(image);
         self.transactions.set_transaction_version(image.feature_level(TRANSACTION_VERSION));
         self.notify_groups(image, changes);
@@ -286,10 +288,11 @@ impl Broker {
         // call sees the latest state, and its result stays.
         let _coordinating = self.coordinating.lock();
         let (count, led) = self.led(topic, &self.image());
+        let jobs = self.replicas.jobs();
         match topic {
-            OFFSETS_TOPIC => self.groups.reconcile(count, &led),
-            TRANSACTIONS_TOPIC => self.transactions.reconcile(count, &led),
-            _ => self.shares.reconcile(count, &led),
+            OFFSETS_TOPIC => self.groups.reconcile(count, &led, jobs),
+            TRANSACTIONS_TOPIC => self.transactions.reconcile(count, &led, jobs),
+            _ => self.shares.reconcile(count, &led, jobs),
         }
     }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use ottla_broker::{ControllerChannel, Requester};
 use ottla_replicas::{ReplicaManager, assignment_request};
 use ottla_wire::ErrorCode;
+use ottla_wire::additions::{Addition as _, JobFailure, JobFailures};
 use ottla_wire::messages::alter_partition_request::TopicData;
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 use ottla_wire::messages::{
@@ -62,10 +63,14 @@ pub struct BrokerRegistration {
     partitions: Arc<ReplicaManager>,
     /// Time for which a starting broker waits for a controller.
     wait_max: Duration,
+    /// True once the broker may be elected: its logs are open, and lost replicas are reported.
+    is_ready: AtomicBool,
     /// True once the controller has unfenced the broker for the first time.
     has_started: AtomicBool,
     /// The end of a handover for want of disk space.
     without_room_until: Mutex<Option<Instant>>,
+    /// The failing background jobs in the controller's last heartbeat response.
+    controller_jobs: Mutex<Vec<JobFailure>>,
 }
 
 impl std::fmt::Debug for BrokerRegistration {
@@ -136,8 +141,10 @@ impl BrokerRegistration {
             metadata_offset: Mutex::new(epoch),
             partitions,
             wait_max: patience.for_controller,
+            is_ready: AtomicBool::new(false),
             has_started: AtomicBool::new(false),
             without_room_until: Mutex::default(),
+            controller_jobs: Mutex::default(),
         })
     }
 
@@ -156,12 +163,20 @@ impl BrokerRegistration {
     /// Reports to the controller in which directories replicas are.
     ///
     /// # Errors
-    /// The controller can't be asked, or refuses the request as a whole.
+    /// The controller can't be asked, or rejects the request or a replica that still exists.
     pub async fn assign_replicas(&self, directories: Vec<DirectoryData>) -> Result<(), ErrorCode> {
         let request = assignment_request(self.node_id, self.epoch, directories);
         let request = RequestBody::from(request);
         match self.controller.ask(request, ASSIGNMENT_VERSION, Requester::BROKER).await? {
-            ResponseBody::AssignReplicasToDirs(response) if response.error_code == 0 => Ok(()),
+            ResponseBody::AssignReplicasToDirs(response) if response.error_code == 0 => {
+                let topics = response.directories.iter().flat_map(|directory| &directory.topics);
+                let partitions = topics.flat_map(|topic| &topic.partitions);
+                let mut codes =
+                    partitions.map(|partition| ErrorCode::from_code(partition.error_code));
+                codes
+                    .find(|code| *code != ErrorCode::None && !is_replica_gone(*code))
+                    .map_or(Ok(()), Err)
+            }
             ResponseBody::AssignReplicasToDirs(response) => {
                 Err(ErrorCode::from_code(response.error_code))
             }
@@ -198,6 +213,7 @@ impl BrokerRegistration {
     /// # Errors
     /// The controller refuses the registration's epoch.
     pub async fn unfenced(&self) -> Result<(), StartError> {
+        self.is_ready.store(true, Ordering::Release);
         let begun = Instant::now();
         loop {
             match self.heartbeat(false).await {
@@ -269,6 +285,11 @@ impl BrokerRegistration {
         until.is_some()
     }
 
+    /// The background jobs that keep failing on the active controller.
+    pub fn controller_jobs(&self) -> Vec<JobFailure> {
+        self.controller_jobs.lock().clone()
+    }
+
     /// Sends one heartbeat.
     ///
     /// # Errors
@@ -277,19 +298,28 @@ impl BrokerRegistration {
         &self,
         want_shut_down: bool,
     ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
+        // The controller unfences a broker that has caught up. A heartbeat that reports the state of a directory during the
+        // start must not have that effect.
+        let is_ready = self.is_ready.load(Ordering::Acquire);
+        let current_metadata_offset = if is_ready { *self.metadata_offset.lock() } else { -1 };
         let request = BrokerHeartbeatRequest {
             broker_id: self.node_id,
             broker_epoch: self.epoch,
-            current_metadata_offset: *self.metadata_offset.lock(),
+            current_metadata_offset,
             want_shut_down,
             want_fence: !want_shut_down && self.is_fenced_for_room(),
             offline_log_dirs: self.partitions.offline_directory_ids(),
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
-            ..BrokerHeartbeatRequest::default()
+            unknown_tagged_fields: vec![JobFailures::question()],
         };
         let request = RequestBody::from(request);
         match self.controller.ask(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
-            ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => Ok(*response),
+            ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => {
+                // The report is informational, so a malformed one must not fail the heartbeat.
+                let failures = JobFailures::find(&response.unknown_tagged_fields).ok().flatten();
+                *self.controller_jobs.lock() = failures.unwrap_or_default().jobs;
+                Ok(*response)
+            }
             ResponseBody::BrokerHeartbeat(response) => {
                 Err(ErrorCode::from_code(response.error_code))
             }
@@ -353,7 +383,17 @@ impl Heartbeats {
     }
 }
 
+/// True if the replica was deleted or reassigned. The metadata of this broker will show that soon.
+fn is_replica_gone(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::UnknownTopicId
+            | ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::NotLeaderOrFollower
+    )
+}
+
 /// True while no controller is active or reachable.
-pub(crate) fn is_transient(code: ErrorCode) -> bool {
+pub(super) fn is_transient(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
 }

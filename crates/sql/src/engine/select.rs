@@ -12,8 +12,8 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::is_on;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
-use crate::plan::Planner;
-use crate::problems::{HANDLER, PassOverUnreadable};
+use crate::plan::{Planner, Relation, Step};
+use crate::problems::{HANDLER, ReportUnreadable};
 use crate::topology::{Builder, Numbers, Resets, RowReceiver};
 use crate::types::Column;
 
@@ -28,8 +28,8 @@ pub struct ReadTopic {
     pub name: String,
     /// True to begin with the oldest record, false with the next one.
     pub is_from_beginning: bool,
-    /// True if its records are rows of a table.
-    pub is_table: bool,
+    /// True for a table whose existing records are read before any record of the other topics.
+    pub is_read_first: bool,
 }
 
 /// A query whose rows go to a client.
@@ -51,7 +51,21 @@ pub struct ClientQuery {
 }
 
 impl Engine {
-    /// Query with `EMIT`, or one over all records of a stream.
+    /// Id of a push query or a query over all records of a stream, with a `number` that no other query has.
+    pub fn client_query_id(&self, query: &Query, number: u64) -> String {
+        let source = self.catalog.sources.get(&query.from.name);
+        let resets = Resets::new(&self.settings).ok();
+        let prefix = match (source, resets) {
+            (Some(source), Some(resets)) if self.is_scalable(query, source, resets) => {
+                "SCALABLE_PUSH_QUERY"
+            }
+            _ if query.emit.is_some() => "transient",
+            _ => "query",
+        };
+        format!("{prefix}_{}_{number}", source.map_or("", |source| &source.format.topic))
+    }
+
+    /// Query with `EMIT`, or one over all records of a stream. It reports its problems without a query id.
     pub fn client_query(&self, query: &Query, receiver: RowReceiver) -> Result<ClientQuery> {
         let is_push = query.emit.is_some();
         if !is_push {
@@ -69,17 +83,27 @@ impl Engine {
         for (key, value) in self.application_settings() {
             config.set(key, value);
         }
-        config.register_handler(HANDLER, Arc::new(PassOverUnreadable));
+        let reporter = self.reporter.clone().unwrap_or_else(|| Arc::new(|_| {}));
+        let handler = ReportUnreadable { query: String::new(), reporter };
+        config.register_handler(HANDLER, Arc::new(handler));
         let streams = StreamsBuilder::new(config.clone()).map_err(refused)?;
-        let builder = self.builder(&streams, "")?;
+        let mut builder = self.builder(&streams, "")?;
+        // The query writes to no topic, so no topic's limits apply.
+        builder.limits = None;
         builder.deliver(&planned, receiver).map_err(refused)?;
         let topology = streams.build().map_err(refused)?;
         let resets = Resets::new(&self.settings)?;
-        let sources = query.sources().filter_map(|name| self.catalog.sources.get(name));
-        let topics = sources.map(|source| ReadTopic {
+        let sources = || query.sources().filter_map(|name| self.catalog.sources.get(name));
+        // A stream that starts at the latest offset has only records that are written after the tables' existing records.
+        let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
+            && sources().any(|source| source.kind == SourceKind::Stream);
+        let reads_tables_first =
+            self.setting("ksql.join.table.first").is_some_and(|on| on.eq_ignore_ascii_case("true"));
+        let topics = sources().map(|source| ReadTopic {
             name: source.format.topic.clone(),
             is_from_beginning: !is_push || resets.is_earliest(source.kind),
-            is_table: source.kind == SourceKind::Table,
+            is_read_first: source.kind == SourceKind::Table && has_newer_stream
+                || reads_tables_first && is_repartitioned_for_lookups(&planned.rows, source),
         });
         Ok(ClientQuery {
             topics: topics.collect(),
@@ -157,10 +181,10 @@ impl Engine {
         source.is_some_and(|source| source.kind == SourceKind::Table)
     }
 
-    /// Builder for the nodes of a query; one without an id reports no problems.
+    /// Builder for the nodes of a query.
     pub(super) fn builder<'b>(&self, streams: &'b StreamsBuilder, id: &str) -> Result<Builder<'b>> {
         let throws = self.setting("ksql.timestamp.throw.on.invalid");
-        let reporter = self.reporter.clone().filter(|_| !id.is_empty());
+        let reporter = self.reporter.clone();
         let has_extractor = |(key, _): (&str, &str)| key == "default.timestamp.extractor";
         Ok(Builder {
             streams,
@@ -175,4 +199,26 @@ impl Engine {
             numbers: RefCell::new(Numbers::new(self.numbers.clone())),
         })
     }
+}
+
+/// True if a stream looks up the rows of the `table` after they have passed through a repartition topic.
+fn is_repartitioned_for_lookups(relation: &Relation, table: &Source) -> bool {
+    let input = match &*relation.step {
+        Step::Join { left, right, .. } => {
+            if let Step::Reshuffle { input, .. } = &*right.step
+                && (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table)
+                && input.source().is_some_and(|source| source.name == table.name)
+            {
+                return true;
+            }
+            left
+        }
+        Step::Filter(input, _)
+        | Step::Rekey(input, _)
+        | Step::Rows(input, _)
+        | Step::Reshuffle { input, .. } => input,
+        Step::Aggregate(step) => &step.input,
+        Step::Source(_) | Step::ForeignJoin { .. } => return false,
+    };
+    is_repartitioned_for_lookups(input, table)
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::items::Item;
 use super::names::Names;
-use super::query::Planner;
+use super::query::{Planner, counts_rows};
 use super::result::Keys;
-use super::{AggregateCall, AggregateStep, Relation, Step};
+use super::{AggregateCall, AggregateStep, Partitioning, PlanVersion, Relation, Step};
 use crate::catalog::{KeyWindow, ROW_COLUMNS, WINDOW_COLUMNS};
 use crate::error::{Result, refuse};
 use crate::expression::Typed;
@@ -122,7 +122,10 @@ impl Planner<'_> {
                     refuse!("Aggregate functions can not be nested: {}", names.inside(part));
                 }
                 arguments.iter().try_for_each(refuse_window)?;
-                let number = calls.iter().position(|call| call == part).unwrap_or_else(|| {
+                let is_same = |call: &Expr| {
+                    call == part && is_count_star(names, call) == is_count_star(names, part)
+                };
+                let number = calls.iter().position(is_same).unwrap_or_else(|| {
                     calls.push(part.clone());
                     calls.len() - 1
                 });
@@ -208,9 +211,14 @@ impl Planner<'_> {
             None => None,
         };
         let key_columns: Vec<_> = groups.iter().map(|group| names.inside(group)).collect();
+        let are_groups_together = input.partitioning.is_known()
+            && !key_columns.iter().any(|column| keys.is_nullable(column));
         let keeps_key = input.kind == SourceKind::Stream
             && input.window.is_none()
-            && keys.are_all(&key_columns);
+            && keys.are_all(&key_columns)
+            && (are_groups_together || names.version == PlanVersion::V1);
+        let partitioning =
+            if keeps_key { input.partitioning.clone() } else { Partitioning::Internal };
         let key_format = input.key_format.clone();
         let step = Step::Aggregate(AggregateStep {
             input,
@@ -221,8 +229,14 @@ impl Planner<'_> {
             window: query.window,
             is_final: query.emit == Some(Emit::Final),
         });
-        let relation =
-            Relation { kind: SourceKind::Table, step: Arc::new(step), columns, window, key_format };
+        let relation = Relation {
+            kind: SourceKind::Table,
+            step: Arc::new(step),
+            columns,
+            window,
+            key_format,
+            partitioning,
+        };
         Ok((relation, Keys::made(made, true), has_nested_state))
     }
 
@@ -233,6 +247,7 @@ impl Planner<'_> {
         call: &Expr,
     ) -> Result<(AggregateCall, SqlType, bool, bool)> {
         let Expr::Call(name, arguments) = call else { refuse!("{call} is no aggregate function") };
+        let is_count_star = is_count_star(names, call);
         let inside: Vec<_> = arguments.iter().map(|argument| names.inside(argument)).collect();
         let typed = inside
             .iter()
@@ -259,11 +274,20 @@ impl Planner<'_> {
             })
             .collect();
         // Each row has a time, so that there is nothing to look at.
-        let counts_rows = name == "COUNT" && inside == [Expr::column(ROW_COLUMNS[0].0)];
+        let counts_rows =
+            is_count_star || name == "COUNT" && inside == [Expr::column(ROW_COLUMNS[0].0)];
         let arguments = if counts_rows { Vec::new() } else { arguments };
         let aggregate = AggregateCall { fold: chosen.made.fold, arguments };
         Ok((aggregate, chosen.made.result, chosen.made.has_nested_state, chosen.serves_tables))
     }
+}
+
+/// True for `COUNT(*)` over a join. It stands for a count of the first source's `ROWTIME`, but must also count the rows in
+/// which an outer join has made that column null. Plans of version 1 do not, and their state depends on it.
+fn is_count_star(names: &Names, call: &Expr) -> bool {
+    names.version > PlanVersion::V1
+        && names.sources.len() > 1
+        && matches!(call, Expr::Call(name, arguments) if name == "COUNT" && counts_rows(arguments))
 }
 
 fn first_column(names: &Names, expression: &Expr) -> Option<String> {

@@ -87,14 +87,14 @@ impl Builder<'_> {
             }
             Step::Rekey(input, keys) => {
                 let mut flow = self.flow(input, &used.and(Used::by(keys).places()))?;
-                flow.steps.keys = Some(keys.clone());
+                flow.steps.keys = Some(self.all_reported(keys, &input.columns));
                 flow
             }
             // A row of a stream that finds its partner becomes the result at once.
-            Step::Join { left, right, kind, is_synthetic: false, .. }
+            Step::Join { left, right, kind, is_synthetic: false, by, .. }
                 if (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table) =>
             {
-                return self.joined_results((left, right), &used, *kind, projection);
+                return self.joined_results((left, right), &used, *kind, by, projection);
             }
             _ => match self.rows(rows, &used)? {
                 Rows::Stream(flow) => flow,
