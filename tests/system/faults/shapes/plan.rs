@@ -54,6 +54,10 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn draw_step(&mut self) {
+        // A disk that stays offline for most of a run can keep every write from being acknowledged.
+        if self.detached_disk.is_some() && self.random.one_in(5) {
+            self.reattach_disk();
+        }
         if !self.is_available() || (!self.down.is_empty() && self.random.one_in(4)) {
             self.start_all();
         }

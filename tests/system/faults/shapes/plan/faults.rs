@@ -126,7 +126,7 @@ impl Planner<'_> {
         self.start(vec![broker]);
     }
 
-    fn reattach_disk(&mut self) {
+    pub(super) fn reattach_disk(&mut self) {
         if let Some((broker, directory)) = self.detached_disk.take() {
             self.take_down(broker);
             self.operations.push(Operation::ReattachDisk { broker, directory });
