@@ -14,7 +14,7 @@ use ottla_controller::RAISE_EPOCHS_VERSION;
 use ottla_log_store::{LEADER_EPOCH_GAP, LogStore, StoredLeader};
 use ottla_metadata::MetadataImage;
 use ottla_object_store::ObjectStore;
-use ottla_supervision::{JobKind, JobMonitor};
+use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
@@ -101,8 +101,41 @@ impl LeaderEpochs {
             }
             pause = PAUSE_MAX.min(pause * 2);
         };
+        let mut missing = stored.clone();
+        self.retain_missing(&mut missing);
+        self.raise_with_retries(&stored, &job).await;
+
+        // A partition that was added after the backup starts in leader epoch 0 when it is added again.
+        if let Some(first) = missing.first() {
+            let image = self.quorum.image();
+            tracing::warn!(
+                partitions = missing.len(),
+                topic = image.topics.by_id(first.topic_id).map(|topic| &*topic.name),
+                partition = first.partition,
+                "object storage has partitions that the metadata lacks, as after a restore from a backup; hint: add \
+                 them again with `ottla topics --alter`, and a diskless topic serves their records"
+            );
+        }
+        while !missing.is_empty() {
+            sleep(FIRST_PAUSE).await;
+            let checked = missing.clone();
+            self.retain_missing(&mut missing);
+            self.raise_with_retries(&checked, &job).await;
+        }
+    }
+
+    /// Keeps the partitions that the metadata lacks although it has their topic.
+    fn retain_missing(&self, stored: &mut Vec<StoredLeader>) {
+        let image = self.quorum.image();
+        stored.retain(|leader| {
+            let topic = image.topics.by_id(leader.topic_id);
+            topic.is_some_and(|topic| topic.partition(leader.partition).is_none())
+        });
+    }
+
+    async fn raise_with_retries(&self, stored: &[StoredLeader], job: &Job) {
         let mut has_warned = false;
-        while let Err(error) = self.raise(&stored).await {
+        while let Err(error) = self.raise(stored).await {
             if matches!(error, RaiseError::ImagesAhead { .. }) && !has_warned {
                 tracing::warn!(%error, "diskless topics and snapshots wait");
                 has_warned = true;
@@ -110,6 +143,7 @@ impl LeaderEpochs {
             job.failed("", error);
             sleep(FIRST_PAUSE).await;
         }
+        job.succeeded("");
     }
 
     async fn raise(&self, stored: &[StoredLeader]) -> Result<(), RaiseError> {
