@@ -71,15 +71,15 @@ impl Lineage {
         std::iter::successors(first, move |piece| self.piece_from(index, piece.offsets.end))
     }
 
-    /// The ranges of this log's offsets that no finished segment holds, in order.
+    /// The ranges of this log's remote-only offsets that no finished segment holds, in order.
     pub(crate) fn gaps(&self, index: &SegmentIndex) -> Vec<Range<i64>> {
         let mut gaps = Vec::new();
         let mut next = self.log_start;
         for piece in self.pieces(index, self.log_start) {
-            gaps.push(next..piece.offsets.start);
+            gaps.push(next..piece.offsets.start.min(self.local_start));
             next = piece.offsets.end;
         }
-        gaps.push(next..self.log_end);
+        gaps.push(next..self.local_start);
         gaps.retain(|gap| !gap.is_empty());
         gaps
     }

@@ -9,6 +9,7 @@
 //!
 //! A backup of the topic may also list segments that were deleted after it was taken. A new leader checks for those
 //! before it lets local retention and snapshots rely on the list.
+use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::ops::Range;
 
@@ -39,7 +40,18 @@ impl RemoteStorage {
         let store = self.parts.store.as_ref();
         let mut found =
             FoundSegments::list_where(store, partition, &[], |id| !listed.contains(&id)).await?;
-        found.whole.retain(|found| gaps.iter().any(|gap| lineage.holds_any(&found.segment, gap)));
+        // A restore from a backup leaves segments of the discarded history under the same offsets and leader epochs. They
+        // are older than those of the current history, so each offset is taken from the newest segment that holds it.
+        found.whole.sort_by_key(|found| Reverse(found.written_ms));
+        let mut gaps = gaps.to_vec();
+        found.whole.retain(|found| {
+            let is_needed = gaps.iter().any(|gap| lineage.holds_any(&found.segment, gap));
+            if is_needed {
+                let held = found.segment.start_offset..lineage.shared_end(&found.segment);
+                gaps = subtract(&gaps, &held);
+            }
+            is_needed
+        });
         Ok(found)
     }
 
@@ -84,4 +96,12 @@ impl RemoteStorage {
         self.append(partition, Change::Added(segment), writer).await?;
         self.append(partition, finished, writer).await
     }
+}
+
+/// Returns the parts of `ranges` that are outside of `removed`.
+fn subtract(ranges: &[Range<i64>], removed: &Range<i64>) -> Vec<Range<i64>> {
+    let parts = ranges.iter().flat_map(|range| {
+        [range.start..range.end.min(removed.start), range.start.max(removed.end)..range.end]
+    });
+    parts.filter(|part| !part.is_empty()).collect()
 }

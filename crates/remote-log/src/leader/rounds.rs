@@ -215,7 +215,7 @@ impl Leader {
             return Ok(());
         }
         let gaps = self.with_index(|index| lineage.gaps(index));
-        if gaps.first().is_none_or(|gap| gap.start >= lineage.local_start) {
+        if gaps.is_empty() {
             return Ok(());
         }
         let found = self.storage.find_unlisted(&self.partition, lineage, &gaps).await?;

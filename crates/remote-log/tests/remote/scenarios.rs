@@ -322,3 +322,20 @@ async fn local_segments_whose_listed_copies_are_gone_are_copied_again() {
     assert_eq!(round(&node, &mut leader).await, (0, 12));
     assert_eq!(offsets_from(&node, 0).await, (0..14).collect::<Vec<_>>());
 }
+
+#[tokio::test(start_paused = true)]
+async fn segments_of_a_discarded_history_are_not_listed_again() {
+    let world = World::new(1);
+    let (discarded, mut leader) = leader_with(&world, config(400), nothing_local());
+    produce(&discarded, 8);
+    round(&discarded, &mut leader).await;
+    world.topic.records.lock().clear();
+    pass(HOUR).await;
+
+    let (mut node, mut leader) = leader_with(&world, config(400), nothing_local());
+    assert_eq!(round(&node, &mut leader).await, (0, 12));
+    let current = node.feed.catalogue.segments(&partition());
+    let mut leader = lose_events(&mut node, 0..6);
+    leader.seed(&node.handle()).await.unwrap();
+    assert_eq!(node.feed.catalogue.segments(&partition()), current);
+}
