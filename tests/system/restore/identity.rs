@@ -11,6 +11,7 @@ use super::stage::{DISKLESS, OFTEN, append, copy, folder, has, node, tool, url, 
 use crate::harness::client::{Client, batch, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
+use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 use crate::tiered::stage::{QUICK, TIERED, TOPIC, files, offloaded, read, write};
 
@@ -92,6 +93,10 @@ fn directory_that_is_unmounted_under_a_running_node_is_not_written_to() {
     assert!(!is_acknowledged(&mut client, "orders"));
     running.says("has no identity.json");
     append(&mut client, "plain", &["unaffected"]);
+    until_true("the status names the failing check", || {
+        let status = Tools::at(&setup, setup.address().port(), "").run("status", &[]);
+        status.unwrap_or_else(|output| output).contains("bucket-identity")
+    });
     assert!(files(&bucket.join("wal")).is_empty());
 
     // A write that had passed its check may have created directories.

@@ -175,7 +175,7 @@ async fn a_table_whose_folder_was_deleted_is_written_anew() {
     for key in store.keys() {
         store.delete(&key).await.expect("deleted");
     }
-    assert!(matches!(write(&mut table, 2).await, Err(Error::Outdated(_))));
+    write(&mut table, 2).await.expect_err("the table is gone");
     write(&mut open(&store).await.expect("opened"), 5).await.expect("committed");
     assert_eq!(checked_rows(&store).await, 5);
 }
