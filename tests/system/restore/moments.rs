@@ -2,6 +2,7 @@
 //! metadata.
 
 use std::fs;
+use std::time::{Duration, SystemTime};
 
 use tokio::runtime::Runtime;
 
@@ -78,4 +79,48 @@ fn diskless_topic_that_was_just_created_loses_nothing() {
     restore(&setup, &[]).expect("restored");
     let (restored, runtime) = (setup.start(), Runtime::new().expect("a runtime"));
     assert_eq!(values(&runtime, restored.address, "orders"), ["acknowledged"]);
+}
+
+#[test]
+fn segments_that_a_restore_from_a_backup_discarded_do_not_come_back() {
+    let setup = node("");
+    let running = setup.start();
+    let mut client = Client::to(running.address);
+    client.create_topic(TOPIC, 1, &TIERED);
+    write(&mut client, 0..105);
+    offloaded(&mut client, 105);
+    let segments = folder(&setup).join(format!("{TOPIC}-{}", topic_id(running.address, TOPIC)));
+    running.stop();
+    let backup = setup.folder().join("backup");
+    copy(&setup.data, &backup);
+
+    let running = setup.start();
+    let mut client = Client::to(running.address);
+    let mistake = "m".repeat(1000);
+    for _ in 0..60 {
+        append(&mut client, TOPIC, &[mistake.as_str(); 5]);
+    }
+    offloaded(&mut client, 405);
+    running.stop();
+    let earlier = SystemTime::now() - Duration::from_secs(3600);
+    for name in files(&segments) {
+        let file = fs::File::open(segments.join(name)).expect("readable");
+        file.set_modified(earlier).expect("an own file");
+    }
+
+    copy(&backup, &setup.data);
+    fs::remove_dir_all(folder(&setup).join("metadata")).expect("removed");
+    let running = setup.start();
+    let mut client = Client::to(running.address);
+    write(&mut client, 105..205);
+    offloaded(&mut client, 205);
+    settle(&store(&folder(&setup)), running.address, |_| true);
+    running.stop();
+
+    fs::remove_dir_all(&setup.data).expect("removed");
+    restore(&setup, &[]).expect("restored");
+    let restored = setup.start();
+    let mut client = Client::to(restored.address);
+    assert_eq!(client.end_offset(TOPIC), 205);
+    read(&mut client, 0..205);
 }

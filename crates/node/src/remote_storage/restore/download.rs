@@ -1,5 +1,6 @@
 //! One partition from the store: its snapshot and journal, then the remote segments that were copied since.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use ottla_log_store::{LogStore, Stored};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::is_enabled;
 use ottla_object_store::{ObjectStore, StoreError};
-use ottla_remote_log::{FoundSegments, PartitionId, RemoteSegment};
+use ottla_remote_log::{FoundSegment, FoundSegments, PartitionId, RemoteSegment};
 use ottla_replicas::SettingsSource;
 
 use super::gaps::gaps;
@@ -18,6 +19,9 @@ use super::records::Failure;
 /// Attempts at one partition while the store fails, and the pause between them.
 const ATTEMPTS: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Allowance for comparing a broker's clock with the bucket's, which has whole seconds.
+const CLOCK_SLACK_MS: i64 = 2_000;
 
 /// The store of the lost cluster.
 pub(super) struct Source<'a> {
@@ -116,19 +120,63 @@ impl Source<'_> {
         if !own.is_some_and(|own| own.contains_key("remote.storage.enable")) {
             return Ok(());
         }
-        // The list only saves requests: each segment has a manifest that says the same.
+        // A damaged list does not stop the restore, because each segment has a manifest that describes it.
         let known = match into.snapshot {
-            Some(_) => self.logs.remote_segments(partition).await.unwrap_or_default(),
-            None => Vec::new(),
+            Some(_) => match self.logs.remote_segments(partition).await.map_err(Fault::from) {
+                Err(Fault::Damage(_)) => None,
+                listed => Some(listed?),
+            },
+            None => None,
         };
-        into.segments = FoundSegments::list(self.store.as_ref(), partition, &known).await?;
+        let described = known.as_deref().unwrap_or_default();
+        into.segments = FoundSegments::list(self.store.as_ref(), partition, described).await?;
         if self.is_tiered(partition) {
+            if let Some(known) = &known {
+                self.skip_discarded(partition, known, into);
+            }
             into.damaged.extend(into.segments.damaged.iter().map(ToString::to_string));
             let adopted = self.adopt(partition, into).await;
             into.despite_damage(adopted)?;
             self.note_gaps(partition, into);
         }
         Ok(())
+    }
+
+    /// Leaves out the segments of a history that was discarded, as by a restore from a backup of the disks. They have the
+    /// offsets and leader epochs of the records that replaced them, and differ only in that a later snapshot does not list them.
+    fn skip_discarded(
+        &self,
+        partition: &PartitionId,
+        known: &[RemoteSegment],
+        into: &mut Downloaded,
+    ) {
+        // A backup does not set a diskless partition back.
+        let Some(snapshot) = into.snapshot.as_ref().filter(|snapshot| !snapshot.is_claimed) else {
+            return;
+        };
+        let known: BTreeSet<_> = known.iter().map(|segment| segment.id).collect();
+        let mut kept = into.segments.whole.clone();
+        kept.retain(|found| {
+            known.contains(&found.segment.id)
+                || found.written_ms >= snapshot.as_of_ms.saturating_sub(CLOCK_SLACK_MS)
+                // It has expired, and is listed so that the leader deletes it.
+                || found.segment.next_offset() <= snapshot.log_start
+        });
+        let local_start = into.log.as_ref().map_or(0, Log::local_log_start_offset);
+        let end = kept.iter().map(|found| found.segment.next_offset()).fold(local_start, i64::max);
+        let gaps_in = |segments: &[FoundSegment]| {
+            let segments = segments.iter().map(|found| &found.segment);
+            gaps(snapshot.log_start..end, segments.map(|one| one.start_offset..one.next_offset()))
+        };
+        let segments = into.segments.whole.len() - kept.len();
+        // The snapshot's list may be incomplete, so a segment that nothing replaces is never left out.
+        if segments > 0 && gaps_in(&kept) == gaps_in(&into.segments.whole) {
+            tracing::warn!(
+                %partition, segments, folder = self.store.url(&partition.folder()),
+                "remote segments are older than the last snapshot, which does not use them; they stay in the bucket, unused"
+            );
+            into.segments.whole = kept;
+        }
     }
 
     /// Has the log go on after the last leader's last segment, if that is beyond its end.
