@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use ottla_broker::{Broker, MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
 use ottla_metadata::config::tiering::{
-    DISKLESS_ENABLE, METADATA_PREFIX, Retention, STORE_URL, SYSTEM_ENABLE, is_enabled,
+    DISKLESS_ENABLE, METADATA_PREFIX, Retention, SEGMENTS_TOPIC, STORE_URL, SYSTEM_ENABLE,
+    is_enabled,
 };
 use ottla_metadata::config::{Layers, ServerConfig, broker, resolve, topic};
 use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
@@ -130,9 +131,11 @@ pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartErr
     Err(StartError::new(format!("cannot serve the tiered topic {}", topic.name), detail).hint(hint))
 }
 
-/// True if a topic may have records that only the bucket holds.
+/// True if a topic may have records that only the bucket holds. No segment is copied before the topic that lists it exists.
 pub(super) fn needs_bucket(image: &MetadataImage) -> bool {
-    image.diskless_topics().next().is_some() || tiered_topics(image).next().is_some()
+    let lists_segments = image.topics.by_name(SEGMENTS_TOPIC).is_some();
+    image.diskless_topics().next().is_some()
+        || (lists_segments && tiered_topics(image).next().is_some())
 }
 
 pub(super) fn tiered_topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {

@@ -171,7 +171,7 @@ impl Claimant {
             detail: format!("{} {detail}", self.url()),
             hint: format!(
                 "check {STORE_URL} and the endpoint, and that a directory is mounted; if the bucket is permanently lost, \
-                 start all nodes with {REPLACE_ID}={id} to continue without the records that only the bucket had"
+                 or was never written to, start all nodes with {REPLACE_ID}={id} to continue without the records that only the bucket had"
             ),
             stops_node: false,
         })
