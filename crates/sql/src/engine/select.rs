@@ -12,7 +12,7 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::is_on;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
-use crate::plan::{Planner, Relation, Step};
+use crate::plan::{Planner, Relation, Step, TABLE_FIRST};
 use crate::problems::{HANDLER, ReportUnreadable};
 use crate::topology::{Builder, Numbers, Resets, RowReceiver};
 use crate::types::Column;
@@ -98,7 +98,7 @@ impl Engine {
         let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
             && sources().any(|source| source.kind == SourceKind::Stream);
         let reads_tables_first =
-            self.setting("ksql.join.table.first").is_some_and(|on| on.eq_ignore_ascii_case("true"));
+            self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"));
         let topics = sources().map(|source| ReadTopic {
             name: source.format.topic.clone(),
             is_from_beginning: !is_push || resets.is_earliest(source.kind),
