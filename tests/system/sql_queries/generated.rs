@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 use super::server::SqlNode;
 
 const USUAL_SEEDS: u64 = 40;
-const CONCURRENT_QUERIES: usize = 4;
+const CONCURRENT_QUERIES: usize = 6;
 /// Number of failures after which no further query is started.
 const FAILURES_MAX: usize = 20;
 
