@@ -6,7 +6,6 @@ use ottla_java::similar::nearest;
 
 use super::{Columns, PlanVersion};
 use crate::catalog::{ROW_COLUMNS, Source, WINDOW_COLUMNS};
-use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::{Expr, Location};
 
@@ -28,8 +27,6 @@ pub(super) struct Names {
     pub synthetic: Option<String>,
     /// True if `*` includes the synthetic key.
     pub selects_synthetic: bool,
-    /// True if `COUNT(*)` cannot count the first source's `ROWTIME`, because a right or full join may leave it null.
-    pub counts_constant: bool,
     /// The rules by which the query is planned.
     pub version: PlanVersion,
     /// True if the result goes to a client, which may have columns of the system under their own names.
@@ -108,9 +105,6 @@ impl Names {
             );
         }
         expression.replace(&mut |part| match part {
-            Expr::Column(None, name, _) if name == "*" && self.counts_constant => {
-                Ok(Some(Expr::Literal(Datum::Integer(1))))
-            }
             Expr::Column(None, name, _) if name == "*" => {
                 // COUNT(*) counts rows.
                 let alias = self.sources.first().map(|named| named.alias.clone());

@@ -13,7 +13,7 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, Settings, Typed};
 use crate::formats::FormatKind;
 use crate::functions::Functions;
-use crate::parser::syntax::{Emit, Expr, FromSource, JoinType, Query, SelectItem, SourceKind};
+use crate::parser::syntax::{Emit, Expr, FromSource, Query, SelectItem, SourceKind};
 use crate::types::{Column, ColumnRole, SqlType};
 
 /// Checks queries and gives them their steps.
@@ -120,11 +120,6 @@ impl Planner<'_> {
             has_windows: query.window.is_some() && query.joins.is_empty(),
             synthetic: None,
             selects_synthetic: false,
-            counts_constant: version > PlanVersion::V1
-                && query
-                    .joins
-                    .iter()
-                    .any(|join| matches!(join.kind, JoinType::Right | JoinType::Full)),
             version,
             is_for_client: false,
         })
