@@ -1,10 +1,12 @@
 //! Share groups on three nodes: order by key, dead letters and their way back, while a leader is killed.
 //!
 //! - `single`: a node with one queue, for `changes` (settings and offsets of a running group) and `restarts`
+//! - `outages`: dead letters and their redrive while a broker is down
 //! - `workers`: members that are slow
 //! - `recreated_state`: services whose state topic is deleted and created again
 
 mod changes;
+mod outages;
 mod recreated_state;
 mod restarts;
 mod single;
