@@ -73,8 +73,11 @@ impl Health {
 
     /// The findings, rule by rule.
     pub fn by_rule(&self) -> impl Iterator<Item = &[Finding]> {
-        self.findings
-            .chunk_by(|left, right| (left.urgency, left.rule) == (right.urgency, right.rule))
+        self.findings.chunk_by(|left, right| {
+            // One rule covers all kinds of background jobs, and each kind has its own next step.
+            let is_other_job = left.rule == rules::JOB_RULE && left.next_step != right.next_step;
+            (left.urgency, left.rule) == (right.urgency, right.rule) && !is_other_job
+        })
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use std::time::Duration;
+
 use ottla_supervision::{Job, JobKind, JobMonitor};
 
 const CREATION: JobKind = JobKind {
@@ -10,6 +12,15 @@ const CREATION: JobKind = JobKind {
     hint: "These replicas are offline. Check the free space and the permissions of the log directories, and the limit on \
            open files. The broker retries every few seconds.",
     grace: JobKind::GRACE,
+};
+
+const OPENING: JobKind = JobKind {
+    name: "log-open",
+    summary: "Logs cannot be opened",
+    hint: "These replicas are offline. Repair the file in the error and restart the broker. If other replicas have the \
+           records, move the log's directory away before the restart.",
+    // The broker does not try again.
+    grace: Duration::ZERO,
 };
 
 const DELETION: JobKind = JobKind {
@@ -70,6 +81,7 @@ pub(crate) const FETCH: JobKind = JobKind {
 #[derive(Debug)]
 pub(crate) struct LogJobs {
     pub creation: Job,
+    pub opening: Job,
     /// Subjects are partitions, and the paths of deleted logs.
     pub deletion: Job,
     pub retention: Job,
@@ -83,6 +95,7 @@ impl LogJobs {
     pub fn new(monitor: &JobMonitor) -> Self {
         Self {
             creation: monitor.job(&CREATION),
+            opening: monitor.job(&OPENING),
             deletion: monitor.job(&DELETION),
             retention: monitor.job(&RETENTION),
             checkpoint: monitor.job(&CHECKPOINT),

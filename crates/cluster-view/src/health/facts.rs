@@ -46,8 +46,8 @@ pub struct Facts {
     /// Records that queries have passed over lately, by the id of the query.
     pub(super) passed_over: BTreeMap<String, PassedRecords>,
     pub(super) events: Vec<Event>,
-    /// Background jobs that keep failing, by node and name.
-    pub(super) failing_jobs: BTreeMap<(i32, String), JobFailure>,
+    /// Background jobs that keep failing, by name and node.
+    pub(super) failing_jobs: BTreeMap<(String, i32), JobFailure>,
     pub gaps: Vec<Gap>,
 }
 

@@ -133,7 +133,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
         match failures {
             Ok(failures) => {
                 let jobs = failures.jobs.into_iter();
-                facts.failing_jobs.extend(jobs.map(|job| ((job.node_id, job.name.clone()), job)));
+                facts.failing_jobs.extend(jobs.map(|job| ((job.name.clone(), job.node_id), job)));
             }
             Err(untold) if has_report => facts.gaps.push(Gap::limit("background jobs", untold)),
             Err(_) => {}

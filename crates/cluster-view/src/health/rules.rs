@@ -13,6 +13,9 @@ use super::facts::Facts;
 use super::finding::Finding;
 use crate::figures::first_of;
 
+/// The name of the rule about background jobs.
+pub(super) const JOB_RULE: &str = "job-failing";
+
 /// Names that a text lists at most.
 const NAMES_MAX: usize = 5;
 

@@ -67,6 +67,7 @@ impl ReplicaManager {
             self.loading.forget_failed(directory, name);
         }
         self.failed.lock().remove(name);
+        self.jobs.opening.succeeded(name);
         true
     }
 

@@ -20,6 +20,7 @@ use ottla_metadata::MetadataImage;
 use parking_lot::{Condvar, Mutex};
 
 use super::{LoadError, ReplicaManager};
+use crate::jobs::with_causes;
 
 /// The bytes to read beyond which a log waits until all others are open.
 const QUICK_BYTES_MAX: u64 = 1024 * 1024;
@@ -283,6 +284,7 @@ impl ReplicaManager {
                 let source = &error as &dyn std::error::Error;
                 tracing::error!(partition = %name, error = source, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
                 self.states.report(directory, &error);
+                self.jobs.opening.failed(name, with_causes(&error));
                 self.add_failed(directory, name);
                 folder.unopened.lock().failed.insert(name.clone());
             }

@@ -1,4 +1,4 @@
-//! What the cluster has acknowledged, and what it may have applied without an acknowledgment.
+//! The writes that the cluster has acknowledged, and those that it may have applied without an acknowledgment.
 //!
 //! A write enters the model before it is sent. Until it is acknowledged, the cluster may or may not have it.
 

@@ -2,7 +2,7 @@
 
 use ottla_client::wire::additions::JobFailure;
 
-use super::NAMES_MAX;
+use super::{JOB_RULE, NAMES_MAX};
 use crate::figures::{count, counted, duration};
 use crate::health::{Facts, Finding, Subject, Urgency};
 
@@ -19,7 +19,7 @@ fn finding(facts: &Facts, job: &JobFailure) -> Finding {
     };
     Finding {
         urgency: Urgency::Soon,
-        rule: "job-failing",
+        rule: JOB_RULE,
         subject,
         summary: format!(
             "has a failing background job{location}, {} (for {}, {})",
@@ -77,7 +77,7 @@ mod tests {
             last_error: "access\n  denied".to_owned(),
         };
         let mut facts = cluster(1);
-        facts.failing_jobs.insert((node_id, job.name.clone()), job);
+        facts.failing_jobs.insert((job.name.clone(), node_id), job);
         Health::of(facts)
     }
 
@@ -94,6 +94,18 @@ mod tests {
         assert_eq!(finding.cause, "access denied");
         assert_eq!(finding.stake, "segments cannot be copied (t-0, t-1 and 28 more)");
         assert_eq!(finding.next_step, "check the bucket. The disk fills up");
+    }
+
+    #[test]
+    fn only_jobs_of_the_same_kind_are_grouped() {
+        let mut facts = cluster(2);
+        for (name, node_id) in [("copy", 1), ("copy", 2), ("upload", 1)] {
+            let hint = format!("Repair the {name}.");
+            let job = JobFailure { node_id, hint, ..JobFailure::default() };
+            facts.failing_jobs.insert((name.to_owned(), node_id), job);
+        }
+        let sizes: Vec<usize> = Health::of(facts).by_rule().map(<[Finding]>::len).collect();
+        assert_eq!(sizes, [2, 1]);
     }
 
     #[test]

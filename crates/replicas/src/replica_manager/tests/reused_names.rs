@@ -141,6 +141,18 @@ async fn log_with_a_damaged_topic_id_is_not_given_to_a_later_topic() {
 }
 
 #[tokio::test]
+async fn log_that_cannot_be_opened_is_a_failing_job_until_its_topic_is_deleted() {
+    let (fixture, id) = with_old_topic(&["/a"]);
+    damage_topic_id(&fixture);
+    let mut fixture = restarted(fixture, &["/a"], None);
+    let failing = fixture.partitions().jobs().failing();
+    assert_eq!(failing.iter().map(|job| job.kind.name).collect::<Vec<_>>(), ["log-open"]);
+
+    fixture.delete(id);
+    assert_eq!(fixture.partitions().jobs().failing(), []);
+}
+
+#[tokio::test]
 async fn log_with_a_torn_topic_id_stays_with_its_topic() {
     let (fixture, _) = with_old_topic(&["/a"]);
     damage_topic_id(&fixture);
