@@ -143,6 +143,7 @@ async fn log_with_a_damaged_topic_id_is_not_given_to_a_later_topic() {
 #[tokio::test]
 async fn log_that_cannot_be_opened_is_a_failing_job_until_its_topic_is_deleted() {
     let (fixture, id) = with_old_topic(&["/a"]);
+    fixture.partitions().shutdown(1, START_MS);
     damage_topic_id(&fixture);
     let mut fixture = restarted(fixture, &["/a"], None);
     let failing = fixture.partitions().jobs().failing();
