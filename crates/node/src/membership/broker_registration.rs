@@ -46,11 +46,23 @@ const REGISTRATION_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Times for which a starting broker tries again.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// While no controller answers.
+    /// While no controller is active.
     pub for_controller: Duration,
     /// While its id counts as in use: a process that was just killed still has its session, or the controller takes that
-    /// process out of its partitions in steps. A node by itself meets the latter, too.
+    /// process out of its partitions in steps. A node by itself meets the latter, too. Also applies while requests time out.
     pub for_id: Duration,
+}
+
+impl Patience {
+    /// Returns how long a starting broker retries a request that fails with `code`.
+    fn for_error(self, code: ErrorCode) -> Duration {
+        match code {
+            // Even the controller in this process can time out, when the disk of the metadata log is slow.
+            ErrorCode::DuplicateBrokerRegistration | ErrorCode::RequestTimedOut => self.for_id,
+            ErrorCode::NotController => self.for_controller,
+            _ => Duration::ZERO,
+        }
+    }
 }
 
 /// A registered broker.
@@ -61,8 +73,7 @@ pub struct BrokerRegistration {
     /// Offset up to which the broker has read the metadata log; part of each heartbeat.
     metadata_offset: Mutex<i64>,
     partitions: Arc<ReplicaManager>,
-    /// Time for which a starting broker waits for a controller.
-    wait_max: Duration,
+    patience: Patience,
     /// True once the broker may be elected: its logs are open, and lost replicas are reported.
     is_ready: AtomicBool,
     /// True once the controller has unfenced the broker for the first time.
@@ -122,12 +133,7 @@ impl BrokerRegistration {
                 Ok(_) => ErrorCode::UnknownServerError,
                 Err(code) => code,
             };
-            let wait_max = match code {
-                ErrorCode::DuplicateBrokerRegistration => patience.for_id,
-                _ if is_transient(code) => patience.for_controller,
-                _ => Duration::ZERO,
-            };
-            if begun.elapsed() + pause > wait_max {
+            if begun.elapsed() + pause > patience.for_error(code) {
                 return Err(refused(code));
             }
             tracing::info!(code = code.name(), "not registered yet, will retry");
@@ -140,7 +146,7 @@ impl BrokerRegistration {
             epoch,
             metadata_offset: Mutex::new(epoch),
             partitions,
-            wait_max: patience.for_controller,
+            patience,
             is_ready: AtomicBool::new(false),
             has_started: AtomicBool::new(false),
             without_room_until: Mutex::default(),
@@ -222,7 +228,9 @@ impl BrokerRegistration {
                     return Ok(());
                 }
                 Ok(_) => tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await,
-                Err(code) if is_transient(code) && begun.elapsed() < self.wait_max => {}
+                Err(code) if begun.elapsed() < self.patience.for_error(code) => {
+                    tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await;
+                }
                 Err(code) => {
                     return Err(StartError::new(
                         format!("the controller refused the heartbeat of broker {}", self.node_id),
@@ -396,4 +404,18 @@ fn is_replica_gone(code: ErrorCode) -> bool {
 /// True while no controller is active or reachable.
 pub(super) fn is_transient(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn broker_with_its_own_controller_retries_timeouts_but_not_rejections() {
+        let timeout = Duration::from_secs(60);
+        let patience = Patience { for_controller: Duration::ZERO, for_id: timeout };
+        assert_eq!(patience.for_error(ErrorCode::RequestTimedOut), timeout);
+        assert_eq!(patience.for_error(ErrorCode::NotController), Duration::ZERO);
+        assert_eq!(patience.for_error(ErrorCode::StaleBrokerEpoch), Duration::ZERO);
+    }
 }
