@@ -58,6 +58,8 @@ pub struct Leader<L: LeaderLog> {
     /// State of the log when the pieces of `own` were known to equal it.
     compared: Option<Compactions>,
     must_compare: bool,
+    /// This leader has committed a manifest.
+    has_committed: bool,
     pieces: PieceWriter,
     /// Number of the manifest from which the log is being built.
     building_from: Option<u64>,
@@ -92,6 +94,7 @@ impl<L: LeaderLog> Leader<L> {
             own: None,
             compared: None,
             must_compare: false,
+            has_committed: false,
             building_from: None,
         }
     }
@@ -257,6 +260,7 @@ impl<L: LeaderLog> Leader<L> {
         let manifest = Arc::new(manifest);
         (self.own, self.compared) = (Some(Arc::clone(&manifest)), compared);
         self.must_compare = false;
+        self.has_committed = true;
         if let Some(seat) = seat {
             self.journal.cover(self.key, self.ticket, seat.first, Journaled { end, log_start })?;
         }
@@ -270,10 +274,10 @@ impl<L: LeaderLog> Leader<L> {
         is_urgent: bool,
         is_take_over: bool,
     ) -> Result<Plan> {
-        // A log that lost its end in a crash may have other records of the same epoch by now.
-        let is_restarted = previous.is_some_and(|previous| {
-            previous.rank < self.rank && previous.rank.leader_epoch == self.rank.leader_epoch
-        });
+        // A log that lost its end in a crash, or was restored from a backup, may have other records of the same epoch by
+        // now. After a restore the broker epoch can repeat as well.
+        let is_restarted = !self.has_committed
+            && previous.is_some_and(|it| it.rank.leader_epoch == self.rank.leader_epoch);
         let is_restored = previous.is_some_and(|previous| {
             self.rank.leader_epoch.saturating_sub(previous.rank.leader_epoch) >= LEADER_EPOCH_GAP
         });

@@ -2,14 +2,18 @@
 //!
 //! `OTTLA_TEST_SEED` repeats the shape and the random choices of a run, and `OTTLA_TEST_STEPS` makes it longer.
 
-use ottla_wire::ErrorCode;
+use std::fs;
 
+use ottla_wire::ErrorCode;
+use tempfile::TempDir;
+
+use super::deployment::Deployment;
 use super::scenario::{Fault, Scenario, Shape, Step};
 use super::stage::{PRODUCE_VERSION, STRAY};
 use crate::harness::client::{batch, produce_request};
 use crate::harness::random::Random;
-use crate::harness::wait::until_true;
-use crate::tiered::stage::TOPIC;
+use crate::harness::wait::{until, until_true};
+use crate::tiered::stage::{TOPIC, files};
 
 const DEFAULT_STEPS: usize = 12;
 
@@ -111,4 +115,40 @@ fn response_has_no_leader_hint_for_a_partition_without_a_leader() {
     let partition = &response.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, ErrorCode::NotLeaderOrFollower.code());
     assert_eq!(partition.current_leader, Default::default());
+}
+
+#[test]
+fn snapshots_drop_the_records_that_a_restored_backup_has_discarded() {
+    const SETTINGS: &str = "ottla.remote.snapshot.interval.ms=2000\n";
+    let produce = |deployment: &Deployment, topic: &str, value: &[u8]| {
+        let mut client = deployment.client(1);
+        until("the record is written", || {
+            client.produce(topic, &[value]).expect("a response").ok()
+        });
+    };
+    let bucket = TempDir::new().expect("a temporary directory");
+    let mut deployment = Deployment::start(1, bucket.path(), SETTINGS);
+    for topic in ["refilled", "empty"] {
+        deployment.client(1).create_topic(topic, 1, &[("ottla.remote.snapshot.enable", "true")]);
+    }
+    deployment.stop_all();
+    deployment.back_up();
+    deployment.start_all();
+    produce(&deployment, "refilled", b"discarded");
+    produce(&deployment, "empty", b"discarded");
+    deployment.stop_all();
+    let snapshots = bucket.path().join("snapshots");
+    let mut discarded = files(&snapshots);
+    discarded.retain(|key| key.contains("piece-"));
+    assert_eq!(discarded.len(), 2);
+
+    deployment.restore_backup();
+    fs::remove_dir_all(bucket.path().join("metadata")).expect("removed");
+    deployment.start_all();
+    produce(&deployment, "refilled", b"kept");
+    until_true("the snapshots are replaced", || files(&snapshots).is_disjoint(&discarded));
+    deployment.stop_all();
+    let restored = Deployment::restore(bucket.path(), SETTINGS);
+    assert_eq!(restored.client(1).read_all("refilled"), ["kept"]);
+    assert_eq!(restored.client(1).end_offset("empty"), 0);
 }

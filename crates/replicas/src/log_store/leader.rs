@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log_store::{Error, Leader, LeaderLog, Leadership, LockedLog};
+use ottla_log_store::{Error, LEADER_EPOCH_GAP, Leader, LeaderLog, Leadership, LockedLog};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -35,6 +35,8 @@ pub(super) struct LeaderTask {
     jobs: Arc<LeaderJobs>,
     /// True if the controller has moved the partition here because it read a claim.
     is_failover: bool,
+    /// True until the store is known to have no snapshot that a restore from a backup has discarded.
+    may_have_discarded_snapshot: bool,
 }
 
 impl LeaderTask {
@@ -76,6 +78,7 @@ impl LeaderTask {
             retries,
             jobs,
             is_failover,
+            may_have_discarded_snapshot: leader_epoch > 0,
         }
     }
 
@@ -213,7 +216,10 @@ impl LeaderTask {
         let mut bytes = 0;
         let mut needs_remote_segments = false;
         // A log that never had a record is restored without a snapshot.
-        if self.duty.is_diskless || extent != Extent::default() {
+        if self.duty.is_diskless
+            || extent != Extent::default()
+            || self.has_discarded_snapshot().await
+        {
             let pool = match self.phase() {
                 Phase::Diskless => &self.manager.diskless_snapshots,
                 _ => &self.manager.snapshots,
@@ -232,6 +238,24 @@ impl LeaderTask {
         let mut progress = self.progress.lock();
         (progress.as_of, progress.extent, progress.is_failing) = (as_of, extent, false);
         Ok(bytes)
+    }
+
+    /// True if the snapshot of this empty log has records that a restore from a backup has discarded. Such a snapshot has
+    /// this leader's epoch, or the controller has raised the epoch above it. Any other snapshot stays, because it may be
+    /// the last copy of a lost log.
+    async fn has_discarded_snapshot(&mut self) -> bool {
+        if !self.may_have_discarded_snapshot {
+            return false;
+        }
+        let describe = self.manager.store.describe(&self.leadership.partition);
+        // After a failure, the next round asks again.
+        let Ok(stored) = self.manager.snapshots.run(describe).await else { return false };
+        let leader_epoch = self.duty.leader_epoch;
+        self.may_have_discarded_snapshot = stored.is_some_and(|stored| {
+            let distance = leader_epoch.saturating_sub(stored.leader_epoch);
+            stored.log_end > 0 && (distance == 0 || distance >= LEADER_EPOCH_GAP)
+        });
+        self.may_have_discarded_snapshot
     }
 
     fn succeeded(&mut self, phase: Phase) {
