@@ -62,6 +62,7 @@ impl RemoteLogManager {
             }
             drop(replicas);
             self.reads.expire();
+            self.expire_read_failures();
             sleep(REVIEW_PAUSE).await;
             let _ = timeout(REVIEW_INTERVAL, self.duties.changed.notified()).await;
         }

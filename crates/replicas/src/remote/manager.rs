@@ -8,7 +8,7 @@ use arc_swap::ArcSwap;
 use ottla_metadata::config::BrokerValues;
 use ottla_object_store::ObjectStore;
 use ottla_remote_log::{Catalogue, MetadataLog, Parts, RemoteStorage};
-use ottla_supervision::JobMonitor;
+use ottla_supervision::{Job, JobMonitor};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -16,7 +16,7 @@ use tokio::task::AbortHandle;
 use super::counts::Accounts;
 use super::duties::Duties;
 use super::pool::Pool;
-use super::reads::Reads;
+use super::reads::{READ, Reads};
 use crate::ReplicaManager;
 
 /// Followers that begin from the store at one time.
@@ -42,6 +42,7 @@ pub(crate) struct RemoteLogManager {
     pub(super) readers: Pool,
     pub(super) duties: Duties,
     pub(super) reads: Reads,
+    pub(super) read_job: Job,
     runtime: Handle,
     /// Every task holds a receiver.
     is_stopped: watch::Sender<bool>,
@@ -93,6 +94,7 @@ impl ReplicaManager {
             readers: Pool::new(0),
             duties: Duties::default(),
             reads: Reads::default(),
+            read_job: self.jobs().job(&READ),
             runtime: Handle::current(),
             is_stopped: watch::Sender::new(false),
         });

@@ -1,10 +1,12 @@
 //! Reads of remote records for fetches, and searches by time.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::{Isolation, ReadOptions, TimestampOffset};
 use ottla_remote_log::{Error, PartitionId};
+use ottla_supervision::JobKind;
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -19,6 +21,18 @@ const RETRY: Duration = Duration::from_millis(500);
 /// Shortest time between two warnings: every consumer of old records meets an outage.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Time without a failed read after which a partition no longer counts as failing. It exceeds the timeout of a request, and
+/// is shorter than the grace period, so a single failure is not listed.
+const FAILURE_LIFETIME: Duration = Duration::from_secs(33);
+
+pub(super) const READ: JobKind = JobKind {
+    name: "remote-read",
+    summary: "Remote segments cannot be read",
+    hint: "Consumers of these records wait. Check the bucket. If an object is permanently lost, move the log start \
+           offset past it with `ottla delete-records`.",
+    grace: Duration::from_secs(45),
+};
+
 /// The state of a broker's remote reads.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
@@ -26,6 +40,9 @@ pub(super) struct Reads {
     /// The time that all reads took.
     pub time: Mutex<Duration>,
     warned_at: Mutex<Option<Instant>>,
+    /// The time of the last failed read of each partition. A successful read does not clear it, because it may be of
+    /// another segment.
+    failed_at: Mutex<HashMap<String, Instant>>,
 }
 
 impl Reads {
@@ -67,6 +84,13 @@ impl RemoteLogManager {
         part
     }
 
+    /// Withdraws the partitions whose reads have stopped failing from the job monitor.
+    pub(super) fn expire_read_failures(&self) {
+        let mut failed_at = self.reads.failed_at.lock();
+        failed_at.retain(|_, at| at.elapsed() < FAILURE_LIFETIME);
+        self.read_job.retain(|partition| failed_at.contains_key(partition));
+    }
+
     async fn serve(self: Arc<Self>, log: ReplicaLog, read: Read, isolation: Isolation) {
         let (start_offset, max_bytes) = (read.offset, read.bytes_max);
         let options = ReadOptions { start_offset, max_bytes, min_one_batch: true, isolation };
@@ -98,6 +122,8 @@ impl RemoteLogManager {
         if let Some(failure) = failure {
             log.report(failure);
             self.reads.warn(&id, failure);
+            self.reads.failed_at.lock().insert(id.to_string(), Instant::now());
+            self.read_job.failed(&id, failure);
         }
         read.ok().and_then(Chunk::new)
     }

@@ -1,5 +1,8 @@
 //! Missing objects, deletions that have to wait, and the job monitor.
 
+use std::time::Duration;
+
+use ottla_log::Isolation;
 use ottla_object_store::{ObjectStore, list_all};
 use ottla_remote_log::SegmentState;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
@@ -7,8 +10,9 @@ use ottla_world::memory::MemoryDisk;
 use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
-use crate::fixture::remote::{TIERED, until};
+use crate::fixture::remote::{TIERED, offload, until};
 use crate::fixture::{BROKER, config};
+use crate::{Fetch, PartitionRequest};
 
 impl Host {
     /// Deletes the objects whose keys contain `part`.
@@ -136,4 +140,32 @@ async fn fenced_partition_is_listed() {
     host.append();
     sleep(OUTAGE).await;
     assert_eq!(host.failing_jobs(), ["diskless-fenced"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_remote_segment_is_listed_while_consumers_ask_for_it() {
+    let host = Host::new(&TIERED);
+    host.produce(30).await;
+    offload(host.fixture.partitions(), &host.partition).await;
+    host.lose_objects(".rsm-manifest").await;
+    let request = PartitionRequest {
+        fetch_offset: 0,
+        log_start_offset: -1,
+        bytes_max: 1000,
+        current_leader_epoch: None,
+        last_fetched_epoch: None,
+    };
+    let fetch = Fetch {
+        replica: None,
+        replica_epoch: -1,
+        only_from_leader: false,
+        isolation: Isolation::HighWatermark,
+        bytes_left: 1000,
+        min_one_batch: true,
+    };
+    host.partition.fetch_any_tier(&request, &fetch).expect("the consumer waits");
+    sleep(Duration::from_secs(5)).await;
+    assert!(host.failing_jobs().contains(&"remote-read"));
+    sleep(Duration::from_secs(60)).await;
+    assert!(!host.failing_jobs().contains(&"remote-read"));
 }
