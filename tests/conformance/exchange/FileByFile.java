@@ -127,7 +127,11 @@ final class FileByFile {
 
     private static void compare() throws Exception {
         List<String> found = new ArrayList<>();
-        differ("the data directory", folders(pair.kafka), folders(pair.ottla), found);
+        List<String> expected = folders(pair.kafka);
+        // Ottla keeps this file in addition to Kafka's.
+        expected.add("ottla-inventory");
+        expected.sort(null);
+        differ("the data directory", expected, folders(pair.ottla), found);
         for (String topic : TOPICS) {
             Path theirs = pair.kafka.data.resolve(topic + "-0");
             Path ours = pair.ottla.data.resolve(topic + "-0");
