@@ -6,7 +6,7 @@
 use ottla_settings::is_secret;
 use ottla_sql::Engine;
 use ottla_sql::parser::request::Command as Parsed;
-use ottla_sql::parser::syntax::{CreateAs, JoinType, SourceKind, Statement};
+use ottla_sql::parser::syntax::{CreateAs, JoinType, Query, SourceKind, Statement};
 use ottla_sql::parser::{quoted, script_as_written};
 use ottla_sql::plan::TABLE_FIRST;
 
@@ -20,7 +20,7 @@ const OFFSET_RESET: &str = "auto.offset.reset";
 pub(super) fn cause(server: &Server, running: &Running) -> Option<String> {
     let Some(topic) = running.partitioning.failed_topic() else { return running.cause() };
     let repair = match server.log {
-        Some(_) => repair(&server.known().engine, running),
+        Some(_) => repair(&server.known().engine, running, topic),
         None => None,
     };
     let repair = repair.unwrap_or_else(|| {
@@ -38,7 +38,7 @@ pub(super) fn cause(server: &Server, running: &Running) -> Option<String> {
 }
 
 /// Describes the repair of a query: its effect, and then its statements.
-fn repair(engine: &Engine, running: &Running) -> Option<String> {
+fn repair(engine: &Engine, running: &Running, failed_topic: &str) -> Option<String> {
     let parsed = script_as_written(&running.statement, &mut engine.catalog.types.clone()).ok()?;
     let Some(Parsed::Statement(parsed)) = parsed.into_iter().next() else { return None };
     let topic = &running.query.sink_topic;
@@ -68,12 +68,36 @@ fn repair(engine: &Engine, running: &Running) -> Option<String> {
     if table_first.is_some() {
         effect.push_str(" Old stream records are joined with the current rows of the table.");
     }
+    let query = parsed.statement.query()?;
+    if has_windows(query) {
+        effect.push_str(
+            " Warning: records that are older than the grace period can be dropped as late during the repair. If the \
+             sources hold a longer history, first raise GRACE PERIOD in the statement to cover it, or keep the existing \
+             results and start from 'latest'.",
+        );
+    }
+    if query.joins.len() == 1 && has_registry_keys(engine, failed_topic) {
+        effect = format!(
+            "No repair is needed if the key schema of {failed_topic} has only one version and all its producers use \
+             Java's partitioner: the results are then complete. {effect}"
+        );
+    }
     let settings: Vec<_> = kept
         .chain(table_first)
         .map(|(key, value)| format!("SET '{key}'='{}';", value.replace('\'', "''")))
         .chain([format!("SET '{OFFSET_RESET}'='earliest';")])
         .collect();
     Some(format!("{effect} To repair it, run: {end} {} {start}", settings.join(" ")))
+}
+
+/// Returns true if the query can drop late records. A replay through a repartition topic is not in timestamp order.
+fn has_windows(query: &Query) -> bool {
+    query.window.is_some() || query.joins.iter().any(|join| join.within.is_some())
+}
+
+fn has_registry_keys(engine: &Engine, topic: &str) -> bool {
+    let mut sources = engine.catalog.sources.values();
+    sources.any(|source| source.format.topic == topic && source.format.key.kind.has_registry())
 }
 
 /// Returns true if the repaired query joins a stream with a table that it repartitions because of its key format.

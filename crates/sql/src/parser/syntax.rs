@@ -514,6 +514,18 @@ pub enum Statement {
 }
 
 impl Statement {
+    /// Returns the persistent query that the statement starts.
+    #[must_use]
+    pub fn query(&self) -> Option<&Query> {
+        match self {
+            Self::CreateAs(create) => Some(&create.query),
+            Self::InsertSelect { query, .. } => Some(query),
+            _ => None,
+        }
+    }
+}
+
+impl Statement {
     /// Name of the stream or table that the statement makes, changes or drops.
     pub fn source(&self) -> Option<&str> {
         match self {

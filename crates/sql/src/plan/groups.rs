@@ -211,7 +211,10 @@ impl Planner<'_> {
             None => None,
         };
         let key_columns: Vec<_> = groups.iter().map(|group| names.inside(group)).collect();
-        let are_groups_together = input.partitioning.is_known()
+        // A repartition topic merges partitions, so over a backlog a window would drop most records as late.
+        let stays_for_windows =
+            query.window.is_some() && matches!(input.partitioning, Partitioning::Unknown(_));
+        let are_groups_together = (input.partitioning.is_known() || stays_for_windows)
             && !key_columns.iter().any(|column| keys.is_nullable(column));
         let keeps_key = input.kind == SourceKind::Stream
             && input.window.is_none()

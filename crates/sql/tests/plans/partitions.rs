@@ -211,6 +211,24 @@ fn statements_without_a_stored_plan_continue_with_the_topics_that_they_have() {
 }
 
 #[test]
+fn stateless_statements_without_a_stored_plan_keep_version_1() {
+    let setup = Setup::new("s", &["JSON"]);
+    let parsed = setup.statement("SELECT id, f FROM a PARTITION BY NULL");
+    let mut planner = setup.engine.clone();
+    planner.select_version_by_topics(&parsed);
+    assert_eq!(planner.plan(&parsed).expect("a plan").version, PlanVersion::V1);
+}
+
+/// A repartition topic merges partitions, so over a backlog the windows would drop most records as late.
+#[test]
+fn windowed_aggregation_by_a_registry_key_is_not_repartitioned() {
+    let mut setup = Setup::new("s", &["AVRO"]);
+    let select = "SELECT id, COUNT(*) AS n FROM a WINDOW TUMBLING (SIZE 1 DAY) GROUP BY id";
+    let topics = internal_topics(&setup.query(select, PlanVersion::LATEST));
+    assert!(!topics.iter().any(|topic| topic.ends_with("-repartition")), "{topics:?}");
+}
+
+#[test]
 fn replacement_of_a_running_aggregation_keeps_its_layout() {
     let mut setup = Setup::new("s", &["AVRO"]);
     let old = setup.query("SELECT id, COUNT(*) AS n FROM a GROUP BY id", PlanVersion::V1);

@@ -84,6 +84,9 @@ fn joins_that_miss_matches_are_flagged_with_statements_that_repair_them() {
         std::thread::park_timeout(PAUSE);
     }
     assert_eq!(sql.run("SHOW QUERIES;").to_string().matches(r#""state":"ERROR""#).count(), 3);
+    for advice in ["dropped as late", "No repair is needed if the key schema of accounts"] {
+        assert_eq!(flagged().filter(|cause| cause.contains(advice)).count(), 1, "{advice}");
+    }
     let repairs: Vec<_> = flagged()
         .filter_map(|cause| {
             Some(cause.lines().next()?.split_once("To repair it, run: ")?.1.to_owned())

@@ -103,7 +103,7 @@ pub fn begin(depot: &mut Depot) -> String {
     inventory
 }
 
-/// The correct queries continue with their ids, their topics and their state. The others still load.
+/// The correct queries continue with their ids, their topics and their state. The others still load, and are flagged.
 pub fn continue_queries(depot: &mut Depot, expected_inventory: &str) {
     depot.sql.start();
     AFTER.write(depot);
@@ -115,7 +115,10 @@ pub fn continue_queries(depot: &mut Depot, expected_inventory: &str) {
         assert!(line.contains("RUNNING") && !line.contains("ERROR"), "{line}");
     }
     for (sink, _) in MISPARTITIONED {
-        line_of(&queries, sink);
+        until_true(&format!("the query of {sink} is flagged"), || {
+            let queries = depot.sql.run("SHOW QUERIES;").expect("answered");
+            line_of(&queries, sink).contains("misses matches")
+        });
         depot.sql.run(&format!("DESCRIBE {sink};")).expect("the sink is known");
     }
     // Results that come twice come before the end.
