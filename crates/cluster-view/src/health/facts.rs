@@ -30,8 +30,8 @@ pub struct Facts {
     pub nodes: BTreeMap<i32, NodeFacts>,
     /// The error says why the controllers gave no answer; `None` for a user who may not ask.
     pub(super) quorum: Option<Result<QuorumInfo, String>>,
-    /// Partitions that are being reassigned.
-    pub(super) moving: HashSet<TopicPartition>,
+    /// Partitions that are being reassigned, each with the number of replicas that it is adding.
+    pub(super) moving: HashMap<TopicPartition, usize>,
     /// `min.insync.replicas` of the topics that have a replica out of sync.
     pub(super) min_in_sync: HashMap<String, usize>,
     /// Diskless topics among those that have one replica.
@@ -174,9 +174,10 @@ impl Facts {
         let lacks = |(topic, partition): &(&TopicMetadata, &PartitionMetadata)| {
             partition.replicas.contains(&broker)
                 && !partition.in_sync.contains(&broker)
-                && !self
-                    .moving
-                    .contains(&TopicPartition::new(Arc::clone(&topic.name), partition.partition))
+                && !self.moving.contains_key(&TopicPartition::new(
+                    Arc::clone(&topic.name),
+                    partition.partition,
+                ))
         };
         self.partitions().filter(lacks).count()
     }

@@ -209,7 +209,7 @@ async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
 async fn ask_controllers(
     shared: &Admin,
     asks_moves: bool,
-) -> Result<(QuorumInfo, Vec<TopicPartition>), Error> {
+) -> Result<(QuorumInfo, Vec<(TopicPartition, usize)>), Error> {
     let admin = for_controllers(shared).await;
     let quorum = within("DescribeQuorum", admin.describe_metadata_quorum()).await?;
     if !asks_moves {
@@ -218,7 +218,8 @@ async fn ask_controllers(
     // Without an answer, replicas that are being added count as out of sync.
     let moves =
         within("ListPartitionReassignments", admin.list_partition_reassignments(None)).await;
-    Ok((quorum, moves.unwrap_or_default().into_iter().map(|(partition, _)| partition).collect()))
+    let moves = moves.unwrap_or_default().into_iter();
+    Ok((quorum, moves.map(|(partition, moving)| (partition, moving.adding.len())).collect()))
 }
 
 async fn add_groups(admin: &Admin, facts: &mut Facts) {

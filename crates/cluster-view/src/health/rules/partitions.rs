@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_client::TopicPartition;
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata};
 
 use super::listed;
@@ -45,11 +46,11 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn short_of_replicas(facts: &Facts) -> Vec<Finding> {
     let is_short = |topic: &TopicMetadata, partition: &PartitionMetadata| {
-        // Brokers ask for no more replicas than a partition has.
-        let least = facts
-            .min_in_sync
-            .get(&*topic.name)
-            .map_or(1, |least| partition.replicas.len().min(*least));
+        // Brokers ask for no more replicas than a partition has without those that it is adding.
+        let key = TopicPartition::new(&*topic.name, partition.partition);
+        let adding = facts.moving.get(&key).copied().unwrap_or(0);
+        let replicas = partition.replicas.len().saturating_sub(adding);
+        let least = facts.min_in_sync.get(&*topic.name).map_or(1, |least| replicas.min(*least));
         partition.leader.is_some() && partition.in_sync.len() < least
     };
     let finding = |(topic, partitions): (&str, Vec<&PartitionMetadata>)| {
@@ -161,7 +162,8 @@ mod tests {
         let mut facts = cluster(3);
         topic(&mut facts, "t", &[1, 2], &[1]);
         assert!(lines(&facts)[0].starts_with("behind broker 2 has 1 replica out of sync"));
-        facts.moving.insert(TopicPartition::new("t", 0));
+        facts.moving.insert(TopicPartition::new("t", 0), 1);
+        facts.min_in_sync = [("t".to_owned(), 2)].into();
         assert!(lines(&facts).is_empty());
     }
 
