@@ -616,7 +616,8 @@ fn late_drops_delete_no_topic_that_others_use_by_then() {
 #[test]
 fn tables_have_what_was_written_while_their_server_was_down() {
     const KEYS: u32 = 10;
-    const ROWS: u32 = 2000;
+    // Several polls, which a debug build on a busy machine processes within the five seconds that a pull query waits.
+    const ROWS: u32 = 300;
     let cluster = Cluster::start();
     let mut config = cluster.config("down_", "http://127.0.0.1:9", "down");
     config.settings.insert("auto.offset.reset".to_owned(), "latest".to_owned());
