@@ -140,13 +140,16 @@ fn snapshots_drop_the_records_that_a_restored_backup_has_discarded() {
     let snapshots = bucket.path().join("snapshots");
     let mut discarded = files(&snapshots);
     discarded.retain(|key| key.contains("piece-"));
-    assert_eq!(discarded.len(), 2);
+    // A periodic snapshot that the shutdown interrupted leaves a further piece, which only a later sweep deletes.
+    assert!(discarded.len() >= 2, "{discarded:?}");
 
     deployment.restore_backup();
     fs::remove_dir_all(bucket.path().join("metadata")).expect("removed");
     deployment.start_all();
     produce(&deployment, "refilled", b"kept");
-    until_true("the snapshots are replaced", || files(&snapshots).is_disjoint(&discarded));
+    until_true("both snapshots are replaced", || {
+        discarded.difference(&files(&snapshots)).count() >= 2
+    });
     deployment.stop_all();
     let restored = Deployment::restore(bucket.path(), SETTINGS);
     assert_eq!(restored.client(1).read_all("refilled"), ["kept"]);
