@@ -11,6 +11,9 @@ use ottla_wire::Uuid;
 use super::{INITIAL_EPOCH, next_epoch};
 use crate::partition::PartitionRequest;
 
+/// A cached offset that the receiver does not know.
+const UNREPORTED: i64 = -1;
+
 /// A topic as the request names it: by id from version 13, by name before.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TopicKey {
@@ -46,6 +49,16 @@ struct Cached {
     log_start_offset: i64,
 }
 
+impl Cached {
+    /// Remembers the offsets of a response. The receiver ignores those that come with an error or a diverging epoch, so the
+    /// next response has to include the partition again.
+    fn remember(&mut self, state: &ReportedState) {
+        let is_ignored = state.has_error || (self.request.is_from_follower() && state.is_urgent);
+        self.high_watermark = if is_ignored { UNREPORTED } else { state.high_watermark };
+        self.log_start_offset = state.log_start_offset;
+    }
+}
+
 /// The partitions of one session.
 #[derive(Debug, Default)]
 pub struct Session {
@@ -78,6 +91,12 @@ impl Session {
     /// Adds a partition, or changes its fetch parameters.
     pub fn set(&mut self, key: &PartitionKey, name: Option<&Arc<str>>, request: PartitionRequest) {
         if let Some(cached) = self.places.get(key).and_then(|place| self.line.get_mut(place)) {
+            // A follower discards a response of the previous leader epoch, including the offsets in it.
+            if request.is_from_follower()
+                && request.current_leader_epoch != cached.request.current_leader_epoch
+            {
+                cached.high_watermark = UNREPORTED;
+            }
             cached.request = request;
             return;
         }
@@ -85,8 +104,13 @@ impl Session {
         self.next_place += 1;
         self.places.insert(key.clone(), place);
         let name = name.cloned();
-        let cached =
-            Cached { key: key.clone(), name, request, high_watermark: -1, log_start_offset: -1 };
+        let cached = Cached {
+            key: key.clone(),
+            name,
+            request,
+            high_watermark: UNREPORTED,
+            log_start_offset: UNREPORTED,
+        };
         self.line.insert(place, cached);
     }
 
@@ -115,8 +139,7 @@ impl Session {
     /// Remembers the state of a partition in a full response.
     pub fn remember(&mut self, key: &PartitionKey, state: &ReportedState) {
         if let Some(cached) = self.places.get(key).and_then(|place| self.line.get_mut(place)) {
-            cached.high_watermark = state.high_watermark;
-            cached.log_start_offset = state.log_start_offset;
+            cached.remember(state);
         }
     }
 
@@ -127,9 +150,7 @@ impl Session {
         let mut must_include = state.has_records || state.is_urgent || state.has_error;
         must_include |= cached.high_watermark != state.high_watermark;
         must_include |= cached.log_start_offset != state.log_start_offset;
-        // After an error the partition is included as soon as the error is gone.
-        cached.high_watermark = if state.has_error { -1 } else { state.high_watermark };
-        cached.log_start_offset = state.log_start_offset;
+        cached.remember(state);
         if state.has_records
             && let Some(cached) = self.line.remove(place)
         {

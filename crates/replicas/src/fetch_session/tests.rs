@@ -127,6 +127,30 @@ fn partitions_are_included_again_after_an_error() {
     assert_eq!(mentioned, [name("a", 0)]);
 }
 
+fn from_follower(leader_epoch: i32) -> PartitionRequest {
+    PartitionRequest { log_start_offset: 0, current_leader_epoch: Some(leader_epoch), ..at(10) }
+}
+
+#[test]
+fn follower_is_sent_the_offsets_again_after_a_diverging_epoch() {
+    let mut session = session::Session::new(true);
+    session.set(&id(0), None, from_follower(1));
+    assert!(session.update(&id(0), &ReportedState { is_urgent: true, ..QUIET }));
+    assert!(session.update(&id(0), &QUIET));
+    assert!(!session.update(&id(0), &QUIET));
+}
+
+#[test]
+fn follower_is_sent_the_offsets_again_in_a_new_leader_epoch() {
+    let mut session = session::Session::new(true);
+    session.set(&id(0), None, from_follower(1));
+    assert!(session.update(&id(0), &QUIET));
+    session.set(&id(0), None, from_follower(1));
+    assert!(!session.update(&id(0), &QUIET));
+    session.set(&id(0), None, from_follower(2));
+    assert!(session.update(&id(0), &QUIET));
+}
+
 #[test]
 fn wrong_ids_epochs_and_kinds_of_names_are_refused() {
     let sessions = FetchSessions::new(10);

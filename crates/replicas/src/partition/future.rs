@@ -188,6 +188,8 @@ impl Partition {
         let old_slot = self.slot.swap(Arc::new(slot));
         old_slot.give_up();
         drop(state);
+        // The copy was synced when it was closed. A sync that the old log was waiting for does not happen any more.
+        self.durable_end_moved(u64::MAX);
         self.waiters.changed();
         if let Some(old) = old {
             retire(old, old_slot.directory());

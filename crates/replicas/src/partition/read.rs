@@ -21,6 +21,13 @@ pub struct PartitionRequest {
     pub last_fetched_epoch: Option<i32>,
 }
 
+impl PartitionRequest {
+    /// Only followers report a log start offset.
+    pub(crate) fn is_from_follower(&self) -> bool {
+        self.log_start_offset >= 0
+    }
+}
+
 /// The limits that the partitions of one fetch request share, and the rest of each.
 #[derive(Clone, Copy, Debug)]
 pub struct Fetch {

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use ottla_log::TopicPartition;
 use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
+use ottla_wire::records::BatchOptions;
 use ottla_wire::{ErrorCode, Uuid};
 use ottla_world::memory::{ManualClock, MemoryDisk};
 use ottla_world::{Disk, OpenMode};
 
-use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
+use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
 use crate::partition::Copied;
 use crate::replica_manager::Copiers;
 
@@ -92,6 +93,23 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     assert_eq!(appended.base_offset, 3);
     partition.flush(START_MS);
     assert_eq!(partition.with_log(|log| log.recovery_point()), Some(4));
+}
+
+#[tokio::test]
+async fn records_that_waited_for_a_sync_are_committed_by_the_move() {
+    let mut fixture = fixture();
+    fixture.apply([config("t", "ottla.durability", Some("fsync"))]);
+    let partition = fixture.partition("t", 0);
+    // Appended without the partition, which would request the sync.
+    let partition_leader_epoch = partition.leader().1;
+    let options =
+        BatchOptions { base_offset: 3, partition_leader_epoch, ..BatchOptions::default() };
+    let record = batch_with(options, &["unsynced"]);
+    let appended = partition.with_log(|log| log.append_as_follower(record, i32::MAX, START_MS));
+    appended.expect("open").expect("appended");
+    assert_eq!(ask(&fixture, "/b"), Ok(()));
+    copy(&fixture);
+    assert_eq!(partition.log_offsets().expect("online").high_watermark, 4);
 }
 
 #[tokio::test]
