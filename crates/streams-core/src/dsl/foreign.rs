@@ -82,7 +82,8 @@ impl Join<'_> {
         let plan = &mut *plan;
         let topic = self.named(plan, "-subscription-registration", REGISTRATION)? + "-topic";
         plan.topology.add_internal_topic(&topic, None);
-        let send = self.send(plan, foreign_key)?;
+        let sender = self.named(plan, "-subscription-registration-processor", REGISTRATION)?;
+        let send = self.send(plan, &sender, foreign_key.clone());
         let subscriptions = Channel {
             topic,
             partitioner: right.partitioner.as_ref().map(by_key),
@@ -107,7 +108,7 @@ impl Join<'_> {
         let mut sources = left.sources.clone();
         sources.insert(responses.source.clone());
         let response = self.channel(plan, &answers, responses, &left.sources);
-        let resolver = self.resolve(plan, response, joiner)?;
+        let resolver = self.resolve(plan, response, sender.into(), (foreign_key, joiner))?;
         self.result(plan, resolver, materialized, sources)
     }
 
@@ -126,8 +127,7 @@ impl Join<'_> {
     }
 
     /// Step that subscribes the left rows.
-    fn send(&self, plan: &mut Plan, foreign_key: Mapper) -> Result<NodeId> {
-        let name = self.named(plan, "-subscription-registration-processor", REGISTRATION)?;
+    fn send(&self, plan: &mut Plan, name: &str, foreign_key: Mapper) -> NodeId {
         let has_history = Switch::default();
         let (history, is_left) = (has_history.clone(), self.is_left);
         let value = LateSerde::new(SerdeChoice::value(self.left.value.clone()));
@@ -137,9 +137,9 @@ impl Join<'_> {
             is_left,
             has_history: history.clone(),
         });
-        let node = Self::step(plan, self.left.node, &name, supplier, Vec::new());
+        let node = Self::step(plan, self.left.node, name, supplier, Vec::new());
         plan.node_mut(node).history_switches.push((None, has_history));
-        Ok(node)
+        node
     }
 
     /// Sink and source of a topic that is partitioned like some sources.
@@ -197,7 +197,13 @@ impl Join<'_> {
     }
 
     /// Step that joins the answers with the left rows.
-    fn resolve(&self, plan: &mut Plan, response: NodeId, joiner: Combiner) -> Result<NodeId> {
+    fn resolve(
+        &self,
+        plan: &mut Plan,
+        response: NodeId,
+        sender: Arc<str>,
+        (foreign_key, joiner): (Mapper, Combiner),
+    ) -> Result<NodeId> {
         let getter = self.left.origin.getter();
         let stores = getter.store_names();
         let name = self.named(plan, "-subscription-response-resolver", RESOLVER)?;
@@ -207,6 +213,8 @@ impl Join<'_> {
             table: getter.clone(),
             value: value.clone(),
             joiner: joiner.clone(),
+            foreign_key: foreign_key.clone(),
+            sender: Arc::clone(&sender),
             is_left,
         });
         Ok(Self::step(plan, response, &name, supplier, stores))

@@ -3,6 +3,11 @@
 //! Each row of the left table subscribes to its row of the right one through a topic that is partitioned like the right
 //! table, and the answers come back through another that is partitioned like the left. An answer carries the hash of
 //! the left value that asked for it, so that answers which have been overtaken are left out.
+//!
+//! An inner join answers a subscription without a match only if the row may have a result. That assumes that every earlier
+//! answer was applied, so an overtaken answer that would have deleted the result is asked for again.
+
+use std::sync::Arc;
 
 use super::drop_record;
 use super::getter::Getter;
@@ -212,6 +217,36 @@ pub(crate) struct Resolve {
     pub value: LateSerde,
     pub joiner: Combiner,
     pub is_left: bool,
+    pub foreign_key: Mapper,
+    /// Name of the node that sends the subscriptions.
+    pub sender: Arc<str>,
+}
+
+impl Resolve {
+    /// Makes up for an overtaken answer without a match: deletes the result, or asks for an answer to the current row.
+    fn resolve_again(
+        &self,
+        context: &mut ProcessorContext<'_>,
+        record: &Record,
+        key: &Value,
+        row: Option<&Value>,
+    ) -> Result<()> {
+        let foreign = row.map(|row| (self.foreign_key)(Some(key), Some(row))).transpose()?;
+        let Some(foreign) = foreign.flatten() else {
+            return context.forward(record.clone().with_value(None));
+        };
+        let Some(sender) = context.nodes.iter().position(|node| node.name == self.sender) else {
+            return Err(Error::streams("a foreign-key join has no sender of subscriptions"));
+        };
+        let subscription = Subscription {
+            hash: hash_of(context, &self.value, row)?,
+            instruction: Instruction::PropagateAlways,
+            key: key.clone(),
+            partition: Some(context.record_context().metadata.partition),
+        };
+        let record = record.clone().with_key(Some(foreign));
+        context.forward_from(sender, record.with_value(Some(Value::new(subscription))))
+    }
 }
 
 impl Operator for Resolve {
@@ -222,6 +257,9 @@ impl Operator for Resolve {
         let response = value.cast::<Response>()?;
         let row = self.table.get(context, key)?.map(|row| row.value);
         if hash_of(context, &self.value, row.as_ref())? != response.hash {
+            if !self.is_left && response.value.is_none() {
+                self.resolve_again(context, &record, key, row.as_ref())?;
+            }
             return drop_record(context);
         }
         let is_tombstone = response.value.is_none() && (!self.is_left || row.is_none());

@@ -5,6 +5,8 @@
 mod context;
 #[cfg(test)]
 mod final_result_tests;
+#[cfg(test)]
+mod foreign_key_tests;
 mod heap;
 mod id;
 mod meters;
