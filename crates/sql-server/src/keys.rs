@@ -6,7 +6,7 @@ use ottla_http_server::confluent::{NO_LIMITS, NO_NAMES, guard};
 use ottla_settings::Kind::{Boolean, Class, Double, Int, List, Long, Short, String as Text};
 use ottla_settings::{Key, Rule, Value};
 use ottla_sql::expression::Settings;
-use ottla_sql::plan::TABLE_FIRST;
+use ottla_sql::plan::{REPARTITION_WINDOWS, TABLE_FIRST};
 
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it is about metrics of Java";
@@ -215,6 +215,11 @@ pub static QUERY_KEYS: &[Key] = &[
         "A stream-table join that repartitions its table processes the table's records first, whatever their timestamps.",
     )
     .or("false"),
+    Key::new(
+        REPARTITION_WINDOWS,
+        Boolean,
+        "A windowed aggregation by a key that uses the schema registry repartitions its source. Unset: only if the key schema has several versions.",
+    ),
     Key::new("ksql.functions.collect_list.limit", Int, "Most elements of COLLECT_LIST.")
         .or("2147483647"),
     Key::new("ksql.functions.collect_set.limit", Int, "Most elements of COLLECT_SET.")

@@ -145,6 +145,19 @@ impl Schemas for Registry {
         })
     }
 
+    fn has_several_versions(&self, subject: &str) -> Result<bool, String> {
+        let client = Arc::clone(&self.client);
+        let subject = subject.to_owned();
+        self.wait(async move {
+            match client.latest_details(&subject).await {
+                // Deleted versions count: the topic may still have their records.
+                Ok(latest) => Ok(latest.version.is_some_and(|version| version > 1)),
+                Err(ClientError::Refused { code, .. }) if is_missing(code) => Ok(false),
+                Err(error) => Err(error),
+            }
+        })
+    }
+
     fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
         let (client, rules) = (Arc::clone(&self.client), Arc::clone(&self.rules));
         self.find(async move {

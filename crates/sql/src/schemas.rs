@@ -57,6 +57,11 @@ pub trait Schemas: Send + Sync {
         Ok(self.by_id(id))
     }
 
+    /// True if a subject has had more than one version, or why the registry cannot answer.
+    fn has_several_versions(&self, _subject: &str) -> Result<bool, String> {
+        Ok(false)
+    }
+
     /// Schema of a GUID, or why the registry cannot answer.
     fn ask_by_guid(&self, _guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         Ok(None)
@@ -147,6 +152,10 @@ impl Schemas for MemorySchemas {
     fn delete(&self, subject: &str) -> Result<(), String> {
         self.registered().subjects.remove(subject);
         Ok(())
+    }
+
+    fn has_several_versions(&self, subject: &str) -> Result<bool, String> {
+        Ok(self.registered().subjects.get(subject).is_some_and(|versions| versions.len() > 1))
     }
 
     fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {

@@ -38,6 +38,8 @@ pub(crate) struct Settings {
     pub has_streams_group: bool,
     pub commit_interval: Duration,
     pub poll: Duration,
+    /// Setting `ottla.repartition.keep.order`.
+    pub keeps_order: bool,
     /// Records of a partition that wait at most before it is paused.
     pub buffered_records: usize,
     /// Bytes that the caches of all threads hold together.
@@ -123,6 +125,7 @@ impl Settings {
             has_streams_group,
             commit_interval,
             poll: milliseconds("poll.ms")?,
+            keeps_order: is_true(config, "ottla.repartition.keep.order"),
             buffered_records: count("buffered.records.per.partition", 1)?,
             cache_bytes: usize::try_from(config.cache_size()?).unwrap_or(0),
             task_timeout: milliseconds("task.timeout.ms")?,

@@ -66,17 +66,22 @@ pub(super) async fn command_of(
     session.apply_to(&mut engine);
     let (mut plan, mut topics) = (StatementPlan::default(), BTreeMap::new());
     if let Parsed::Statement(parsed) = command {
-        if server.log.is_none() {
-            // The statements of a file are planned at every start.
-            let statement = parsed.clone();
-            let select = move || {
+        let statement = parsed.clone();
+        let stores_plans = server.log.is_some();
+        let select_rules = move || {
+            if stores_plans {
+                engine.select_window_partitioning(&statement)?;
+            } else {
+                // The statements of a file are planned at every start.
                 engine.select_version_by_topics(&statement);
-                engine
-            };
-            engine = tokio::task::spawn_blocking(select)
-                .await
-                .map_err(|error| planning_failed(&error))?;
-        }
+            }
+            Ok::<_, String>(engine)
+        };
+        let selected = tokio::task::spawn_blocking(select_rules).await;
+        engine = selected.map_err(|error| planning_failed(&error))?.map_err(|reason| {
+            let message = format!("Could not read the versions of the key schema: {reason}");
+            Refusal::of_statement(message, &parsed.text)
+        })?;
         let mut rehearsal = engine.clone();
         rehearsal.schemas = Arc::new(Rehearsal::over(engine.schemas.clone()));
         plan = planned(rehearsal, parsed).await?;

@@ -71,9 +71,8 @@ fn repair(engine: &Engine, running: &Running, failed_topic: &str) -> Option<Stri
     let query = parsed.statement.query()?;
     if has_windows(query) {
         effect.push_str(
-            " Warning: records that are older than the grace period can be dropped as late during the repair. If the \
-             sources hold a longer history, first raise GRACE PERIOD in the statement to cover it, or keep the existing \
-             results and start from 'latest'.",
+            " Warning: run the repair with one server and one stream thread until the query has caught up. Otherwise records \
+             that are older than the grace period can be dropped as late.",
         );
     }
     if query.joins.len() == 1 && has_registry_keys(engine, failed_topic) {
@@ -90,7 +89,7 @@ fn repair(engine: &Engine, running: &Running, failed_topic: &str) -> Option<Stri
     Some(format!("{effect} To repair it, run: {end} {} {start}", settings.join(" ")))
 }
 
-/// Returns true if the query can drop late records. A replay through a repartition topic is not in timestamp order.
+/// Returns true if the query can drop late records. Several threads do not write a repartition topic in timestamp order.
 fn has_windows(query: &Query) -> bool {
     query.window.is_some() || query.joins.iter().any(|join| join.within.is_some())
 }

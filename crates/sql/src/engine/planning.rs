@@ -16,8 +16,11 @@ use crate::time::UTC;
 use crate::types::{ColumnRole, column_list};
 
 /// Default of `max.task.idle.ms` for a stream-table join whose table passes through a repartition topic. That topic has no
-/// lag while the table's records are still on their way to it, so without a wait the stream would overtake them.
+/// lag while another thread or server is still sending the table's records, so without a wait the stream would overtake them.
 const REPARTITIONED_TABLE_IDLE_MS: &str = "1000";
+
+/// The Streams setting that keeps the timestamp order across repartition topics.
+const KEEP_ORDER: &str = "ottla.repartition.keep.order";
 
 /// A statement that was not planned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -254,6 +257,11 @@ impl Engine {
             && !self.application_settings().any(|(key, _)| key == "max.task.idle.ms")
         {
             query.config.set("max.task.idle.ms", REPARTITIONED_TABLE_IDLE_MS);
+        }
+        if planned.rows.depends_on_order()
+            && !self.application_settings().any(|(key, _)| key == KEEP_ORDER)
+        {
+            query.config.set(KEEP_ORDER, "true");
         }
         Ok(query)
     }

@@ -11,15 +11,16 @@ use std::collections::BTreeMap;
 
 use crate::catalog::Source;
 use crate::expression::Settings;
-use crate::plan::{PlanVersion, TABLE_FIRST};
+use crate::plan::{PlanVersion, REPARTITION_WINDOWS, TABLE_FIRST};
 use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
 pub(super) use registry::{AskedRegistry, PlannedRegistry};
 
 /// Settings that decide what a statement means, by the beginnings of their names. Queries run with the first ones; all
 /// others may change from one start to the next.
-const DECIDING: [&str; 8] = [
+const DECIDING: [&str; 9] = [
     TABLE_FIRST,
+    REPARTITION_WINDOWS,
     "ksql.nested.error.set.null",
     "ksql.new.query.planner.enabled",
     "ksql.output.topic.name.prefix",

@@ -1,10 +1,11 @@
-//! The version of the planning rules for a query that continues with the state of an earlier one.
+//! The planning rules that depend on more than the statement: on the state of an earlier query, or on the schema registry.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Engine, Outcome, PlanVersion};
 use crate::parser::syntax::{Parsed, Query};
+use crate::plan::REPARTITION_WINDOWS;
 use crate::schemas::Rehearsal;
 
 impl Engine {
@@ -39,6 +40,26 @@ impl Engine {
                 && !latest.difference(&earlier).any(exists)
         });
         self.version = if ran_earlier { PlanVersion::V1 } else { PlanVersion::LATEST };
+    }
+
+    /// Makes a windowed aggregation repartition its source if the key schema has several versions, unless the user has
+    /// decided. Equal keys with different schema ids are in different partitions. The plan stores the decision.
+    ///
+    /// # Errors
+    /// The reason why the schema registry does not answer.
+    pub fn select_window_partitioning(&mut self, parsed: &Parsed) -> Result<(), String> {
+        let Some(query) = parsed.statement.query().filter(|query| query.window.is_some()) else {
+            return Ok(());
+        };
+        let source = query.sources().next().and_then(|name| self.catalog.sources.get(name));
+        if let Some(source) = source
+            && source.format.key.kind.has_registry()
+            && !self.settings.contains_key(REPARTITION_WINDOWS)
+            && self.schemas.has_several_versions(&format!("{}-key", source.format.topic))?
+        {
+            self.settings.insert(REPARTITION_WINDOWS.to_owned(), "true".to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the changelog and repartition topics of a statement's query, if it has a query under that version.

@@ -6,7 +6,9 @@ use super::items::Item;
 use super::names::Names;
 use super::query::{Planner, counts_rows};
 use super::result::Keys;
-use super::{AggregateCall, AggregateStep, Partitioning, PlanVersion, Relation, Step};
+use super::{
+    AggregateCall, AggregateStep, Partitioning, PlanVersion, REPARTITION_WINDOWS, Relation, Step,
+};
 use crate::catalog::{KeyWindow, ROW_COLUMNS, WINDOW_COLUMNS};
 use crate::error::{Result, refuse};
 use crate::expression::Typed;
@@ -211,9 +213,15 @@ impl Planner<'_> {
             None => None,
         };
         let key_columns: Vec<_> = groups.iter().map(|group| names.inside(group)).collect();
-        // A repartition topic merges partitions, so over a backlog a window would drop most records as late.
-        let stays_for_windows =
-            query.window.is_some() && matches!(input.partitioning, Partitioning::Unknown(_));
+        // A push query runs all its tasks in one thread, which keeps the timestamp order.
+        let repartitions_windows = names.is_for_client
+            || self
+                .settings
+                .get(REPARTITION_WINDOWS)
+                .is_some_and(|on| on.eq_ignore_ascii_case("true"));
+        let stays_for_windows = query.window.is_some()
+            && matches!(input.partitioning, Partitioning::Unknown(_))
+            && !repartitions_windows;
         let are_groups_together = (input.partitioning.is_known() || stays_for_windows)
             && !key_columns.iter().any(|column| keys.is_nullable(column));
         let keeps_key = input.kind == SourceKind::Stream

@@ -15,9 +15,13 @@ use crate::parser::syntax::SourceKind;
 
 /// The setting that makes a stream-table join load a repartitioned table before it processes the stream.
 ///
-/// A repartition topic merges several partitions, so over a backlog its records are not in timestamp order. Without the
-/// setting, a stream record can then be processed before an older row of the table.
+/// Several threads or servers do not write a repartition topic in timestamp order. Without the setting, a stream record can
+/// then be processed before an older row of the table.
 pub const TABLE_FIRST: &str = "ksql.join.table.first";
+
+/// The setting that makes a windowed aggregation repartition a source with [`Partitioning::Unknown`] although it groups by
+/// the key. It is not the default, because with several threads or servers a backlog would then be dropped as late.
+pub const REPARTITION_WINDOWS: &str = "ksql.window.repartition.source";
 
 /// The bytes whose hash determines the partition of a row.
 #[derive(Clone)]
@@ -206,5 +210,15 @@ impl Relation {
             return true;
         }
         self.step.inputs().into_iter().any(Self::looks_up_repartitioned_table)
+    }
+
+    /// Returns true if the result depends on the order of records from different partitions: the query has windows, or
+    /// joins a stream.
+    pub(crate) fn depends_on_order(&self) -> bool {
+        match &*self.step {
+            Step::Aggregate(step) if step.window.is_some() => true,
+            Step::Join { left, .. } if left.kind == SourceKind::Stream => true,
+            step => step.inputs().into_iter().any(Self::depends_on_order),
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_sql::engine::PlanVersion;
-use ottla_sql::plan::TABLE_FIRST;
+use ottla_sql::plan::{REPARTITION_WINDOWS, TABLE_FIRST};
 use ottla_streams_core::task::ProducerRecord;
 
 use super::*;
@@ -226,6 +226,17 @@ fn windowed_aggregation_by_a_registry_key_is_not_repartitioned() {
     let select = "SELECT id, COUNT(*) AS n FROM a WINDOW TUMBLING (SIZE 1 DAY) GROUP BY id";
     let topics = internal_topics(&setup.query(select, PlanVersion::LATEST));
     assert!(!topics.iter().any(|topic| topic.ends_with("-repartition")), "{topics:?}");
+}
+
+#[test]
+fn windowed_aggregation_by_a_registry_key_is_repartitioned_on_request_and_keeps_the_order() {
+    let mut setup = Setup::new("s", &["AVRO"]);
+    setup.engine.settings.insert(REPARTITION_WINDOWS.to_owned(), "true".to_owned());
+    let select = "SELECT id, COUNT(*) AS n FROM a WINDOW TUMBLING (SIZE 1 DAY) GROUP BY id";
+    let query = setup.query(select, PlanVersion::LATEST);
+    let topics = internal_topics(&query);
+    assert!(topics.iter().any(|topic| topic.ends_with("-repartition")), "{topics:?}");
+    assert_eq!(query.config.get("ottla.repartition.keep.order"), Some("true"));
 }
 
 #[test]

@@ -89,6 +89,8 @@ pub const KEYS: &[Key] = &[
         .or("30000").rule(AtLeast(0)).effect(SAMPLES),
     Key::new("num.standby.replicas", Int, "Copies of each store on other instances.").or("0"),
     Key::new("num.stream.threads", Int, "Threads that run tasks.").or("1"),
+    Key::new("ottla.repartition.keep.order", Boolean, "A thread keeps the records of its tasks in timestamp order across repartition topics.")
+        .or("false"),
     Key::new("poll.ms", Long, "Time for which a poll waits for records.").or("100"),
     Key::new("probing.rebalance.interval.ms", Long, "Time after which tasks may move to stores that have caught up.")
         .or("600000").rule(AtLeast(60_000)),

@@ -312,6 +312,13 @@ impl Task {
         self.next.peek_time()
     }
 
+    /// True if a topic has no waiting record, but has or may have records that were not fetched yet. The task does not
+    /// know its next timestamp then. Always false if `max.task.idle.ms` is -1.
+    pub fn awaits_records(&self) -> bool {
+        self.state.settings.idle >= 0
+            && self.queues.iter().any(|queue| queue.head.is_none() && queue.lag != Some(0))
+    }
+
     /// True unless the task should wait for records of topics that have none.
     pub fn is_ready(&mut self) -> bool {
         let (idle, now) = (self.state.settings.idle, self.state.wall_clock);

@@ -8,6 +8,7 @@
 //! - `assignment`: tasks are created, restored and started
 //! - `backlog`: input that was there before
 //! - `tasks`: running tasks, and records that wait for them
+//! - `ordered`: turns that keep the timestamp order across repartition topics; `stages`: the order of the sub-topologies
 //! - `output`: the producer, with its transactions
 //! - `restore`: stores out of their changelogs
 //! - `rebalance`: tasks that come and go in a classic group; `streams_group`: in a group whose brokers assign them
@@ -16,9 +17,11 @@
 mod assignment;
 mod backlog;
 mod offset_metadata;
+mod ordered;
 mod output;
 mod rebalance;
 mod restore;
+mod stages;
 mod streams_group;
 mod tasks;
 mod worker;

@@ -47,6 +47,8 @@ pub(super) struct Output {
     dead_letters: Vec<task::ProducerRecord>,
     /// Offset after the last written record of each partition, those of changelogs among them.
     written: Positions,
+    /// The same for all partitions, if the thread keeps the order across repartition topics.
+    repartitioned: Option<Positions>,
 }
 
 impl Output {
@@ -64,6 +66,7 @@ impl Output {
             handler: is_asked.then(|| streams.clone()),
             dead_letters: Vec::new(),
             written: Positions::new(),
+            repartitioned: None,
         })
     }
 
@@ -188,6 +191,9 @@ impl Output {
     ) -> Result<()> {
         match outcome {
             Ok(written) => {
+                if let Some(ends) = &mut self.repartitioned {
+                    ends.insert(written.partition.clone(), written.offset + 1);
+                }
                 if sent.is_placed {
                     self.written.insert(written.partition, written.offset + 1);
                 }
@@ -261,6 +267,11 @@ impl Output {
     /// Offsets after the last written records since the last call.
     pub fn take_written(&mut self) -> Positions {
         std::mem::take(&mut self.written)
+    }
+
+    /// Offsets after the last written records of all partitions since the last call. They are tracked from the first call on.
+    pub fn take_repartitioned(&mut self) -> Positions {
+        self.repartitioned.replace(Positions::new()).unwrap_or_default()
     }
 
     /// Closes the producer. What it has not written or committed by then is lost.

@@ -17,7 +17,7 @@ use super::output::CommitOffsets;
 use crate::state_dir::{Positions, TaskState};
 
 /// Records that a task processes at most before others have their turn, and the producer gets what they led to.
-const RECORDS_PER_TURN: usize = 250;
+pub(super) const RECORDS_PER_TURN: usize = 250;
 
 /// Use that a thread makes of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +38,33 @@ pub(crate) struct Turn {
     pub punctuation_time: Duration,
     /// Records by the task that made them.
     pub produced: Vec<Vec<ProducerRecord>>,
+}
+
+impl Turn {
+    /// Processes a task's share of records.
+    pub fn process(&mut self, task: &mut Task) -> Result<()> {
+        for _ in 0..RECORDS_PER_TURN {
+            if !task.process()? {
+                break;
+            }
+            self.processed += 1;
+        }
+        Ok(())
+    }
+
+    /// Calls the punctuations of a task that are due.
+    pub fn punctuate(&mut self, task: &mut Task) -> Result<()> {
+        let before = task.punctuations();
+        let begun = Instant::now();
+        task.punctuate(PunctuationType::StreamTime)?;
+        task.punctuate(PunctuationType::WallClockTime)?;
+        let punctuated = task.punctuations() - before;
+        if punctuated > 0 {
+            self.punctuated += punctuated;
+            self.punctuation_time += begun.elapsed();
+        }
+        Ok(())
+    }
 }
 
 /// A task that has a store which is being queried.
@@ -253,6 +280,12 @@ impl Tasks {
         self.tasks.values_mut().filter(|task| task.role == Role::Running)
     }
 
+    /// Tasks of a sub-topology, in any role.
+    pub fn of_subtopology(&mut self, subtopology: i32) -> impl Iterator<Item = &mut LocalTask> {
+        let ids = TaskId::new(subtopology, 0)..=TaskId::new(subtopology, i32::MAX);
+        self.tasks.range_mut(ids).map(|(_, task)| task)
+    }
+
     /// True if no active task waits for its stores.
     pub fn all_run(&self) -> bool {
         self.tasks.values().all(|task| task.role != Role::Restoring)
@@ -403,20 +436,8 @@ impl Tasks {
         let mut turn = Turn::default();
         for LocalTask { task, .. } in self.running() {
             task.set_time(now);
-            for _ in 0..RECORDS_PER_TURN {
-                if !task.process()? {
-                    break;
-                }
-                turn.processed += 1;
-            }
-            let (before, begun) = (task.punctuations(), Instant::now());
-            task.punctuate(PunctuationType::StreamTime)?;
-            task.punctuate(PunctuationType::WallClockTime)?;
-            let punctuated = task.punctuations() - before;
-            if punctuated > 0 {
-                turn.punctuated += punctuated;
-                turn.punctuation_time += begun.elapsed();
-            }
+            turn.process(task)?;
+            turn.punctuate(task)?;
             let mut produced = spare.pop().unwrap_or_default();
             task.exchange_produced(&mut produced);
             turn.produced.push(produced);

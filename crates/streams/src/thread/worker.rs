@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use super::ThreadHandle;
 use super::backlog::Backlog;
+use super::ordered::{Ordered, TurnParts};
 use super::output::Output;
 use super::rebalance::{Listener, Shared};
 use super::restore::Restorer;
@@ -51,6 +52,8 @@ pub(super) struct Worker<'a> {
     pub restorer: Restorer,
     pub backlog: Backlog,
     pub subtopologies: Vec<SubtopologyTopics>,
+    /// Set if the thread keeps the timestamp order across repartition topics.
+    ordered: Option<Ordered>,
     /// Metadata that were looked through for topics which are there again.
     pub seen: Option<Arc<MetadataImage>>,
     /// Time at which this member asks for a rebalance.
@@ -141,6 +144,7 @@ impl<'a> Worker<'a> {
             streams_group,
             restorer: Restorer::new(restore, Arc::clone(application))?,
             backlog: Backlog::default(),
+            ordered: settings.keeps_order.then(|| Ordered::new(&subtopologies)).flatten(),
             subtopologies,
             seen: None,
             next_rebalance_ms: None,
@@ -162,6 +166,7 @@ impl<'a> Worker<'a> {
     async fn join(&mut self) -> Result<()> {
         self.shared.tasks.lock().clear();
         self.backlog = Backlog::default();
+        self.forget_written();
         self.is_assigned = false;
         self.waits_for_state = false;
         if self.handle.set_state(ThreadState::Starting) {
@@ -281,8 +286,10 @@ impl<'a> Worker<'a> {
 
     async fn run_once(&mut self) -> Result<()> {
         let is_paused = self.application.is_paused();
+        let is_blocked =
+            is_paused || self.ordered.as_ref().is_some_and(|each| !each.has_progressed);
         let has_work =
-            self.restorer.is_urgent() || !is_paused && self.shared.tasks.lock().have_work();
+            self.restorer.is_urgent() || !is_blocked && self.shared.tasks.lock().have_work();
         let timeout = if has_work { Duration::ZERO } else { self.application.settings.poll };
         let begun = Instant::now();
         let Some(polled) = self.poll(timeout).await? else { return Ok(()) };
@@ -304,6 +311,7 @@ impl<'a> Worker<'a> {
             Polled::Heartbeat(view) => self.follow_streams_group(&view).await?,
         }
         if !renewed.is_empty() {
+            self.forget_written();
             self.commit_beginnings(renewed, |_| true).await?;
         }
         if self.waits_for_state {
@@ -410,7 +418,12 @@ impl<'a> Worker<'a> {
     /// Gives each task its turn, and hands what it led to to the producer.
     async fn process(&mut self) -> Result<()> {
         let (now, begun) = (self.now(), Instant::now());
-        let turn = {
+        let turn = if let Some(ordered) = &mut self.ordered {
+            let output = &mut *self.shared.output.lock().await;
+            let parts =
+                TurnParts { tasks: &self.shared.tasks, consumer: &mut self.consumer, output };
+            ordered.process(parts, now).await?
+        } else {
             let mut tasks = self.shared.tasks.lock();
             tasks.set_lags(|partition| self.consumer.lag(partition));
             tasks.process(now, &mut self.spare)?
@@ -431,6 +444,12 @@ impl<'a> Worker<'a> {
             self.spare.push(records);
         }
         Ok(())
+    }
+
+    fn forget_written(&mut self) {
+        if let Some(ordered) = &mut self.ordered {
+            ordered.forget_written();
+        }
     }
 
     pub fn now(&self) -> i64 {

@@ -1,10 +1,10 @@
 //! The case of a seed.
 //!
-//! Kafka Streams does not order records across repartition topics, or across topics that are written while it runs. Each
-//! case still has only one correct result:
+//! Records of topics that are written while a query runs have no common order. Each case still has only one correct result:
 //!
-//! - A query that needs no repartitioning reads a backlog in timestamp order. Only such an *ordered* query gets short grace
-//!   periods, and outer joins whose window is shorter than the input.
+//! - A query reads a backlog in timestamp order, also through repartition topics. Only such an *ordered* query gets short grace
+//!   periods, and outer joins whose window is shorter than the input. That excludes a join of three streams, whose first
+//!   join emits unmatched rows late.
 //! - Any other query that joins a stream with a table processes each change of the tables before the streams continue.
 //! - Closing records, one for each key, reach every task that holds an open window. Each join of streams has a longer grace
 //!   period than the one before it, so that it still accepts the rows that the earlier join emits when its windows close.
@@ -57,13 +57,13 @@ pub fn case(seed: u64) -> Case {
         case.sources[1].partitions = partitions(dice);
     }
     case.output = output(dice, &case);
-    let is_direct = needs_no_repartitioning(&case);
-    let looks_up_table = !case.reads_tables_only() && case.sources.iter().any(|one| one.is_table);
-    case.is_backlog = if is_direct { !dice.one_in(4) } else { !looks_up_table && dice.one_in(2) };
-    let is_ordered = is_direct && case.is_backlog;
+    let streams = case.sources.iter().filter(|source| !source.is_table).count();
+    // A table that follows an outer join of streams would be read at the time at which the window closes.
+    let is_late_lookup = streams > 1 && streams < case.sources.len();
+    case.is_backlog = !is_late_lookup && !dice.one_in(3);
+    let is_ordered = case.is_backlog && streams < 3;
     add_windows(dice, &mut case, is_ordered);
     let has_nulls = dice.one_in(3);
-    let streams = case.sources.iter().filter(|source| !source.is_table).count();
     for source in &mut case.sources {
         // A join of streams multiplies the number of rows.
         let count = if streams > 1 && !is_ordered { 14 } else { 24 };
@@ -194,16 +194,6 @@ fn output(dice: &Dice, case: &Case) -> Output {
         is_final: false,
         has_having: dice.one_in(5),
     })
-}
-
-fn needs_no_repartitioning(case: &Case) -> bool {
-    let format = case.sources[0].format;
-    let is_by_key = match (&case.joins[..], case.aggregate()) {
-        ([], aggregate) => aggregate.is_none_or(|aggregate| aggregate.groups == [Term::Key(0)]),
-        ([join], _) => join.left == Term::Key(0) && join.right == Term::Key(1),
-        _ => false,
-    };
-    is_by_key && !format.uses_registry() && case.sources.iter().all(|one| one.format == format)
 }
 
 /// Adds the windows of joins and of an aggregation, and the records that close them.

@@ -1,0 +1,171 @@
+//! Turns that keep the timestamp order across repartition topics (`ottla.repartition.keep.order`).
+//!
+//! A partition of a repartition topic merges the records of all tasks that write it. If these tasks take turns freely, the
+//! first one moves the reader's stream time far ahead over a backlog, and the records of the others are dropped as late. Two
+//! rules prevent that among the tasks of one thread:
+//!
+//! 1. The tasks that write a repartition topic process their records in one common timestamp order.
+//! 2. A partition of a repartition topic counts as lagging while records may still be on their way to it, so that its reader
+//!    does not run ahead with its other inputs.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use ottla_client::{Consumer, TopicPartition};
+use ottla_streams_core::Result;
+use ottla_streams_core::task::{ProducerRecord, Task};
+use ottla_streams_core::topology::SubtopologyTopics;
+use parking_lot::Mutex;
+
+use super::output::Output;
+use super::stages::{Stage, stages};
+use super::tasks::{RECORDS_PER_TURN, Role, Tasks, Turn};
+use crate::state_dir::Positions;
+
+/// State of a thread that keeps the order.
+pub(super) struct Ordered {
+    stages: Vec<Stage>,
+    /// Sub-topologies that have sent records since the last flush.
+    unflushed: BTreeSet<i32>,
+    /// Offsets after the last written records, for the partitions in which the consumer has not reached them yet.
+    in_flight: Positions,
+    /// True if the last turn has processed a record. Otherwise only new records or time can end the wait.
+    pub has_progressed: bool,
+}
+
+/// The clients and tasks of a thread, for one turn.
+pub(super) struct TurnParts<'a> {
+    pub tasks: &'a Mutex<Tasks>,
+    pub consumer: &'a mut Consumer,
+    pub output: &'a mut Output,
+}
+
+impl Ordered {
+    /// Returns `None` for a topology without repartition topics.
+    pub fn new(subtopologies: &[SubtopologyTopics]) -> Option<Self> {
+        let stages = stages(subtopologies);
+        stages.iter().any(|stage| !stage.outputs.is_empty()).then(|| Self {
+            stages,
+            unflushed: BTreeSet::new(),
+            in_flight: Positions::new(),
+            has_progressed: true,
+        })
+    }
+
+    /// Forgets the written offsets, because the records were aborted or their topic was deleted.
+    pub fn forget_written(&mut self) {
+        self.in_flight.clear();
+    }
+
+    /// Gives each sub-topology its turn, and sends the records that it produces.
+    pub async fn process(&mut self, parts: TurnParts<'_>, now: i64) -> Result<Turn> {
+        let TurnParts { tasks, consumer, output } = parts;
+        let mut turn = Turn::default();
+        // Repartition topics whose writers have unprocessed input.
+        let mut growing = BTreeSet::<Arc<str>>::new();
+        for stage in &self.stages {
+            self.in_flight.extend(output.take_repartitioned());
+            self.in_flight.retain(|partition, end| is_before(consumer, partition, *end));
+            let lag = |partition: &TopicPartition| {
+                let is_expected =
+                    growing.contains(&partition.topic) || self.in_flight.contains_key(partition);
+                consumer.lag(partition).filter(|_| !is_expected)
+            };
+            let mut produced = Vec::new();
+            let has_input =
+                process_stage(&mut tasks.lock(), stage, lag, now, &mut turn, &mut produced)?;
+            if !produced.is_empty() && !stage.outputs.is_empty() {
+                self.unflushed.insert(stage.subtopology);
+            }
+            output.send(&mut produced).await?;
+            if has_input {
+                growing.extend(stage.outputs.iter().cloned());
+            } else if self.unflushed.contains(&stage.subtopology) {
+                // The readers learn from the acknowledged offsets which partitions still get records.
+                output.flush().await?;
+                self.unflushed.clear();
+            }
+        }
+        self.has_progressed = turn.processed > 0;
+        Ok(turn)
+    }
+}
+
+/// True if the consumer reads a partition and has not reached an offset.
+fn is_before(consumer: &mut Consumer, partition: &TopicPartition, offset: i64) -> bool {
+    match consumer.position(partition).now_or_never() {
+        Some(Ok(position)) => position < offset,
+        // Another thread reads the partition.
+        Some(Err(_)) => false,
+        None => true,
+    }
+}
+
+/// Gives the tasks of a stage their turn. Returns true if they have input left.
+fn process_stage(
+    tasks: &mut Tasks,
+    stage: &Stage,
+    lag: impl Fn(&TopicPartition) -> Option<i64>,
+    now: i64,
+    turn: &mut Turn,
+    produced: &mut Vec<ProducerRecord>,
+) -> Result<bool> {
+    let mut running = Vec::new();
+    let mut is_restoring = false;
+    for local in tasks.of_subtopology(stage.subtopology) {
+        is_restoring |= local.role == Role::Restoring;
+        if local.role == Role::Running {
+            for partition in &local.partitions {
+                local.task.set_lag(&partition.topic, lag(partition));
+            }
+            local.task.set_time(now);
+            running.push(&mut local.task);
+        }
+    }
+    if stage.outputs.is_empty() {
+        for task in &mut running {
+            turn.process(task)?;
+        }
+    } else if !is_restoring {
+        turn.processed += process_merged(&mut running, produced)?;
+    }
+    for task in &mut running {
+        turn.punctuate(task)?;
+        produced.append(&mut task.take_produced());
+    }
+    Ok(is_restoring || running.iter().any(|task| task.has_records() || task.awaits_records()))
+}
+
+/// Processes the records of several tasks in timestamp order, until one of the tasks has to wait or has had its share of the
+/// turn. Returns the number of records.
+fn process_merged(tasks: &mut [&mut Task], produced: &mut Vec<ProducerRecord>) -> Result<u64> {
+    let mut next = BinaryHeap::new();
+    for (index, task) in tasks.iter_mut().enumerate() {
+        // Starts `max.task.idle.ms` for all tasks at once.
+        task.is_ready();
+        next.extend(task.next_timestamp().map(|timestamp| Reverse((timestamp, index))));
+    }
+    if tasks.iter().any(|task| task.awaits_records()) {
+        return Ok(0);
+    }
+    let mut counts = vec![0; tasks.len()];
+    let mut processed = 0;
+    let mut spare = Vec::new();
+    while let Some(Reverse((_, index))) = next.pop() {
+        let task = &mut *tasks[index];
+        if !task.process()? {
+            break;
+        }
+        processed += 1;
+        counts[index] += 1;
+        task.exchange_produced(&mut spare);
+        produced.append(&mut spare);
+        if counts[index] == RECORDS_PER_TURN || task.awaits_records() {
+            break;
+        }
+        next.extend(task.next_timestamp().map(|timestamp| Reverse((timestamp, index))));
+    }
+    Ok(processed)
+}

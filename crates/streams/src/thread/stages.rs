@@ -1,0 +1,68 @@
+//! Pure. The sub-topologies of an application, in the order in which records pass through them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ottla_streams_core::topology::SubtopologyTopics;
+
+/// A sub-topology and the repartition topics that it writes.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Stage {
+    pub subtopology: i32,
+    pub outputs: BTreeSet<Arc<str>>,
+}
+
+/// Sorts the sub-topologies so that the writers of a repartition topic come before its reader. A cycle, as in a foreign-key
+/// join, is entered at its first sub-topology.
+pub(super) fn stages(subtopologies: &[SubtopologyTopics]) -> Vec<Stage> {
+    let is_repartition_topic =
+        |topic: &&Arc<str>| subtopologies.iter().any(|part| part.repartitions.contains_key(*topic));
+    let mut remaining: Vec<&SubtopologyTopics> = subtopologies.iter().collect();
+    let mut stages = Vec::new();
+    while !remaining.is_empty() {
+        let is_written = |topic| remaining.iter().any(|writer| writer.sinks.contains(topic));
+        let next = remaining.iter().position(|part| !part.repartitions.keys().any(is_written));
+        let part = remaining.remove(next.unwrap_or(0));
+        let outputs = part.sinks.iter().filter(is_repartition_topic).cloned().collect();
+        stages.push(Stage { subtopology: part.id, outputs });
+    }
+    stages
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn subtopology(id: i32, reads: &[&str], writes: &[&str]) -> SubtopologyTopics {
+        SubtopologyTopics {
+            id,
+            repartitions: reads.iter().map(|topic| ((*topic).into(), None)).collect(),
+            sinks: writes.iter().map(|topic| (*topic).into()).collect(),
+            ..SubtopologyTopics::default()
+        }
+    }
+
+    fn order(subtopologies: &[SubtopologyTopics]) -> Vec<i32> {
+        stages(subtopologies).iter().map(|stage| stage.subtopology).collect()
+    }
+
+    #[test]
+    fn writers_come_before_their_reader() {
+        let parts = [
+            subtopology(0, &["left", "right"], &["results"]),
+            subtopology(1, &[], &["left"]),
+            subtopology(2, &[], &["right"]),
+        ];
+        assert_eq!(order(&parts), [1, 2, 0]);
+        assert!(stages(&parts)[2].outputs.is_empty(), "a result topic is no repartition topic");
+    }
+
+    #[test]
+    fn cycle_is_entered_at_its_first_subtopology() {
+        let parts = [
+            subtopology(0, &["responses"], &["subscriptions"]),
+            subtopology(1, &["subscriptions"], &["responses"]),
+        ];
+        assert_eq!(order(&parts), [0, 1]);
+    }
+}
