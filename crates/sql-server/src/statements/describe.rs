@@ -1,6 +1,7 @@
 //! `DESCRIBE` and `EXPLAIN`.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use ottla_client::TopicPartition;
@@ -60,7 +61,7 @@ pub(super) async fn description(
         of(&|id| engine.running.get(id).is_some_and(|query| query.reads.contains(&source.name)));
     let writes = of(&|id| engine.running.get(id).is_some_and(|query| query.writes == source.name));
     let size = server.topics().await?.get(&source.format.topic).copied();
-    let summaries = if is_extended { offsets(server, source).await } else { Vec::new() };
+    let summaries = if is_extended { offsets(server, source).await? } else { Vec::new() };
     let kind = if source.kind == SourceKind::Stream { "STREAM" } else { "TABLE" };
     let time = source.timestamp.as_ref().map_or("", |timestamp| &timestamp.name);
     let makers: Vec<String> = source
@@ -96,18 +97,21 @@ pub(super) async fn description(
 }
 
 /// Offsets of the queries that write a source, by the topics that they read.
-async fn offsets(server: &Arc<Server>, source: &Source) -> Vec<Json> {
+async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, Refusal> {
     let known = server.known();
     let writes =
         |id: &str| known.engine.running.get(id).is_some_and(|query| query.writes == source.name);
     let mut summaries = Vec::new();
     for query in server.queries().iter().filter(|query| writes(&query.query.id)) {
         let group = query.query.config.application_id().to_owned();
-        let committed = server.admin.list_group_offsets(&group, None).await.unwrap_or_default();
+        let committed = server.admin.list_group_offsets(&group, None).await;
+        let committed = committed.map_err(|error| unreadable(&group, &error))?;
         let mut topics: BTreeMap<String, Vec<Json>> = BTreeMap::new();
         for (partition, committed) in committed {
-            let (start, end) = ends(server, &partition).await;
-            let committed = committed.ok().flatten().map_or(0, |committed| committed.offset);
+            let start = log_offset(server, &partition, OffsetSpec::Earliest).await?;
+            let end = log_offset(server, &partition, OffsetSpec::Latest).await?;
+            let committed = committed.map_err(|error| unreadable(&group, &error))?;
+            let committed = committed.map_or(0, |committed| committed.offset);
             topics.entry(partition.topic.to_string()).or_default().push(object([
                 ("partition", number(partition.partition)),
                 ("logStartOffset", number(start)),
@@ -121,18 +125,29 @@ async fn offsets(server: &Arc<Server>, source: &Source) -> Vec<Json> {
         let topics = topics.into_iter().map(summary).collect();
         summaries.push(object([("groupId", text(group)), ("topicSummaries", Json::Array(topics))]));
     }
-    summaries
+    Ok(summaries)
 }
 
-async fn ends(server: &Server, partition: &TopicPartition) -> (i64, i64) {
-    let queries = [OffsetSpec::Earliest, OffsetSpec::Latest].map(|spec| (partition.clone(), spec));
-    let mut found = [0; 2];
-    for (place, query) in queries.into_iter().enumerate() {
-        let listed = server.admin.list_offsets(&[query], IsolationLevel::ReadUncommitted).await;
-        let offset = listed.unwrap_or_default().into_iter().next().and_then(|(_, end)| end.ok());
-        found[place] = offset.map_or(0, |end| end.offset);
+async fn log_offset(
+    server: &Server,
+    partition: &TopicPartition,
+    spec: OffsetSpec,
+) -> Result<i64, Refusal> {
+    let query = [(partition.clone(), spec)];
+    let listed = server.admin.list_offsets(&query, IsolationLevel::ReadUncommitted).await;
+    let listed = listed.map_err(|error| unreadable(partition, &error))?;
+    match listed.into_iter().next() {
+        Some((_, Ok(found))) => Ok(found.offset),
+        Some((_, Err(error))) => Err(unreadable(partition, &error)),
+        None => Err(unreadable(partition, &"the response has no offset")),
     }
-    (found[0], found[1])
+}
+
+fn unreadable(subject: &impl Display, error: &impl Display) -> Refusal {
+    let message = format!(
+        "Could not read the offsets of {subject}: {error}. DESCRIBE without EXTENDED does not need them."
+    );
+    Refusal::new(SERVER_ERROR, message)
 }
 
 /// Description of a running query.
