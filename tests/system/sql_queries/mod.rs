@@ -3,8 +3,10 @@
 //! # Layout
 //! - `server`: a node with SQL and a schema registry, and requests to it
 //! - `generated`: seeded queries, compared with a model
+//! - `backlogs`: persistent queries that repartition a long backlog
 //! - `push`, `pull`: particular cases of these kinds of query; `output`: warnings and `PRINT`
 
+mod backlogs;
 mod generated;
 mod output;
 mod pull;

@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::server::{START_MS, SqlNode, record};
 
-const RECORDS: i64 = 6000;
+pub const RECORDS: i64 = 6000;
 
-async fn create(sql: &SqlNode, kind: &str, name: &str, partitions: i32) {
+pub async fn create(sql: &SqlNode, kind: &str, name: &str, partitions: i32) {
     let key = if kind == "TABLE" { "PRIMARY KEY" } else { "KEY" };
     let statement = format!(
         "CREATE {kind} {name} (k STRING {key}, v BIGINT) \
@@ -20,7 +20,7 @@ async fn create(sql: &SqlNode, kind: &str, name: &str, partitions: i32) {
 }
 
 /// One record per second, with twelve keys.
-fn backlog(topic: &str, partitions: i32) -> Vec<ProducerRecord> {
+pub fn backlog(topic: &str, partitions: i32) -> Vec<ProducerRecord> {
     let numbered = |n: i64| {
         let key = (n % 12) as i32;
         record(topic, key % partitions, START_MS + n * 1000, format!("k{key}"), n.to_string())

@@ -1,0 +1,36 @@
+//! Persistent queries that read a backlog of many polls through repartition topics, without a grace period.
+
+use super::push::{RECORDS, backlog, create};
+use super::server::SqlNode;
+
+/// Runs a query over streams with the same backlog, until it is idle.
+async fn run(settings: &str, sources: &[&str], query: &str) -> SqlNode {
+    let sql = SqlNode::start().await;
+    for name in sources {
+        create(&sql, "STREAM", name, 4).await;
+        sql.produce(backlog(name, 4)).await.expect("written");
+    }
+    let id = sql.start_query(&format!("{settings} {query}")).await.expect("started");
+    let topics: Vec<_> = sources.iter().map(|name| (*name).to_owned()).collect();
+    sql.wait_until_idle(&id, &topics).await.expect("idle");
+    sql
+}
+
+#[tokio::test]
+async fn repartitioned_windows_count_every_record() {
+    let query = "CREATE TABLE counts WITH (FORMAT='JSON') AS SELECT v % 5 AS g, COUNT(*) AS n FROM s \
+                 WINDOW TUMBLING (SIZE 1 MINUTE, RETENTION 1 DAY, GRACE PERIOD 0 SECONDS) GROUP BY v % 5;";
+    // Small buffers make the thread pause partitions while it waits for others.
+    let sql = run("SET 'buffered.records.per.partition' = '100';", &["s"], query).await;
+    let rows = sql.rows("SELECT n FROM counts;").await.expect("the counts");
+    let total: i64 = rows.iter().filter_map(|row| row[0].as_i64()).sum();
+    assert_eq!(total, RECORDS);
+}
+
+#[tokio::test]
+async fn repartitioned_join_of_streams_finds_every_match() {
+    let query = "CREATE STREAM pairs AS SELECT l.v, r.k FROM l \
+                 JOIN r WITHIN 1 SECOND GRACE PERIOD 0 SECONDS ON l.v = r.v;";
+    let sql = run("", &["l", "r"], query).await;
+    assert_eq!(sql.consume("PAIRS").await.expect("the results").len() as i64, RECORDS);
+}
