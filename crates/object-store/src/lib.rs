@@ -6,10 +6,14 @@
 //! # Layout
 //! - `store`: the trait and its errors; `upload`: large objects in parts
 //! - `settings`: the place of a store, and the environment that completes it
-//! - `s3`: buckets; `folder`: a directory of this machine
+//! - `bucket`: the operations on a bucket; `s3`, `azure`, `gcs`: the three clouds
+//! - `folder`: a directory of this machine
 //! - `memory`: objects in memory, for simulations
 
+mod azure;
+mod bucket;
 mod folder;
+mod gcs;
 mod memory;
 mod s3;
 mod settings;
@@ -17,6 +21,8 @@ mod store;
 mod upload;
 
 pub use memory::{Faults, MemoryStore};
-pub use settings::{Credentials, Encryption, Environment, Secret, StoreSettings};
+pub use settings::{
+    AzureLogin, Credentials, Encryption, Environment, Secret, StoreSettings, URL_FORMS,
+};
 pub use store::{Object, ObjectStore, Page, StoreError, list_all};
 pub use upload::{PART_BYTES_MIN, Upload};

@@ -6,7 +6,7 @@ use std::ops::Range;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-/// Objects that one call of [`ObjectStore::list`] returns at most.
+/// Objects that one call of [`ObjectStore::list`] asks for.
 pub(crate) const PAGE_OBJECTS: usize = 1000;
 
 /// Failure of a request. Its text names the object, and no secret.
@@ -45,7 +45,7 @@ pub struct Page {
 /// A store of objects. An object is there whole or not at all, and is durable once its write has returned.
 #[async_trait]
 pub trait ObjectStore: Debug + Send + Sync {
-    /// Address of an object for other programs: `s3://bucket/prefix/KEY` or `file:///folder/KEY`.
+    /// Address of an object for other programs: `s3://bucket/prefix/KEY`, `gs://…`, `abfss://…` or `file:///folder/KEY`.
     fn url(&self, key: &str) -> String;
 
     /// Writes an object, in place of any with this key.
@@ -97,7 +97,8 @@ pub trait ObjectStore: Debug + Send + Sync {
         tags: &[String],
     ) -> Result<(), StoreError>;
 
-    /// Ends all unfinished uploads of one key, of any process. Their parts are in no listing, and are billed.
+    /// Ends all unfinished uploads of one key, of any process. Their parts are in no listing, and are billed. Azure
+    /// cannot end an upload, and discards its parts after a week, so this is no fence against a writer.
     async fn abort_uploads(&self, key: &str) -> Result<(), StoreError>;
 }
 

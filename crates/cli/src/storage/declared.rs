@@ -46,7 +46,8 @@ pub(super) fn command() -> Command {
 }
 
 fn restore() -> Command {
-    let from = "The store, as s3://BUCKET/PREFIX or file:///FOLDER.";
+    let from =
+        "The store: an s3://, gs://, abfss:// or file:// URL, as in ottla.remote.storage.url.";
     let config = "The configuration file that the node will be started with. Without one: the defaults of `ottla start`.";
     let set = "Sets a key, whatever the file says, as for `ottla start`. May be repeated.";
     let skip = "Goes on without the records of damaged or missing objects.";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORAGE_PREFIX, STORE_URL};
 use ottla_object_store::{
-    Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
+    AzureLogin, Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
 };
 
 use super::plug_in::PlugInKeys;
@@ -16,6 +16,9 @@ const OWN_ENDPOINT: &str = "ottla.remote.storage.endpoint";
 const OWN_REGION: &str = "ottla.remote.storage.region";
 const SSE: &str = "ottla.remote.storage.sse";
 const SSE_KEY_ID: &str = "ottla.remote.storage.sse.kms.key.id";
+const AZURE_ACCOUNT_KEY: &str = "ottla.remote.storage.azure.account.key";
+const AZURE_SAS_TOKEN: &str = "ottla.remote.storage.azure.sas.token";
+const GCS_CREDENTIALS_PATH: &str = "ottla.remote.storage.gcs.credentials.path";
 
 const BACKEND: &str = "storage.backend.class";
 const BUCKET: &str = "storage.s3.bucket.name";
@@ -95,6 +98,8 @@ fn settings_in(
     settings.is_bucket_in_host = keys.parsed(PATH_STYLE)? == Some(false);
     settings.credentials = credentials(keys)?;
     settings.encryption = encryption(config)?;
+    settings.azure_login = azure_login(config)?;
+    settings.gcs_credentials_path = own(config, GCS_CREDENTIALS_PATH).map(str::to_owned);
     Ok(Some(settings))
 }
 
@@ -133,6 +138,15 @@ fn encryption(config: &ServerConfig) -> Result<Option<Encryption>, String> {
         (Some("AES256"), None) => Ok(Some(Encryption::Managed)),
         (Some(other), None) => Err(format!("{SSE} must be AES256 or aws:kms, not {other}")),
         (None, None) => Ok(None),
+    }
+}
+
+fn azure_login(config: &ServerConfig) -> Result<Option<AzureLogin>, String> {
+    let secret = |key| own(config, key).map(|text| Secret(text.to_owned()));
+    match (secret(AZURE_ACCOUNT_KEY), secret(AZURE_SAS_TOKEN)) {
+        (Some(_), Some(_)) => Err(format!("set either {AZURE_ACCOUNT_KEY} or {AZURE_SAS_TOKEN}")),
+        (Some(key), None) => Ok(Some(AzureLogin::AccountKey(key))),
+        (None, token) => Ok(token.map(AzureLogin::SasToken)),
     }
 }
 
@@ -198,6 +212,20 @@ mod tests {
             let found = settings.ok().map(|settings| settings.expect("a store").encryption);
             assert_eq!(found, expected, "{file}");
         }
+    }
+
+    #[test]
+    fn credentials_for_azure_and_google_reach_the_store_and_are_hidden() {
+        let read = |lines: String| {
+            settings_in(&config(&format!("{S3}{lines}")), Environment::default())
+                .map(|settings| settings.expect("a store"))
+        };
+        let settings = read(format!("{AZURE_SAS_TOKEN}=sig=hush")).expect("valid");
+        assert_eq!(settings.azure_login, Some(AzureLogin::SasToken(Secret("sig=hush".into()))));
+        assert!(!format!("{settings:?}").contains("hush"));
+        let settings = read(format!("{GCS_CREDENTIALS_PATH}=key.json")).expect("valid");
+        assert_eq!(settings.gcs_credentials_path.as_deref(), Some("key.json"));
+        assert!(read(format!("{AZURE_ACCOUNT_KEY}=a2V5\n{AZURE_SAS_TOKEN}=sig=hush")).is_err());
     }
 
     #[test]

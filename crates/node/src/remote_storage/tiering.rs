@@ -11,7 +11,7 @@ use ottla_metadata::config::tiering::{
 };
 use ottla_metadata::config::{Layers, ServerConfig, broker, resolve, topic};
 use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
-use ottla_object_store::ObjectStore;
+use ottla_object_store::{ObjectStore, URL_FORMS};
 use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
 use super::plug_in::PlugInKeys;
@@ -54,7 +54,7 @@ impl Tiering {
             return Ok(None);
         }
         let Some(store) = segment_store(config)? else {
-            let hint = format!("set {STORE_URL} to s3://BUCKET/PREFIX or file:///FOLDER");
+            let hint = format!("set {STORE_URL} to {URL_FORMS}");
             return Err(
                 refused(format!("{SYSTEM_ENABLE}=true, and {STORE_URL} is not set")).hint(hint)
             );
@@ -184,7 +184,7 @@ mod tests {
         for (line, expected) in [
             ("", None),
             ("ottla.remote.storage.url=", Some("ottla.remote.storage.url is not set")),
-            ("ottla.remote.storage.url=gs://a", Some("s3://BUCKET/PREFIX")),
+            ("ottla.remote.storage.url=ftp://a", Some("s3://BUCKET/PREFIX")),
             ("rsm.config.encryption.enabled=TRUE", Some("neither encrypts")),
             ("rsm.config.segment.format=iceberg", Some("Kafka's format")),
             ("rsm.config.storage.aws.access.key.id=a", Some("are set together")),

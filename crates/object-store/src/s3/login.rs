@@ -82,7 +82,7 @@ pub(super) fn for_signing(credentials: Credentials) -> Result<AwsCredential, Str
 mod tests {
     use super::*;
     use crate::Environment;
-    use crate::s3::http::Connections;
+    use crate::bucket::http::Connections;
 
     #[test]
     fn settings_come_before_variables_and_those_before_the_profile() {

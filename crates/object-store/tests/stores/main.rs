@@ -1,7 +1,11 @@
 //! The contract of a store, on a folder and in memory. The tests of the binary put a real bucket to the same.
 
+mod azure;
 mod contract;
+mod gcs;
 mod responses;
+mod server;
+mod settings;
 
 use std::time::Duration;
 

@@ -1,31 +1,19 @@
 //! A bucket on a server that gives the same response to every request.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
 use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use ottla_object_store::{Environment, ObjectStore, StoreError, StoreSettings, list_all};
 
-/// The bucket, and the first line of each request. The requests must have no body.
+use crate::server::serve;
+
+/// The bucket, and the head of each request.
 fn bucket(status: u16, body: &str) -> (Arc<dyn ObjectStore>, mpsc::Receiver<String>) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let keys = [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")];
     let mut settings = StoreSettings::new("s3://bucket", Environment::new(keys));
-    settings.endpoint = Some(format!("http://{}", listener.local_addr().expect("an address")));
-    let response = format!(
-        "HTTP/1.1 {status} Status\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-        body.len()
-    );
-    let (sender, requests) = mpsc::channel();
-    std::thread::spawn(move || {
-        for mut connection in listener.incoming().map_while(Result::ok) {
-            let lines = BufReader::new(&connection).lines().map_while(Result::ok);
-            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-            let _ = sender.send(head.into_iter().next().unwrap_or_default());
-            let _ = connection.write_all(response.as_bytes());
-        }
-    });
+    let body = body.to_owned();
+    let (endpoint, requests) = serve(move |_| (status, body.clone()));
+    settings.endpoint = Some(endpoint);
     (settings.open().expect("valid settings"), requests)
 }
 

@@ -5,7 +5,7 @@ use ottla_settings::{Effect, Key, Kind, Rule};
 use super::{
     absent, access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log,
     network, quotas, remote_storage, replication, sasl, server, share_coordinators, share_groups,
-    streams_groups, tls, transactions,
+    storage_credentials, streams_groups, tls, transactions,
 };
 use crate::config::topic::{Synonym, Unit};
 
@@ -52,7 +52,7 @@ pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
     let access = access::KEYS.iter().chain(authorizer::KEYS);
     let access = access.chain(quotas::KEYS).chain(delegation_tokens::KEYS);
     let security = tls::KEYS.iter().chain(sasl::KEYS).chain(access);
-    let logs = log::KEYS.iter().chain(remote_storage::KEYS);
+    let logs = log::KEYS.iter().chain(remote_storage::KEYS).chain(storage_credentials::KEYS);
     network::KEYS.iter().chain(logs).chain(groups).chain(cluster).chain(security)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - [`network`], [`log`], [`groups`], [`consumer_groups`], [`share_groups`], [`streams_groups`],
-//!   [`transactions`], [`replication`], [`remote_storage`],
+//!   [`transactions`], [`replication`], [`remote_storage`], [`storage_credentials`],
 //!   [`server`], [`tls`], [`sasl`], [`access`], [`quotas`], [`delegation_tokens`],
 //!   [`authorizer`], [`share_coordinators`], [`client_metrics`]: the tables, by subject
 //! - `keys`: the type of an entry, and the look-ups in all tables
@@ -24,6 +24,7 @@ mod sasl;
 mod server;
 mod share_coordinators;
 mod share_groups;
+mod storage_credentials;
 mod streams_groups;
 mod tls;
 mod transactions;

@@ -221,8 +221,8 @@ async fn newest_image(store: &dyn ObjectStore) -> Result<(String, MetadataImage)
 
 fn unreachable(error: StoreError) -> StartError {
     StartError::new("cannot read the store", error).hint(
-        "check the URL, the credentials (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), and \
-         ottla.remote.storage.endpoint and .region after --override",
+        "check the URL, the credentials (AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AZURE_STORAGE_KEY, or \
+         GOOGLE_APPLICATION_CREDENTIALS), and ottla.remote.storage.endpoint and .region after --override",
     )
 }
 

@@ -1,0 +1,46 @@
+//! The URL of a container, as Hadoop's drivers for Azure write it.
+
+use crate::bucket::endpoint::check_name;
+
+const FORM: &str =
+    "the URL of an Azure container is abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX";
+
+pub(crate) struct Container {
+    pub name: String,
+    pub account: String,
+    /// The domain of the cloud, such as `core.windows.net`.
+    suffix: String,
+}
+
+impl Container {
+    /// Reads `CONTAINER@ACCOUNT.dfs.SUFFIX` or `CONTAINER@ACCOUNT.blob.SUFFIX`.
+    pub(crate) fn parse(authority: &str) -> Result<Self, String> {
+        let (name, host) = authority.split_once('@').ok_or(FORM)?;
+        let (account, domain) = host.split_once('.').ok_or(FORM)?;
+        let suffix = domain.strip_prefix("dfs.").or_else(|| domain.strip_prefix("blob."));
+        let suffix = suffix.filter(|suffix| check_name("domain", suffix).is_ok()).ok_or(FORM)?;
+        let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+        if !(3..=24).contains(&account.len()) || !account.chars().all(is_plain) {
+            return Err(
+                "the name of a storage account has 3 to 24 lowercase letters and digits".into()
+            );
+        }
+        let is_word = |word: &str| !word.is_empty() && word.chars().all(is_plain);
+        if !(3..=63).contains(&name.len()) || !name.split('-').all(is_word) {
+            return Err(
+                "the name of a container has 3 to 63 lowercase letters, digits and single hyphens"
+                    .into(),
+            );
+        }
+        Ok(Self { name: name.to_owned(), account: account.to_owned(), suffix: suffix.to_owned() })
+    }
+
+    /// The one spelling that Spark, pyiceberg and DuckDB all understand. Iceberg tables store it.
+    pub(super) fn url(&self) -> String {
+        format!("abfss://{}@{}.dfs.{}", self.name, self.account, self.suffix)
+    }
+
+    pub(super) fn public_endpoint(&self) -> String {
+        format!("https://{}.blob.{}", self.account, self.suffix)
+    }
+}

@@ -1,0 +1,130 @@
+//! The endpoint of a storage account, and the choice of credentials. The variables are those of Azure's own tools.
+
+use std::sync::Arc;
+
+use object_store::StaticCredentialProvider;
+use object_store::azure::{
+    AzureAccessKey, AzureConfigKey as Key, AzureCredential, MicrosoftAzureBuilder, split_sas,
+};
+
+use super::Container;
+use crate::bucket::endpoint::{self, check_name};
+use crate::{AzureLogin, Environment, Secret, StoreSettings};
+
+const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
+const CLIENT_ID: &str = "AZURE_CLIENT_ID";
+const TENANT_ID: &str = "AZURE_TENANT_ID";
+const CLIENT_SECRET: &str = "AZURE_CLIENT_SECRET";
+const TOKEN_FILE: &str = "AZURE_FEDERATED_TOKEN_FILE";
+
+/// The way to an account.
+pub(super) struct Access<'a> {
+    pub endpoint: String,
+    /// `None` for an identity of Microsoft Entra ID.
+    login: Option<AzureLogin>,
+    environment: &'a Environment,
+}
+
+impl<'a> Access<'a> {
+    pub(super) fn choose(
+        container: &Container,
+        settings: &'a StoreSettings,
+    ) -> Result<Self, String> {
+        let environment = &settings.environment;
+        let mut endpoint = settings.endpoint.as_deref();
+        let mut login = settings.azure_login.clone();
+        if let (None, Some(text)) = (&login, environment.get(CONNECTION_STRING)) {
+            if field(text, "AccountName").is_some_and(|name| name != container.account) {
+                let account = &container.account;
+                return Err(format!("{CONNECTION_STRING} is not for the account {account}"));
+            }
+            endpoint = endpoint.or(field(text, "BlobEndpoint"));
+            let found = secret(field(text, "AccountKey"), field(text, "SharedAccessSignature"));
+            let missing =
+                || format!("{CONNECTION_STRING} has no AccountKey or SharedAccessSignature");
+            login = Some(found.ok_or_else(missing)?);
+        }
+        let login = login.or_else(|| {
+            secret(environment.get("AZURE_STORAGE_KEY"), environment.get("AZURE_STORAGE_SAS_TOKEN"))
+        });
+        let public = container.public_endpoint();
+        let endpoint = endpoint::parse("Azure Blob Storage", endpoint.unwrap_or(&public))?;
+        Ok(Self { endpoint, login, environment })
+    }
+
+    pub(super) fn add_to(
+        self,
+        builder: MicrosoftAzureBuilder,
+    ) -> Result<MicrosoftAzureBuilder, String> {
+        let builder = builder.with_endpoint(self.endpoint.clone());
+        let credential = match &self.login {
+            Some(AzureLogin::AccountKey(Secret(key))) => {
+                let key = AzureAccessKey::try_new(key.trim());
+                AzureCredential::AccessKey(key.map_err(|_| "the account key is not valid Base64")?)
+            }
+            Some(AzureLogin::SasToken(Secret(token))) => {
+                let pairs = split_sas(token.trim()).ok().filter(|pairs| {
+                    pairs.iter().any(|(name, _)| name == "sig") && !token.contains("://")
+                });
+                let form = "a SAS token is the query of a SAS URL, such as sv=…&sp=…&sig=…";
+                AzureCredential::SASToken(pairs.ok_or(form)?)
+            }
+            None => return self.add_identity(builder),
+        };
+        Ok(builder.with_credentials(Arc::new(StaticCredentialProvider::new(credential))))
+    }
+
+    /// A service principal or a workload identity if the variables name one, and otherwise the machine's managed identity.
+    fn add_identity(
+        &self,
+        mut builder: MicrosoftAzureBuilder,
+    ) -> Result<MicrosoftAzureBuilder, String> {
+        if self.endpoint.starts_with("http://") {
+            return Err(
+                "an http:// endpoint of Azure Blob Storage needs an account key or a SAS token: \
+                        set AZURE_STORAGE_KEY"
+                    .to_owned(),
+            );
+        }
+        let variable = |name| self.environment.get(name);
+        // The library would fall back to the machine's identity.
+        if let Some(proof) =
+            [CLIENT_SECRET, TOKEN_FILE].into_iter().find(|name| variable(name).is_some())
+            && (variable(CLIENT_ID).is_none() || variable(TENANT_ID).is_none())
+        {
+            return Err(format!("{proof} requires {CLIENT_ID} and {TENANT_ID}"));
+        }
+        if let Some(tenant) = variable(TENANT_ID) {
+            check_name("tenant", tenant)?;
+        }
+        for (name, key) in [
+            (CLIENT_ID, Key::ClientId),
+            (TENANT_ID, Key::AuthorityId),
+            (CLIENT_SECRET, Key::ClientSecret),
+            (TOKEN_FILE, Key::FederatedTokenFile),
+        ] {
+            if let Some(value) = variable(name) {
+                builder = builder.with_config(key, value);
+            }
+        }
+        for (name, key) in
+            [("AZURE_AUTHORITY_HOST", Key::AuthorityHost), ("IDENTITY_ENDPOINT", Key::MsiEndpoint)]
+        {
+            if let Some(value) = variable(name) {
+                builder = builder.with_config(key, endpoint::parse(name, value)?);
+            }
+        }
+        Ok(builder)
+    }
+}
+
+/// A value in a connection string, which is `NAME=VALUE;NAME=VALUE`.
+fn field<'t>(connection_string: &'t str, name: &str) -> Option<&'t str> {
+    let mut fields = connection_string.split(';').filter_map(|field| field.split_once('='));
+    fields.find(|(found, _)| found.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+}
+
+fn secret(account_key: Option<&str>, sas_token: Option<&str>) -> Option<AzureLogin> {
+    let key = account_key.map(|key| AzureLogin::AccountKey(Secret(key.to_owned())));
+    key.or_else(|| sas_token.map(|token| AzureLogin::SasToken(Secret(token.to_owned()))))
+}

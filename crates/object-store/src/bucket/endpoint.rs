@@ -1,0 +1,38 @@
+//! Checks of the addresses and names that go into requests. The library panics on a URL that it cannot parse.
+
+use hyper::Uri;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+
+/// Characters that a signed query has encoded.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The URL of a service's endpoint, with a scheme and without a trailing slash. The error does not repeat the text, which
+/// may hold a secret.
+pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
+    let rest = rest.trim_end_matches('/');
+    let endpoint = format!("{scheme}://{rest}");
+    let is_plain = matches!(scheme, "http" | "https") && !rest.contains(['@', '?', '#']);
+    let is_valid = endpoint.parse::<Uri>().is_ok() && url::Url::parse(&endpoint).is_ok();
+    if !is_plain || rest.is_empty() || !is_valid {
+        return Err(format!(
+            "the endpoint of {service} is http://HOST:PORT or https://HOST, without a login"
+        ));
+    }
+    Ok(endpoint)
+}
+
+/// Rejects a name that cannot be part of a host name or a path.
+pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
+    if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
+        return Err(format!("the name of a {what} has letters, digits, - . and _"));
+    }
+    Ok(())
+}
+
+/// Encodes a value for a query, or one segment of a path.
+pub(crate) fn escaped(text: &str) -> PercentEncode<'_> {
+    utf8_percent_encode(text, RESERVED)
+}

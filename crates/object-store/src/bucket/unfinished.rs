@@ -1,0 +1,73 @@
+//! Multipart uploads that nobody has completed, in S3 and Google Cloud Storage. The library has no request that lists them.
+
+use std::sync::Once;
+
+use hyper::Method;
+use object_store::client::HttpRequest;
+use object_store::path::Path;
+use serde::Deserialize;
+
+use super::endpoint::escaped;
+use super::http::{self, Connections};
+
+#[derive(Deserialize)]
+struct Listing {
+    #[serde(rename = "Upload", default)]
+    uploads: Vec<Listed>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    key: String,
+    upload_id: String,
+}
+
+/// Lists the unfinished uploads of one bucket.
+pub(crate) struct UnfinishedUploads {
+    connections: Connections,
+    /// HTTP URL of the bucket.
+    address: String,
+    /// Name of the permission that the listing needs.
+    permission: &'static str,
+    warned: Once,
+}
+
+impl UnfinishedUploads {
+    pub(crate) fn new(connections: Connections, address: String, permission: &'static str) -> Self {
+        Self { connections, address, permission, warned: Once::new() }
+    }
+
+    /// The request for [`Self::list`], which the caller has to authorize.
+    pub(crate) fn request(&self, path: &Path) -> object_store::Result<HttpRequest> {
+        let uri = format!("{}?prefix={}&uploads=", self.address, escaped(path.as_ref()));
+        http::request(Method::GET, &uri)
+    }
+
+    /// Ids of the first thousand uploads of a key. Warns once and returns none if they may not be listed.
+    pub(crate) async fn list(
+        &self,
+        request: HttpRequest,
+        path: &Path,
+    ) -> object_store::Result<Vec<String>> {
+        let (status, body) = self.connections.send(request).await?;
+        match status {
+            200 => {}
+            403 | 501 => {
+                self.warned.call_once(|| {
+                    tracing::warn!(
+                        bucket = self.address,
+                        "unfinished uploads cannot be listed, so their parts stay and are billed; allow \
+                         {}, or let a lifecycle rule abort them",
+                        self.permission
+                    );
+                });
+                return Ok(Vec::new());
+            }
+            _ => return Err(http::unexpected(status, &body)),
+        }
+        let listing: Listing = quick_xml::de::from_str(&body).map_err(http::failure)?;
+        let of_key = listing.uploads.into_iter().filter(|upload| upload.key == path.as_ref());
+        Ok(of_key.map(|upload| upload.upload_id).collect())
+    }
+}

@@ -1,0 +1,132 @@
+//! A bucket of Google Cloud Storage, through its XML API.
+//!
+//! Listings, ranges and multipart uploads are those of S3. A conditional write is `x-goog-if-generation-match: 0`, because
+//! Google ignores `If-None-Match` on writes.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyper::header::{AUTHORIZATION, HeaderValue};
+use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
+use object_store::path::Path;
+use object_store::{BackoffConfig, RetryConfig};
+
+use crate::StoreSettings;
+use crate::bucket::endpoint::{self, check_name};
+use crate::bucket::http::{Connections, failure};
+use crate::bucket::service::{Client, Service, retries};
+use crate::bucket::unfinished::UnfinishedUploads;
+
+const PUBLIC_ENDPOINT: &str = "https://storage.googleapis.com";
+
+/// The file that `gcloud auth application-default login` writes, below the home directory.
+const GCLOUD_FILE: &str = ".config/gcloud/application_default_credentials.json";
+
+/// Google accepts one write per second to the same key, and responds with 429 to more. Two such pauses outlast that second.
+const RETRY_PAUSE: Duration = Duration::from_millis(600);
+
+pub(crate) struct Gcs {
+    client: GoogleCloudStorage,
+    uploads: UnfinishedUploads,
+    name: String,
+}
+
+impl Gcs {
+    pub(crate) fn open(name: &str, settings: &StoreSettings) -> Result<Self, String> {
+        check_name("bucket", name)?;
+        let endpoint = settings.effective_endpoint().unwrap_or(PUBLIC_ENDPOINT);
+        let endpoint = endpoint::parse("Google Cloud Storage", endpoint)?;
+        let connections = Connections::default();
+        let backoff = BackoffConfig { init_backoff: RETRY_PAUSE, ..BackoffConfig::default() };
+        let builder = GoogleCloudStorageBuilder::new()
+            .with_bucket_name(name)
+            .with_base_url(&endpoint)
+            .with_retry(RetryConfig { backoff, ..retries() })
+            .with_http_connector(connections.clone());
+        let builder = match Login::choose(settings, &endpoint)? {
+            Login::File(path) => builder.with_application_credentials(path),
+            Login::Token(token) => builder.with_bearer_token(token),
+            Login::MetadataServer => builder,
+        };
+        let client = builder.build().map_err(|error| error.to_string())?;
+        let address = format!("{endpoint}/{name}");
+        let uploads = UnfinishedUploads::new(connections, address, "storage.multipartUploads.list");
+        Ok(Self { client, uploads, name: name.to_owned() })
+    }
+}
+
+#[async_trait]
+impl Service for Gcs {
+    fn url(&self) -> String {
+        format!("gs://{}", self.name)
+    }
+
+    fn client(&self) -> &dyn Client {
+        &self.client
+    }
+
+    async fn unfinished_uploads(&self, path: &Path) -> object_store::Result<Vec<String>> {
+        let mut request = self.uploads.request(path)?;
+        let credential = self.client.credentials().get_credential().await?;
+        let bearer = HeaderValue::try_from(format!("Bearer {}", credential.bearer));
+        request.headers_mut().insert(AUTHORIZATION, bearer.map_err(failure)?);
+        self.uploads.list(request, path).await
+    }
+}
+
+/// The source of access tokens.
+enum Login {
+    File(String),
+    Token(String),
+    MetadataServer,
+}
+
+impl Login {
+    fn choose(settings: &StoreSettings, endpoint: &str) -> Result<Self, String> {
+        let environment = &settings.environment;
+        let named = settings.gcs_credentials_path.as_deref();
+        if let Some(path) = named.or_else(|| environment.get("GOOGLE_APPLICATION_CREDENTIALS")) {
+            return Self::from_file(path);
+        }
+        if let Some(token) = environment.get("GOOGLE_OAUTH_ACCESS_TOKEN").map(str::trim) {
+            if !token.chars().all(|letter| letter.is_ascii_graphic()) {
+                return Err(
+                    "GOOGLE_OAUTH_ACCESS_TOKEN has spaces, or characters beyond ASCII".into()
+                );
+            }
+            return Ok(Self::Token(token.to_owned()));
+        }
+        // Only emulators speak plain HTTP. They need no token, and must not get the one of this user or machine.
+        if endpoint.starts_with("http://") {
+            return Ok(Self::Token("anonymous".to_owned()));
+        }
+        let gcloud = environment.get("HOME").map(|home| PathBuf::from(home).join(GCLOUD_FILE));
+        if let Some(path) = gcloud.filter(|path| path.exists()) {
+            return Self::from_file(&path.to_string_lossy());
+        }
+        if environment.get("NO_GCE_CHECK").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return Err("there are no credentials for Google Cloud Storage: set \
+                        GOOGLE_APPLICATION_CREDENTIALS to the key file of a service account"
+                .to_owned());
+        }
+        Ok(Self::MetadataServer)
+    }
+
+    /// Checks the file first, so that no error quotes its contents.
+    fn from_file(path: &str) -> Result<Self, String> {
+        if path.trim_start().starts_with('{') {
+            return Err("expected the path of Google's credentials file, not its contents".into());
+        }
+        let bytes = std::fs::read(path)
+            .map_err(|error| format!("cannot read the credentials file {path}: {error}"))?;
+        let file: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        match file["type"].as_str() {
+            Some("service_account" | "authorized_user") => Ok(Self::File(path.to_owned())),
+            _ => Err(format!(
+                "{path} is not a JSON credentials file of the type service_account or authorized_user; \
+                 workload identity federation (external_account) is not supported"
+            )),
+        }
+    }
+}
