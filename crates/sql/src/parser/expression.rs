@@ -99,7 +99,10 @@ impl Parser<'_> {
         if is_negated {
             self.next();
         }
-        let value = Box::new(left.clone());
+        if !["BETWEEN", "IN", "LIKE"].iter().any(|word| self.is_word(0, word)) {
+            return Ok((left, false));
+        }
+        let value = Box::new(left);
         let parsed = if self.takes("BETWEEN") {
             let low = self.value_expression()?;
             self.expect("AND")?;
@@ -112,15 +115,14 @@ impl Parser<'_> {
             let items = self.list(Self::expression)?;
             self.expect_symbol(")")?;
             Expr::In(value, items)
-        } else if self.takes("LIKE") {
+        } else {
+            self.expect("LIKE")?;
             let pattern = Box::new(self.value_expression()?);
             let escape = match self.takes("ESCAPE") {
                 true => Some(self.escape()?),
                 false => None,
             };
             Expr::Like(value, pattern, escape)
-        } else {
-            return Ok((left, false));
         };
         Ok((if is_negated { Expr::Not(Box::new(parsed)) } else { parsed }, true))
     }

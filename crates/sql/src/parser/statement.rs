@@ -87,6 +87,10 @@ impl Parser<'_> {
                 if self.is_symbol(1, ";") {
                     return Ok(Statement::ExplainQuery(self.name()?));
                 }
+                // Each level would recurse, and keep its own copy of the text.
+                if self.is_word(0, "EXPLAIN") {
+                    return Err(self.unexpected());
+                }
                 let start = self.peek().bytes.0;
                 let statement = self.any_statement()?;
                 let text = self.text[start..self.peek().bytes.0].trim_end().to_owned();

@@ -8,6 +8,23 @@ use super::words::Parser;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 
+/// Most memory for the copies of named types in one text. A type that names another one twice doubles its size, so a few
+/// dozen short statements could otherwise fill any memory.
+const COPIED_TYPE_BYTES_MAX: usize = 4 << 20;
+
+/// Approximate memory of a type.
+fn bytes(kind: &SqlType) -> usize {
+    let parts = match kind {
+        SqlType::Array(element) => bytes(element),
+        SqlType::Map(key, value) => bytes(key) + bytes(value),
+        SqlType::Struct(fields) => {
+            fields.iter().map(|(name, field)| size_of_val(name) + name.len() + bytes(field)).sum()
+        }
+        _ => 0,
+    };
+    size_of::<SqlType>() + parts
+}
+
 /// Levels of a type: 1 for a number, 2 for a list of numbers.
 fn depth(kind: &SqlType) -> usize {
     1 + match kind {
@@ -88,7 +105,21 @@ impl Parser<'_> {
             }
             return Ok(simple);
         }
-        self.types.get(&name).cloned().ok_or_else(|| {
+        self.named_type(&name, start)
+    }
+
+    /// A copy of the type that `CREATE TYPE` has given this name, whose token has the index `start`.
+    fn named_type(&mut self, name: &str, start: usize) -> Result<SqlType> {
+        if let Some(kind) = self.types.get(name) {
+            self.check_depth(self.depth + depth(kind) - 2)?;
+            self.copied_type_bytes += bytes(kind);
+            if self.copied_type_bytes > COPIED_TYPE_BYTES_MAX {
+                let problem = "The custom types in this request are too large when they are expanded\n\
+                               Use smaller types, or send fewer statements at once";
+                return Err(self.error_at(self.tokens[start].at, problem));
+            }
+        }
+        self.types.get(name).cloned().ok_or_else(|| {
             let Location { line, column } = self.tokens[start].at;
             let known = [
                 "BIGINT",
@@ -102,7 +133,7 @@ impl Parser<'_> {
                 "TIMESTAMP",
             ];
             let known = known.into_iter().chain(self.types.keys().map(String::as_str));
-            let hint = nearest(&name, known).map(|near| format!("\nDid you mean {near}?"));
+            let hint = nearest(name, known).map(|near| format!("\nDid you mean {near}?"));
             Error::parse(format!(
                 "Line: {line}, Col: {column}: Cannot resolve unknown type: {name}{}",
                 hint.unwrap_or_default()

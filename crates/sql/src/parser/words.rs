@@ -17,7 +17,9 @@ pub(super) struct Parser<'t> {
     pub(super) tokens: Vec<Token>,
     pub(super) at: usize,
     pub(super) types: &'t mut NamedTypes,
-    depth: usize,
+    pub(super) depth: usize,
+    /// Memory of the copies of named types that were made so far.
+    pub(super) copied_type_bytes: usize,
     /// Height of the operands that were parsed for the present expression.
     pub(super) height: usize,
     /// Variables of the lambdas around the current word.
@@ -27,7 +29,7 @@ pub(super) struct Parser<'t> {
 impl<'t> Parser<'t> {
     pub(super) fn new(text: &'t str, types: &'t mut NamedTypes) -> Result<Self> {
         let (tokens, lambda) = (tokens(text)?, Vec::new());
-        Ok(Self { text, tokens, at: 0, types, depth: 0, height: 0, lambda })
+        Ok(Self { text, tokens, at: 0, types, depth: 0, copied_type_bytes: 0, height: 0, lambda })
     }
 }
 
