@@ -3,6 +3,7 @@
 //! Judges, drills and benches live with what they test: `tests/judges`, `bench/runner`. `programs` builds and runs them.
 
 mod clients;
+mod clouds;
 mod docs;
 mod faults;
 mod generate;
@@ -40,6 +41,8 @@ enum Verb {
     Faults(faults::Options),
     /// Let everything happen to a company that works on three nodes, and judge its results after each event
     Life(life::Options),
+    /// Run nodes on emulators of Azure Blob Storage and Google Cloud Storage
+    Clouds,
     /// Run applications on ottla-streams and on Kafka Streams, and compare their results
     Streams(Words),
     /// Measure Ottla beside Apache Kafka
@@ -74,6 +77,7 @@ fn main() -> ExitCode {
         Verb::Gen(options) => generate::run(root, &options),
         Verb::Faults(options) => faults::run(root, &options),
         Verb::Life(options) => life::run(root, &options),
+        Verb::Clouds => clouds::run(root),
         Verb::Docs => docs::run(root),
         Verb::Tidy => tidy::run(root),
         Verb::Package(options) => package::run(root, &options),

@@ -8,6 +8,7 @@ use ottla_object_store::{ObjectStore, PART_BYTES_MIN, StoreError, Upload, list_a
 /// Checks an empty store, with a listing of `count` objects.
 pub async fn check(store: Arc<dyn ObjectStore>, count: usize) {
     single_objects(&*store).await;
+    competing_writes(&store).await;
     listings(&*store, count).await;
     uploads(store).await;
 }
@@ -24,6 +25,7 @@ async fn single_objects(store: &dyn ObjectStore) {
     store.put(key, "replaced".into()).await.expect("written");
     assert_eq!(store.size(key).await, Ok(8));
     assert_eq!(store.list("a=1/t+", None).await.expect("listed")[0].key, key);
+    assert_eq!(store.list(key, None).await.expect("listed")[0].key, key);
     for _ in 0..2 {
         store.delete(key).await.expect("deleted");
     }
@@ -32,6 +34,21 @@ async fn single_objects(store: &dyn ObjectStore) {
         let written = store.put(wrong, Bytes::new()).await;
         assert!(matches!(written, Err(StoreError::Refused { .. })), "{wrong:?}: {written:?}");
     }
+}
+
+async fn competing_writes(store: &Arc<dyn ObjectStore>) {
+    let writers = [b"0", b"1", b"2", b"3"].map(|bytes| {
+        let store = Arc::clone(store);
+        let bytes = Bytes::from_static(bytes);
+        tokio::spawn(
+            async move { store.put_if_absent("race", bytes.clone()).await.map(|()| bytes) },
+        )
+    });
+    let mut winners = Vec::new();
+    for writer in writers {
+        winners.extend(writer.await.expect("no panic").ok());
+    }
+    assert_eq!(winners, [store.get("race").await.expect("one write succeeds")]);
 }
 
 async fn listings(store: &dyn ObjectStore, count: usize) {
@@ -56,7 +73,10 @@ async fn uploads(store: Arc<dyn ObjectStore>) {
     };
     let mut aborted = begin().await;
     store.abort_uploads(key).await.expect("aborted");
-    aborted.finish().await.expect_err("no such upload");
+    // Azure has no request that aborts an upload.
+    if !store.url(key).starts_with("abfss://") {
+        aborted.finish().await.expect_err("no such upload");
+    }
     begin().await.finish().await.expect("complete");
     store.abort_uploads(key).await.expect("nothing to abort");
     assert!(store.get(key).await.expect("an object") == content);

@@ -1,0 +1,43 @@
+//! `cargo xtask clouds`: nodes on emulators of Azure Blob Storage and Google Cloud Storage. The tests are in
+//! `tests/conformance/clouds`.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+use tooling::{Clients, cache_folder, linted, target_folder};
+
+const AZURITE: &str = "azurite@3.37.0";
+const FAKE_GCS_SERVER: &str = "github.com/fsouza/fake-gcs-server@v1.56.1";
+/// An extension has the version of DuckDB in `tests/conformance/iceberg/requirements.txt`.
+const DUCKDB_EXTENSION: &str = "duckdb-extension-azure==1.5.5";
+
+/// Installs the emulators, and runs the tests against `OTTLA_BINARY` or the tests' build.
+pub fn run(root: &Path) -> Result<()> {
+    let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
+    let python = clients.iceberg_python()?;
+    succeed(Command::new(&python).args(["-m", "pip", "install", "--quiet", DUCKDB_EXTENSION]))?;
+    let azurite = clients.cache.join("azurite");
+    let npm_options = ["install", "--no-audit", "--no-fund", "--ignore-scripts", AZURITE];
+    succeed(Command::new("npm").args(npm_options).arg("--prefix").arg(&azurite))?;
+    let gcs = clients.cache.join("fake-gcs-server/bin");
+    succeed(
+        Command::new(clients.go_tool()?).args(["install", FAKE_GCS_SERVER]).env("GOBIN", &gcs),
+    )?;
+    // The tests' build includes the examples and the node.
+    succeed(&mut linted(root, &["test", "--quiet", "--workspace", "--no-run"])?)?;
+
+    let mut pytest = Command::new(python);
+    pytest.args(["-m", "pytest", "--quiet"]).current_dir(clients.sources("clouds"));
+    pytest.env("PYTHONDONTWRITEBYTECODE", "1");
+    pytest.env("OTTLA_AZURITE", azurite.join("node_modules/.bin/azurite-blob"));
+    pytest.env("OTTLA_FAKE_GCS_SERVER", gcs.join("fake-gcs-server"));
+    pytest.env("OTTLA_CHECK_STORE", target_folder(root).join("debug/examples/check_store"));
+    succeed(&mut pytest)
+}
+
+fn succeed(command: &mut Command) -> Result<()> {
+    let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
+    ensure!(status.success(), "{command:?} has failed");
+    Ok(())
+}
