@@ -22,6 +22,8 @@ mod cdc;
 mod clickhouse;
 mod datagen;
 mod file;
+#[doc(hidden)]
+pub mod fuzzing;
 mod http;
 mod instants;
 mod jdbc;

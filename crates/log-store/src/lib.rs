@@ -14,6 +14,8 @@
 mod batches;
 mod error;
 mod format;
+#[doc(hidden)]
+pub mod fuzzing;
 mod hedging;
 mod journal;
 mod keys;

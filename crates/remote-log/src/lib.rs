@@ -17,6 +17,8 @@ mod deletion;
 mod error;
 mod follower;
 mod found;
+#[doc(hidden)]
+pub mod fuzzing;
 mod leader;
 mod lineage;
 mod metadata;

@@ -127,6 +127,8 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
             &["sim", "--seeds", "3000", "--durability", "fsync"],
         ),
         Lane::seeds("client-seeds", 2.0, &["--test", "simulation"], ("CLIENT_SEEDS", "1000..5000")),
+        Lane::seeds("parser-seeds", 3.0, &["--test", "mutations"], ("OTTLA_TEST_ROUNDS", "300")),
+        Lane::of_xtask("clouds", 4.0, &["clouds"]),
         Lane::seeds("journal-seeds", 2.0, &["--test", "stored"], ("OTTLA_TEST_ROUNDS", "800")),
         Lane::seeds(
             "coordinator-seeds",

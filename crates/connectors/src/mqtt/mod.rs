@@ -12,7 +12,7 @@
 
 mod config;
 mod connection;
-mod packet;
+pub(crate) mod packet;
 mod retries;
 mod session;
 mod sink;

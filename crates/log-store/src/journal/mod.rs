@@ -11,7 +11,7 @@ mod fence;
 mod gather;
 mod listing;
 mod members;
-mod object;
+pub(crate) mod object;
 mod reading;
 mod trim;
 mod upload;

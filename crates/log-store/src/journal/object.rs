@@ -8,11 +8,11 @@ use crate::format::{Flaw, body, frame, list, put_list};
 use crate::keys::PartitionKey;
 use crate::snapshot::Rank;
 
-const MAGIC: &[u8; 4] = b"OTWL";
+pub(crate) const MAGIC: &[u8; 4] = b"OTWL";
 
 /// The front of an object. It has entries, or is a fence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Index {
+pub(crate) struct Index {
     pub(super) time_ms: i64,
     /// By partition.
     pub(super) entries: Vec<Entry>,
@@ -40,7 +40,7 @@ impl Index {
         self.entries.get(index).filter(|entry| entry.leader_epoch == leader_epoch)
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.put_i64(self.time_ms);
         put_list(&mut out, &self.entries, |entry, out| {
@@ -61,7 +61,7 @@ impl Index {
     }
 
     /// Reads the index at the front of `bytes`.
-    pub(super) fn decode(bytes: &Bytes) -> Result<Self, Flaw> {
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Flaw> {
         let body = body(MAGIC, bytes)?;
         let reader = &mut Reader::new(&body);
         Ok(Self {

@@ -9,7 +9,7 @@ use crate::format::{Flaw, body, frame, list, put_bytes, put_list};
 use crate::keys::{JournalId, PieceId};
 use crate::lineage::Lineage;
 
-const MAGIC: &[u8; 4] = b"OTSM";
+pub(crate) const MAGIC: &[u8; 4] = b"OTSM";
 
 /// The order of a partition's leaders. A broker that starts again may lead in the same leader epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

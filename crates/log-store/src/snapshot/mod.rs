@@ -15,6 +15,6 @@ mod segments;
 pub use leaders::StoredLeader;
 
 pub(crate) use chain::Newest;
-pub(crate) use manifest::{Claim, Manifest, Piece, Rank, Remote};
+pub(crate) use manifest::{Claim, MAGIC as MANIFEST_MAGIC, Manifest, Piece, Rank, Remote};
 pub(crate) use pieces::PieceWriter;
 pub(crate) use plan::{Compactions, Plan, Wish};

@@ -15,12 +15,12 @@
 //! - `table_map`: pure: a definition beside what the log says of its table
 //! - `position`, `events`, `schema_events`, `types`: pure: offsets, events and their values
 
-mod catalog;
+pub(crate) mod catalog;
 mod catch_up;
 mod changes;
 mod chunks;
 mod config;
-mod ddl;
+pub(crate) mod ddl;
 mod definition;
 mod events;
 mod history;

@@ -12,7 +12,7 @@
 //! - `pgoutput`, `position`, `events`, `types`, `arrays`, `shapes`, `vectors`: pure: messages of the stream,
 //!   places in it, events and their values
 
-mod arrays;
+pub(crate) mod arrays;
 pub(super) mod catalog;
 mod changes;
 mod chunks;
@@ -21,7 +21,7 @@ mod config;
 mod definition;
 mod events;
 mod keys;
-mod pgoutput;
+pub(crate) mod pgoutput;
 mod position;
 mod preparation;
 mod publication;

@@ -1,0 +1,7 @@
+//! See [`fuzzing::avro_file`].
+#![no_main]
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|data: &[u8]| {
+    fuzzing::avro_file(data);
+});

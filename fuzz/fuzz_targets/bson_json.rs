@@ -1,0 +1,7 @@
+//! See [`fuzzing::bson_json`].
+#![no_main]
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|data: &[u8]| {
+    fuzzing::bson_json(data);
+});

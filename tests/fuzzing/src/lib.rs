@@ -1,0 +1,130 @@
+//! One function for each parser that reads bytes from outside. `fuzz/` calls them with libFuzzer's inputs, and the tests of
+//! this crate with seeded mutations of valid inputs.
+//!
+//! A function panics only if it finds a bug. It returns true if the parser accepted the input, so that a test can tell
+//! that its samples are valid and that its mutations get past the first check.
+
+use ottla_connectors::mongodb::bson::{Bson, Document, Style};
+use ottla_connectors::mysql::binlog::{Body, Decoder, Value, json_text};
+use ottla_connectors::mysql::client::{Flavor, MySqlError};
+use ottla_data_files::avro::Reader;
+use ottla_registry::schema::avro::AvroSchema;
+use ottla_security::stores::{KeystoreConfig, TruststoreConfig};
+use ottla_serializers::avro::{Form, decode};
+use ottla_sql::parser::{self, NamedTypes};
+
+pub use ottla_connectors::fuzzing::pgoutput;
+pub use ottla_log_store::fuzzing::{journal_index, manifest as snapshot_manifest};
+pub use ottla_remote_log::fuzzing::manifest as segment_manifest;
+
+const AVRO_BLOCK_BYTES_MAX: usize = 1 << 20;
+
+/// The input is a byte for the flavor, then events as a type, a 16-bit length and a body. Headers and checksums are added.
+pub fn mysql_binlog(input: &[u8]) -> bool {
+    let Some((flavor, mut rest)) = input.split_first() else { return false };
+    let mut decoder = Decoder::new(if flavor & 1 == 0 { Flavor::MySql } else { Flavor::MariaDb });
+    while let Some((&[kind, low, high], after)) = rest.split_first_chunk() {
+        let length = usize::from(u16::from_le_bytes([low, high]));
+        let body;
+        (body, rest) = after.split_at(length.min(after.len()));
+        if binlog_event(&mut decoder, kind, body).is_err() {
+            return false;
+        }
+    }
+    true
+}
+
+fn binlog_event(decoder: &mut Decoder, kind: u8, body: &[u8]) -> Result<(), MySqlError> {
+    let size = (body.len() as u32 + 23).to_le_bytes();
+    let mut event = [&[0, 0, 0, 0, kind, 7, 0, 0, 0][..], &size, &[0; 6], body].concat();
+    event.extend(crc_fast::crc32_iso_hdlc(&event).to_le_bytes());
+    let Body::Rows(rows) = decoder.decode(event.into())?.body else { return Ok(()) };
+    let mut images = rows.images();
+    let mut values = Vec::new();
+    while images.read(&mut values)? {
+        for value in &values {
+            match value {
+                Value::Json(json) => drop(json_text(json)?),
+                Value::Decimal(number) => drop((number.text(), number.unscaled_bytes())),
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The input is one statement per line, for both MySQL and MariaDB.
+pub fn mysql_ddl(input: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(input);
+    let accepted = [false, true]
+        .map(|is_mariadb| ottla_connectors::fuzzing::mysql_ddl(text.lines(), is_mariadb));
+    accepted.contains(&true)
+}
+
+/// A document that is decoded can be printed in every style, and is encoded to bytes that decode again.
+pub fn bson(input: &[u8]) -> bool {
+    let Some(document) = Document::decode(input) else { return false };
+    for style in [Style::Legacy, Style::Canonical, Style::Relaxed, Style::Simplified] {
+        document.to_json(style);
+    }
+    let encoded = document.encode().expect("decoded names have no zero byte");
+    assert_eq!(Document::decode(&encoded).and_then(|again| again.encode()), Some(encoded));
+    true
+}
+
+/// MongoDB's extended JSON, as records and pipelines have it.
+pub fn bson_json(input: &[u8]) -> bool {
+    let Ok(value) = Bson::parse(&String::from_utf8_lossy(input)) else { return false };
+    value.to_json(Style::Relaxed);
+    true
+}
+
+/// The packets do not depend on where the network cuts the bytes.
+pub fn mqtt(input: &[u8]) -> bool {
+    let packets = ottla_connectors::fuzzing::mqtt(input, input.len().max(1));
+    assert_eq!(ottla_connectors::fuzzing::mqtt(input, 3), packets);
+    packets.is_some()
+}
+
+/// The input is a schema, a line feed and a datum.
+pub fn avro_datum(input: &[u8]) -> bool {
+    let mut parts = input.splitn(2, |byte| *byte == b'\n');
+    let schema = String::from_utf8_lossy(parts.next().unwrap_or_default());
+    let Ok(schema) = AvroSchema::parse(&schema, &[], true) else { return false };
+    let datum = parts.next().unwrap_or_default();
+    let accepted = [Form::Tagged, Form::Plain].map(|form| decode(&schema, datum, form).is_ok());
+    accepted.contains(&true)
+}
+
+/// An object container file, such as a manifest of an Iceberg table.
+pub fn avro_file(input: &[u8]) -> bool {
+    Reader::new(input, AVRO_BLOCK_BYTES_MAX)
+        .is_ok_and(|mut blocks| blocks.all(|block| block.is_ok()))
+}
+
+/// Statements of the SQL server.
+pub fn sql(input: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(input);
+    parser::statements(&text);
+    parser::parse(&text, &mut NamedTypes::new()).is_ok()
+}
+
+/// A store in JKS, PKCS 12 or PEM with the password `secret`. It is also read without the password, which skips the
+/// integrity check and so reaches the contents of a changed file.
+pub fn key_store(input: &[u8]) -> bool {
+    let kind = if input.starts_with(b"-----") { "PEM" } else { "JKS" };
+    let trust = TruststoreConfig {
+        kind: Some(kind.to_owned()),
+        location: Some("store".to_owned()),
+        ..TruststoreConfig::default()
+    };
+    let keys = KeystoreConfig {
+        kind: Some(kind.to_owned()),
+        location: Some("store".to_owned()),
+        password: (kind != "PEM").then(|| "secret".to_owned()),
+        key_password: Some("secret".to_owned()),
+        ..KeystoreConfig::default()
+    };
+    let has_certificates = trust.load(Some(input)).is_ok();
+    keys.load(Some(input)).is_ok() || has_certificates
+}

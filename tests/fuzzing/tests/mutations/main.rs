@@ -1,0 +1,127 @@
+//! Seeded mutations of valid inputs: no parser panics, overflows its stack, or allocates by a length that it was told.
+//!
+//! `OTTLA_TEST_ROUNDS` asks for more seeds. `OTTLA_TEST_CORPUS=fuzz/corpus` (an absolute path) writes the samples for libFuzzer.
+
+mod memory;
+mod mutator;
+mod samples;
+
+use std::io::Write as _;
+use std::path::Path;
+
+use ottla_sim::{Dice, Seed, seeds};
+
+/// Inputs for each seed.
+const INPUTS: usize = 50;
+
+/// The memory that a parser may hold: a fixed part, and a part for each byte of its input.
+const FIXED_BYTES_MAX: usize = 16 << 20;
+const BYTES_PER_INPUT_BYTE_MAX: usize = 500;
+
+/// Runs a target on one input within the memory limit, and returns whether it accepted the input.
+fn bounded(target: fn(&[u8]) -> bool, input: &[u8]) -> bool {
+    let (is_accepted, peak) = memory::peak(|| target(input));
+    let limit = FIXED_BYTES_MAX + input.len() * BYTES_PER_INPUT_BYTE_MAX;
+    let start = input[..input.len().min(1000)].escape_ascii();
+    assert!(peak <= limit, "{peak} bytes for an input of {}: {start}", input.len());
+    is_accepted
+}
+
+fn run(name: &str, target: fn(&[u8]) -> bool, samples: &[Vec<u8>], usual_seeds: u64) {
+    for (index, sample) in samples.iter().enumerate() {
+        assert!(bounded(target, sample), "sample {index} is rejected: {}", sample.escape_ascii());
+        if let Some(corpus) = std::env::var_os("OTTLA_TEST_CORPUS") {
+            let directory = Path::new(&corpus).join(name);
+            std::fs::create_dir_all(&directory).expect("a directory");
+            std::fs::write(directory.join(format!("sample-{index}")), sample).expect("written");
+        }
+    }
+    let seeds = seeds(usual_seeds);
+    // A stack overflow or a failed allocation aborts the process, and captured output is lost then.
+    writeln!(std::io::stderr(), "{name}: seeds {seeds:?}").expect("written");
+    let mut accepted = 0;
+    for seed in seeds.clone() {
+        let _seed = Seed(seed);
+        let dice = Dice::new(seed);
+        accepted +=
+            (0..INPUTS).filter(|_| bounded(target, &mutator::mutated(samples, &dice))).count();
+    }
+    assert!(accepted > 0 || seeds != (0..usual_seeds), "no mutation got past the first checks");
+}
+
+macro_rules! targets {
+    ($($name:ident: $seeds:expr,)*) => {$(
+        #[test]
+        fn $name() {
+            run(stringify!($name), fuzzing::$name, &samples::$name(), $seeds);
+        }
+    )*};
+}
+
+// Each target with its usual number of seeds.
+targets! {
+    avro_datum: 40,
+    avro_file: 40,
+    bson: 100,
+    bson_json: 60,
+    journal_index: 60,
+    key_store: 6,
+    mqtt: 40,
+    mysql_binlog: 100,
+    mysql_ddl: 20,
+    pgoutput: 100,
+    segment_manifest: 40,
+    snapshot_manifest: 60,
+    sql: 40,
+}
+
+#[test]
+fn deep_nesting_does_not_overflow_the_stack() {
+    let nested = |start: &str, open: &str, middle: &str, close: &str| {
+        format!("{start}{}{middle}{};", open.repeat(20_000), close.repeat(20_000))
+    };
+    for statement in [
+        nested("SELECT ", "(", "1", ")"),
+        nested("SELECT ", "f(", "1", ")"),
+        nested("SELECT ", "NOT ", "a", ""),
+        nested("SELECT ", "CASE WHEN ", "a", " THEN 1 END"),
+        nested("SELECT ", "", "a", "[1]"),
+        nested("SELECT ", "", "a", "->b"),
+        nested("SELECT ", "", "a", " AT TIME ZONE 'UTC'"),
+        nested("", "EXPLAIN ", "SELECT 1 FROM s", ""),
+        nested("CREATE TYPE t AS ", "ARRAY<", "INT", ">"),
+        nested("CREATE TYPE t AS ", "", "INT", " ARRAY"),
+    ] {
+        assert!(!bounded(fuzzing::sql, statement.as_bytes()));
+    }
+    bounded(fuzzing::mysql_ddl, nested("CREATE TABLE t (a INT DEFAULT ", "(", "1", ")").as_bytes());
+    assert!(!bounded(fuzzing::bson_json, nested("", "{a:[", "1", "]}").as_bytes()));
+    let arrays = nested("", r#"{"type":"array","items":"#, r#""int""#, "}");
+    assert!(!bounded(fuzzing::avro_datum, arrays.as_bytes()));
+    let list = br#"{"type":"record","name":"l","fields":[{"name":"n","type":["null","l"]}]}"#;
+    assert!(!bounded(fuzzing::avro_datum, &[&list[..], b"\n", &[2; 100_000]].concat()));
+    assert!(!bounded(fuzzing::segment_manifest, nested("", "[", "1", "]").as_bytes()));
+}
+
+#[test]
+fn sql_types_that_double_with_each_statement_are_rejected() {
+    let mut text = "CREATE TYPE t0 AS INT;".to_owned();
+    for level in 0..20 {
+        text.push_str(&format!("CREATE TYPE t{} AS STRUCT<a t{level}, b t{level}>;", level + 1));
+    }
+    assert!(!bounded(fuzzing::sql, text.as_bytes()));
+}
+
+#[test]
+fn sql_types_that_grow_deeper_with_each_statement_are_rejected() {
+    let mut text = "CREATE TYPE t0 AS INT;".to_owned();
+    for level in 0..10 {
+        text.push_str(&format!(
+            "CREATE TYPE t{} AS {}t{level}{};",
+            level + 1,
+            "ARRAY<".repeat(150),
+            " >".repeat(150)
+        ));
+    }
+    assert!(!bounded(fuzzing::sql, text.as_bytes()));
+}

@@ -1,0 +1,72 @@
+//! Seeded changes to a valid input, aimed at lengths, counts and nesting.
+
+use std::ops::Range;
+
+use ottla_sim::Dice;
+
+/// The largest input that a mutation produces.
+const BYTES_MAX: usize = 256 << 10;
+
+/// Extreme numbers as fixed-width integers of both byte orders, as varints, and as text.
+const EXTREMES: [&[u8]; 18] = [
+    &[0],
+    &[0x7f],
+    &[0x80],
+    &[0xff],
+    &[0xff, 0xff],
+    &[0, 0, 0, 0],
+    &[0xff, 0xff, 0xff, 0xff],
+    &[0x7f, 0xff, 0xff, 0xff],
+    &[0xff, 0xff, 0xff, 0x7f],
+    &[0xfe, 0xff, 0xff, 0x3f],
+    &[0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff],
+    &[0, 0, 0, 0, 0, 0, 0, 0x80],
+    &[0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01],
+    b"2147483647",
+    b"9223372036854775807",
+    b"-9223372036854775808",
+    b"1e2147483647",
+    "é𝄞".as_bytes(),
+];
+
+/// One of the samples after one to three changes.
+pub fn mutated(samples: &[Vec<u8>], dice: &Dice) -> Vec<u8> {
+    let sample = || &samples[below(dice, samples.len())];
+    let mut bytes = sample().clone();
+    for _ in 0..=dice.below(3) {
+        let span = span(dice, bytes.len());
+        match dice.below(8) {
+            0 if !span.is_empty() => bytes[span.start] ^= 1 << dice.below(8),
+            1 if !span.is_empty() => bytes[span.start] = dice.below(256) as u8,
+            2 | 3 => {
+                let extreme = dice.pick(&EXTREMES);
+                let replaced = if dice.one_in(2) { extreme.len() } else { 1 };
+                let end = bytes.len().min(span.start + replaced);
+                bytes.splice(span.start..end, extreme.iter().copied());
+            }
+            4 if dice.one_in(4) => bytes.truncate(span.start),
+            4 => drop(bytes.drain(span)),
+            // Many copies of an opening token nest deeply.
+            5 => {
+                let copies = bytes[span.clone()].repeat(if dice.one_in(8) { 10_000 } else { 2 });
+                bytes.splice(span, copies);
+            }
+            _ => {
+                let other = sample();
+                bytes.splice(span, other[self::span(dice, other.len())].iter().copied());
+            }
+        }
+        bytes.truncate(BYTES_MAX);
+    }
+    bytes
+}
+
+/// A short range within `length` bytes.
+fn span(dice: &Dice, length: usize) -> Range<usize> {
+    let start = below(dice, length.max(1));
+    start..length.min(start + 1 + below(dice, 12))
+}
+
+fn below(dice: &Dice, bound: usize) -> usize {
+    dice.below(bound as u64) as usize
+}
