@@ -5,10 +5,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_client_core::{Error, TopicPartition};
-use ottla_wire::records::{Batch, Batches, EndTransactionMarker, RECORDS_BYTES_MAX};
+use ottla_wire::records::{
+    Batch, BatchError, Batches, CompressionType, EndTransactionMarker, Record, RecordHeader,
+    RecordReader,
+};
 
 use super::positions::Position;
 use super::record::ConsumerRecord;
+
+/// Decompressed bytes after which a poll returns, even with fewer than `max.poll.records` records. The fetch sizes
+/// bound only the compressed bytes.
+const POLL_BYTES_MAX: usize = 4 << 20;
 
 /// Options for reading batches.
 #[derive(Clone, Copy, Debug)]
@@ -16,6 +23,32 @@ pub(super) struct ReadOptions {
     pub(super) check_crcs: bool,
     /// Whether to skip records of aborted transactions (`read_committed`).
     pub(super) committed_only: bool,
+    /// The largest record of a compressed batch that is decompressed.
+    pub(super) record_bytes_max: usize,
+}
+
+/// The room that is left in the result of a poll.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PollBudget {
+    records: usize,
+    decompressed_bytes: usize,
+}
+
+impl PollBudget {
+    pub(super) fn new(records: usize) -> Self {
+        Self { records, decompressed_bytes: POLL_BYTES_MAX }
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        self.records == 0 || self.decompressed_bytes == 0
+    }
+
+    fn spend(&mut self, batch: &Batch, record: &Record) {
+        self.records -= 1;
+        if batch.attributes.compression() != Ok(CompressionType::None) {
+            self.decompressed_bytes = self.decompressed_bytes.saturating_sub(memory_size(record));
+        }
+    }
 }
 
 /// Batches of one partition that wait to be read.
@@ -24,9 +57,9 @@ pub(super) struct Fetched {
     /// Version of the position that they were fetched for.
     pub(super) version: u64,
     batches: Batches,
-    /// Decoded records of the current batch.
-    ready: VecDeque<ConsumerRecord>,
-    /// Position after the records in `ready`.
+    /// The current batch, and its records that were not taken yet.
+    current: Option<(Batch, RecordReader)>,
+    /// Position after the records that were taken.
     next: Position,
     /// Producer id and first offset of aborted transactions that begin after the current batch, by offset.
     aborted: VecDeque<(i64, i64)>,
@@ -49,7 +82,7 @@ impl Fetched {
             partition,
             version,
             batches: Batches::new(bytes),
-            ready: VecDeque::new(),
+            current: None,
             next: position,
             aborted: aborted.into(),
             aborting: HashSet::new(),
@@ -57,33 +90,22 @@ impl Fetched {
         }
     }
 
-    /// Moves up to `max` records into `records`. Returns the position after them, and whether none are left.
+    /// Moves records into `records` until the budget is spent. Returns the position after them, and whether none are left.
     pub(super) fn take(
         &mut self,
-        max: usize,
+        budget: &mut PollBudget,
         records: &mut Vec<ConsumerRecord>,
     ) -> Result<(Position, bool), Error> {
-        let mut left = max;
         loop {
-            let count = left.min(self.ready.len());
-            let mut last = None;
-            records.reserve(count);
-            for record in self.ready.drain(..count) {
-                last =
-                    Some(Position { offset: record.offset + 1, leader_epoch: record.leader_epoch });
-                records.push(record);
-            }
-            left -= count;
-            if left == 0 && !self.ready.is_empty() {
-                return Ok((last.unwrap_or(self.next), false));
-            }
-            if left == 0 {
+            self.take_from_current(budget, records)
+                .map_err(|error| self.unreadable(&error.to_string()))?;
+            if budget.is_spent() {
                 return Ok((self.next, false));
             }
             match self.batches.next() {
                 None => return Ok((self.next, true)),
                 Some(Err(error)) => return Err(self.unreadable(&error.to_string())),
-                Some(Ok(batch)) => self.open(&batch)?,
+                Some(Ok(batch)) => self.open(batch)?,
             }
         }
     }
@@ -94,8 +116,29 @@ impl Fetched {
         !rest.is_empty() && Batch::first(rest).is_err()
     }
 
-    fn open(&mut self, batch: &Batch) -> Result<(), Error> {
-        let after = Position { offset: batch.next_offset(), leader_epoch: leader_epoch(batch) };
+    fn take_from_current(
+        &mut self,
+        budget: &mut PollBudget,
+        records: &mut Vec<ConsumerRecord>,
+    ) -> Result<(), BatchError> {
+        let Some((batch, reader)) = &mut self.current else { return Ok(()) };
+        while !budget.is_spent()
+            && let Some(record) = reader.next()
+        {
+            let record = record?;
+            budget.spend(batch, &record);
+            self.next = Position { offset: record.offset + 1, leader_epoch: leader_epoch(batch) };
+            records.push(consumer_record(&self.partition, batch, record));
+        }
+        if reader.is_finished() {
+            self.next = position_after(batch);
+            self.current = None;
+        }
+        Ok(())
+    }
+
+    fn open(&mut self, batch: Batch) -> Result<(), Error> {
+        let after = position_after(&batch);
         // The first batch may begin before the position, and compaction may leave one that ends before it.
         if after.offset <= self.next.offset {
             return Ok(());
@@ -103,10 +146,14 @@ impl Fetched {
         if self.options.check_crcs {
             batch.check_crc().map_err(|error| self.unreadable(&error.to_string()))?;
         }
-        if !self.is_filtered(batch)? {
-            self.unpack(batch)?;
+        if self.is_filtered(&batch)? {
+            self.next = after;
+            return Ok(());
         }
-        self.next = after;
+        let reader = batch.reader().map_err(|error| self.unreadable(&error.to_string()))?;
+        let reader =
+            reader.starting_at(self.next.offset).with_record_limit(self.options.record_bytes_max);
+        self.current = Some((batch, reader));
         Ok(())
     }
 
@@ -128,18 +175,11 @@ impl Fetched {
     }
 
     fn is_abort_marker(&self, batch: &Batch) -> Result<bool, Error> {
-        let records = batch
-            .records(RECORDS_BYTES_MAX)
-            .map_err(|error| self.unreadable(&error.to_string()))?;
-        let Some(Ok(marker)) = records.views().next() else { return Ok(false) };
+        let mut records = batch.reader().map_err(|error| self.unreadable(&error.to_string()))?;
+        let Some(Ok(marker)) = records.next_view() else { return Ok(false) };
         // Other kinds of control records do not concern transactions.
         let marker = EndTransactionMarker::read(marker.key, marker.value);
         Ok(marker.is_ok_and(|marker| !marker.is_commit))
-    }
-
-    fn unpack(&mut self, batch: &Batch) -> Result<(), Error> {
-        let read = read_records(&self.partition, batch, self.next.offset, &mut self.ready);
-        read.map_err(|detail| self.unreadable(&detail))
     }
 
     fn unreadable(&self, detail: &str) -> Error {
@@ -151,33 +191,36 @@ impl Fetched {
     }
 }
 
-/// Appends the records of `batch` from `first_offset` on to `into`. The error says why the rest can't be read.
-pub(super) fn read_records(
+/// Adds the facts of its partition and its batch to a record.
+pub(super) fn consumer_record(
     partition: &TopicPartition,
     batch: &Batch,
-    first_offset: i64,
-    into: &mut VecDeque<ConsumerRecord>,
-) -> Result<(), String> {
-    let records = batch.records(RECORDS_BYTES_MAX).map_err(|error| error.to_string())?;
-    let leader_epoch = leader_epoch(batch);
-    for record in records.iter() {
-        let record = record.map_err(|error| error.to_string())?;
-        if record.offset < first_offset {
-            continue;
-        }
-        into.push_back(ConsumerRecord {
-            topic: Arc::clone(&partition.topic),
-            partition: partition.partition,
-            offset: record.offset,
-            timestamp: record.timestamp,
-            timestamp_type: batch.timestamp_type(),
-            leader_epoch,
-            key: record.key,
-            value: record.value,
-            headers: record.headers,
-        });
+    record: Record,
+) -> ConsumerRecord {
+    ConsumerRecord {
+        topic: Arc::clone(&partition.topic),
+        partition: partition.partition,
+        offset: record.offset,
+        timestamp: record.timestamp,
+        timestamp_type: batch.timestamp_type(),
+        leader_epoch: leader_epoch(batch),
+        key: record.key,
+        value: record.value,
+        headers: record.headers,
     }
-    Ok(())
+}
+
+fn memory_size(record: &Record) -> usize {
+    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers = record
+        .headers
+        .iter()
+        .map(|header| size_of::<RecordHeader>() + header.key.len() + length(&header.value));
+    length(&record.key) + length(&record.value) + headers.sum::<usize>()
+}
+
+fn position_after(batch: &Batch) -> Position {
+    Position { offset: batch.next_offset(), leader_epoch: leader_epoch(batch) }
 }
 
 fn leader_epoch(batch: &Batch) -> Option<i32> {
@@ -189,19 +232,23 @@ pub(crate) mod samples;
 
 #[cfg(test)]
 mod tests {
+    use ottla_wire::records::{BatchBuilder, BatchOptions, Compression};
+
     use super::samples::{batch, marker};
     use super::*;
 
     fn fetched(parts: &[Vec<u8>], offset: i64, aborted: &[(i64, i64)], committed: bool) -> Fetched {
         let position = Position { offset, leader_epoch: None };
-        let options = ReadOptions { check_crcs: true, committed_only: committed };
+        let options =
+            ReadOptions { check_crcs: true, committed_only: committed, record_bytes_max: 2 << 20 };
         let key = TopicPartition::new("t", 0);
         Fetched::new(key, 0, parts.concat().into(), position, aborted.to_vec(), options)
     }
 
     fn offsets(fetched: &mut Fetched, max: usize) -> (Vec<i64>, i64, bool) {
         let mut records = Vec::new();
-        let (position, done) = fetched.take(max, &mut records).expect("readable");
+        let (position, done) =
+            fetched.take(&mut PollBudget::new(max), &mut records).expect("readable");
         (records.iter().map(|record| record.offset).collect(), position.offset, done)
     }
 
@@ -211,6 +258,34 @@ mod tests {
         assert_eq!(offsets(&mut fetched, 2), (vec![12, 13], 14, false));
         assert_eq!(offsets(&mut fetched, 2), (vec![14, 20], 21, false));
         assert_eq!(offsets(&mut fetched, 5), (vec![21], 22, true));
+    }
+
+    fn compressed(value_sizes: &[usize]) -> Vec<u8> {
+        let compression = Compression::of(CompressionType::Zstd);
+        let mut builder =
+            BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+        for size in value_sizes {
+            builder.append(1, None, Some(&vec![0; *size]), &[]).expect("a valid record");
+        }
+        builder.build().expect("a valid batch").to_vec()
+    }
+
+    #[test]
+    fn large_compressed_batch_is_spread_over_several_polls() {
+        let mut fetched = fetched(&[compressed(&[POLL_BYTES_MAX / 4; 10])], 1, &[], false);
+        assert_eq!(offsets(&mut fetched, 500), (vec![1, 2, 3, 4], 5, false));
+        assert_eq!(offsets(&mut fetched, 500), (vec![5, 6, 7, 8], 9, false));
+        assert_eq!(offsets(&mut fetched, 500), (vec![9], 10, true));
+    }
+
+    #[test]
+    fn record_above_the_limit_fails_at_its_offset_and_can_be_skipped() {
+        let parts = [compressed(&[1, 3 << 20, 1])];
+        let mut records = Vec::new();
+        let taken = fetched(&parts, 0, &[], false).take(&mut PollBudget::new(9), &mut records);
+        assert!(matches!(taken, Err(Error::Unreadable { offset: 1, .. })), "{taken:?}");
+        assert_eq!(records.len(), 1);
+        assert_eq!(offsets(&mut fetched(&parts, 2, &[], false), 9), (vec![2], 3, true));
     }
 
     #[test]
@@ -236,7 +311,9 @@ mod tests {
         let last = bytes.len() - 1;
         bytes[last] ^= 1;
         let mut records = Vec::new();
-        let error = fetched(&[bytes], 10, &[], false).take(1, &mut records).expect_err("corrupt");
+        let error = fetched(&[bytes], 10, &[], false)
+            .take(&mut PollBudget::new(1), &mut records)
+            .expect_err("corrupt");
         assert!(matches!(error, Error::Unreadable { offset: 10, .. }), "{error}");
         let cut = batch(10, 1, -1)[..30].to_vec();
         assert!(fetched(&[cut], 10, &[], false).is_truncated_at_start());

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::Event;
 use super::config::{ConsumerConfig, OffsetReset};
 use super::fetch_request;
-use super::fetched::{Fetched, ReadOptions};
+use super::fetched::{Fetched, PollBudget, ReadOptions};
 use super::positions::{Lookup, Position, Positions};
 use super::record::ConsumerRecord;
 use super::session::{PartitionFetch, Session};
@@ -68,9 +68,17 @@ impl Fetcher {
             sessions: HashMap::new(),
             in_flight: HashSet::new(),
             waiting: VecDeque::new(),
-            options: ReadOptions { check_crcs: config.check_crcs, committed_only },
+            options: ReadOptions {
+                check_crcs: config.check_crcs,
+                committed_only,
+                record_bytes_max: usize::MAX,
+            },
             taken: 0,
         }
+    }
+
+    pub(super) fn limit_record_bytes(&mut self, bytes_max: usize) {
+        self.options.record_bytes_max = bytes_max;
     }
 
     /// Sends a request to each broker that has none in flight and no records waiting. With records of one partition
@@ -179,7 +187,8 @@ impl Fetcher {
     ) -> Result<Vec<ConsumerRecord>, Error> {
         let mut records = Vec::new();
         let mut paused = VecDeque::new();
-        while records.len() < records_max {
+        let mut budget = PollBudget::new(records_max);
+        while !budget.is_spent() {
             let Some(mut fetched) = self.waiting.pop_front() else { break };
             let state = positions.get(&fetched.partition);
             // Records from before a seek or a revocation are dropped.
@@ -190,8 +199,7 @@ impl Fetcher {
                 paused.push_back(fetched);
                 continue;
             }
-            let left = records_max - records.len();
-            match fetched.take(left, &mut records) {
+            match fetched.take(&mut budget, &mut records) {
                 Ok((position, done)) => {
                     positions.advance(&fetched.partition, position);
                     if !done {

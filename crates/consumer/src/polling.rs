@@ -38,6 +38,14 @@ impl Consumer {
         }
     }
 
+    /// Limits the size of a record in a compressed batch, for later fetches. By default there is no limit.
+    ///
+    /// A poll fails with [`Error::Unreadable`] at a larger record, without decompressing it. Seek past the error's offset
+    /// to continue with the next record.
+    pub fn limit_decompressed_record_bytes(&mut self, bytes_max: usize) {
+        self.fetcher.limit_record_bytes(bytes_max);
+    }
+
     /// Handles waiting events, starts the tasks that are due, and takes up to `records_max` fetched records.
     pub(super) fn step(&mut self, records_max: usize) -> Result<Vec<ConsumerRecord>, Error> {
         if self.subscribed.is_none() && self.positions.is_empty() {

@@ -8,7 +8,7 @@ use ottla_log::{Isolation, Offsets, ReadOptions};
 use ottla_machine::Runner;
 use ottla_replicas::Partition;
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{Batch, Batches, RECORDS_BYTES_MAX};
+use ottla_wire::records::{Batch, Batches};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
@@ -234,8 +234,7 @@ impl<S: CoordinatorShard> Loader<S> {
 
     fn replay(&mut self, batch: &Batch) -> Result<(), String> {
         let header = *batch.view().header();
-        let records = batch.records(RECORDS_BYTES_MAX).map_err(|error| error.to_string())?;
-        let mut records = records.iter().peekable();
+        let mut records = batch.reader().map_err(|error| error.to_string())?.peekable();
         while records.peek().is_some() {
             let mut decoded = Vec::new();
             for record in records.by_ref().take(DECODED_MAX) {

@@ -7,12 +7,19 @@ use bytes::{Bytes, BytesMut};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
     BatchError, BatchHeader, BatchLimits, BatchMut, BatchView, BatchViews, Compression,
-    CompressionType, EndTransactionMarker, RECORDS_BYTES_MAX, RecordFault, RecordRules, Summary,
-    TimestampType, check_batch, check_records_within, rebuild,
+    CompressionType, DecompressionLimits, EndTransactionMarker, RecordFault, RecordRules, Summary,
+    TimestampType, check_batch, check_new_records, rebuild_within,
 };
 
 use crate::config::LogConfig;
 use crate::producers::Marker;
+
+/// Limits on the contents of a new compressed batch. A larger `max.message.bytes` raises the two sizes.
+///
+/// Readers hold one record at a time, so the record limit bounds their memory. The batch limit bounds CPU time.
+const DECOMPRESSED_RECORD_BYTES_MAX: usize = 64 << 20;
+const DECOMPRESSED_BATCH_BYTES_MAX: usize = 1 << 30;
+const HEADERS_MAX: usize = 100_000;
 
 /// Origin of records. It decides what is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,7 +138,7 @@ impl AppendPolicy {
         }
         let rules = self.record_rules(now_ms);
         let summary =
-            check_records_within(&batch, &rules, self.config.record_bytes_max()).map_err(refuse)?;
+            check_new_records(&batch, &rules, &self.decompression_limits()).map_err(refuse)?;
         let rewritten = self.rewritten(&batch, &summary, now_ms)?;
         let batch = match &rewritten {
             Some(rewritten) => BatchView::first(rewritten).map_err(refuse)?,
@@ -157,6 +164,15 @@ impl AppendPolicy {
             return Err(self.refusal(BatchError::TooLarge { size, maximum }));
         }
         batch.check_crc().map_err(|error| self.refusal(error))
+    }
+
+    fn decompression_limits(&self) -> DecompressionLimits {
+        let record_bytes_max = DECOMPRESSED_RECORD_BYTES_MAX.max(self.bytes_max());
+        DecompressionLimits {
+            record_bytes_max: record_bytes_max.min(self.config.record_bytes_max()),
+            batch_bytes_max: DECOMPRESSED_BATCH_BYTES_MAX.max(self.bytes_max()),
+            headers_max: HEADERS_MAX,
+        }
     }
 
     fn record_rules(&self, now_ms: i64) -> RecordRules {
@@ -190,7 +206,7 @@ impl AppendPolicy {
         let mut bytes = if as_sent {
             BytesMut::from(batch.bytes())
         } else {
-            let rebuilt = rebuild(batch, compression, RECORDS_BYTES_MAX);
+            let rebuilt = rebuild_within(batch, compression, self.bytes_max());
             rebuilt.map_err(|error| self.refusal(error))?
         };
         BatchMut::first(&mut bytes)
@@ -339,8 +355,8 @@ pub(crate) fn transaction_marker(batch: &BatchView<'_>) -> Result<Option<Marker>
     if !batch.is_control() || !batch.has_producer_id() {
         return Ok(None);
     }
-    let records = batch.records(RECORDS_BYTES_MAX).map_err(|error| error.to_string())?;
-    let Some(record) = records.views().next() else { return Ok(None) };
+    let mut records = batch.reader().map_err(|error| error.to_string())?;
+    let Some(record) = records.next_view() else { return Ok(None) };
     let record = record.map_err(|error| error.to_string())?;
     let marker =
         EndTransactionMarker::read(record.key, record.value).map_err(|error| error.to_string())?;

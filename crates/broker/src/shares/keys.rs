@@ -6,7 +6,7 @@ use foldhash::quality::FixedState;
 use ottla_log::Isolation;
 use ottla_share_partition::{Key, SharePartition, WantedKeys};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{BatchError, Records};
+use ottla_wire::records::{BatchError, RecordReader};
 
 use super::acquire::{Extent, LogBatches, read_batches};
 use super::leader::ShareLeader;
@@ -37,7 +37,7 @@ pub(super) fn read_keys(
         }
         let first_offset = batch.first_offset.max(wanted.first_offset);
         let rest = WantedKeys { first_offset, count_max: wanted.count_max - keys.len() };
-        match unpack(&slice, place)?.and_then(|unpacked| hashes(&unpacked, rest)) {
+        match unpack(&slice, place)?.and_then(|unpacked| hashes(unpacked, rest)) {
             Ok(found) => keys.extend(found),
             Err(error) => {
                 let (topic, partition) = (leader.partition().topic(), leader.partition().index());
@@ -60,13 +60,16 @@ pub(super) fn read_keys(
 }
 
 /// The offsets and keys of the wanted records that have a key.
-fn hashes(records: &Records, wanted: WantedKeys) -> Result<Vec<(i64, Key)>, BatchError> {
-    let found = records.views().filter_map(|record| match record {
-        Ok(record) if record.offset < wanted.first_offset => None,
-        Ok(record) => {
-            Some(Ok((record.offset, Key::Hash(FixedState::default().hash_one(record.key?)))))
+fn hashes(records: RecordReader, wanted: WantedKeys) -> Result<Vec<(i64, Key)>, BatchError> {
+    let mut records = records.starting_at(wanted.first_offset);
+    let mut found = Vec::new();
+    while found.len() < wanted.count_max
+        && let Some(record) = records.next_view()
+    {
+        let record = record?;
+        if let Some(key) = record.key {
+            found.push((record.offset, Key::Hash(FixedState::default().hash_one(key))));
         }
-        Err(error) => Some(Err(error)),
-    });
-    found.take(wanted.count_max).collect()
+    }
+    Ok(found)
 }

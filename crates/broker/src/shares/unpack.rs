@@ -2,18 +2,19 @@
 
 use ottla_log::{FileSlice, SliceBatch};
 use ottla_wire::ErrorCode;
-use ottla_wire::records::{Batch, BatchError, Records};
+use ottla_wire::records::{Batch, BatchError, RecordReader};
 
-/// The size of a batch's records, unpacked, beyond which they count as unreadable.
-const UNPACKED_BYTES_MAX: usize = 64 << 20;
+/// The decompressed size beyond which a record counts as unreadable.
+const RECORD_BYTES_MAX: usize = 64 << 20;
 
-/// The records of one batch of a slice. The outer error is the disk's, the inner one the batch's.
+/// Opens one batch of a slice. The outer error is the disk's, the inner one the batch's.
 pub(super) fn unpack(
     slice: &FileSlice,
     place: &SliceBatch,
-) -> Result<Result<Records, BatchError>, ErrorCode> {
+) -> Result<Result<RecordReader, BatchError>, ErrorCode> {
     let bytes = slice.clone().truncated(place.end).after(place.start).read().map_err(unreadable)?;
-    Ok(Batch::first(&bytes).and_then(|batch| batch.records(UNPACKED_BYTES_MAX)))
+    let reader = Batch::first(&bytes).and_then(|batch| batch.reader());
+    Ok(reader.map(|reader| reader.with_record_limit(RECORD_BYTES_MAX)))
 }
 
 /// Logs a fault of the disk, and returns the error that members see.

@@ -18,6 +18,8 @@ use crate::patience::list_offsets;
 
 /// Bytes that one broker is asked for at once.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
+/// The largest record of a compressed batch that is shown. A page holds several copies of a record.
+const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Time for the last answers and the farewell of a consumer.
 const CLOSING: Duration = Duration::from_secs(1);
 
@@ -91,7 +93,8 @@ impl Reader {
         Ok(Self::of(Consumer::over(Cluster::new(client)?, config)))
     }
 
-    pub(crate) fn of(consumer: Consumer) -> Self {
+    pub(crate) fn of(mut consumer: Consumer) -> Self {
+        consumer.limit_decompressed_record_bytes(RECORD_BYTES_MAX);
         Self { consumer: Some(consumer), unreadable: None }
     }
 
@@ -99,7 +102,7 @@ impl Reader {
         self.consumer.as_mut().expect("it is not dropped")
     }
 
-    /// The next records. A damaged batch is passed over, offset by offset.
+    /// The next records. A damaged batch is skipped offset by offset, and so is a record above [`RECORD_BYTES_MAX`].
     pub(super) async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let polled = self.consumer().poll(patience).await;
         let Err(error @ Error::Unreadable { partition, offset, .. }) = &polled else {

@@ -13,7 +13,7 @@ use ottla_wire::records::{Batch, Batches};
 
 use super::acknowledgements::Decision;
 use super::record::{AcknowledgeType, ShareRecord};
-use crate::fetched::read_records;
+use crate::fetched::consumer_record;
 use crate::record::ConsumerRecord;
 
 /// The acquired offsets of one partition in a response.
@@ -94,12 +94,20 @@ impl Decoder<'_> {
         if check_crcs {
             batch.check_crc().map_err(|error| error.to_string())?;
         }
-        match self.left.front() {
-            Some(next) if next.first_offset <= batch.last_offset() && !batch.is_control() => {
-                read_records(self.partition, batch, next.first_offset, records)
-            }
-            _ => Ok(()),
+        let Some(next) = self.left.front() else { return Ok(()) };
+        if next.first_offset > batch.last_offset() || batch.is_control() {
+            return Ok(());
         }
+        let reader = batch.reader().map_err(|error| error.to_string())?;
+        let last_acquired = self.left.iter().map(|range| range.last_offset).max();
+        for record in reader.starting_at(next.first_offset) {
+            let record = record.map_err(|error| error.to_string())?;
+            if Some(record.offset) > last_acquired {
+                break;
+            }
+            records.push_back(consumer_record(self.partition, batch, record));
+        }
+        Ok(())
     }
 
     /// Keeps the record if it is acquired.

@@ -2,13 +2,12 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use ottla_wire::records::{BatchError, BatchView, RecordView, with_records};
+use ottla_wire::records::{BatchError, BatchView, RecordView, retain};
 
 use super::offset_map::OffsetMap;
 use super::rewrite::LastSafe;
 use super::transactions::CleanedTransactions;
 use crate::producers::{LastBatch, Marker};
-use crate::segment::records_of;
 
 /// Decides by key, by transaction and by time.
 pub(super) struct Filter<'a> {
@@ -83,28 +82,32 @@ impl Filter<'_> {
         needless_marker: bool,
         keeps_empty: bool,
     ) -> Result<Fate, BatchError> {
-        let records = records_of(batch, self.record_bytes_max)?;
-        let (mut kept, mut tombstones, mut total) = (Vec::new(), false, 0);
-        for record in records.views() {
+        let is_kept =
+            |record: &RecordView<'_>| !is_void && (batch.is_control() || self.stays(batch, record));
+        // The first pass only counts, because the records of a batch may not fit in memory.
+        let mut records = batch.reader()?.with_record_limit(self.record_bytes_max);
+        let mut kept = 0;
+        let mut has_tombstones = false;
+        while let Some(record) = records.next_view() {
             let record = record?;
-            total += 1;
-            if !is_void && (batch.is_control() || self.stays(batch, &record)) {
-                tombstones |= !batch.is_control() && record.value.is_none();
-                kept.push(record);
+            if is_kept(&record) {
+                has_tombstones |= !batch.is_control() && record.value.is_none();
+                kept += 1;
             }
         }
-        let needs_horizon = batch.delete_horizon_ms().is_none() && (tombstones || needless_marker);
-        if kept.is_empty() && !keeps_empty {
+        let needs_horizon =
+            batch.delete_horizon_ms().is_none() && (has_tombstones || needless_marker);
+        if kept == 0 && !keeps_empty {
             return Ok(Fate::Dropped);
         }
-        if kept.len() == total && !needs_horizon {
+        if kept == batch.count && !needs_horizon {
             return Ok(Fate::Kept);
         }
-        if kept.is_empty() {
-            return Ok(Fate::Rewritten(Bytes::copy_from_slice(&batch.header().emptied())));
-        }
         let horizon = needs_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
-        Ok(Fate::Rewritten(with_records(batch, &kept, horizon)?.freeze()))
+        Ok(Fate::Rewritten(match retain(batch, horizon, usize::MAX, is_kept)? {
+            Some(rewritten) => rewritten.freeze(),
+            None => Bytes::copy_from_slice(&batch.header().emptied()),
+        }))
     }
 
     fn stays(&self, batch: &BatchView<'_>, record: &RecordView<'_>) -> bool {

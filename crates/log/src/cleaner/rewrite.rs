@@ -16,9 +16,7 @@ use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::names::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::producers::LastBatch;
-use crate::segment::{
-    AbortedRange, AppendedBatch, Home, LazyFile, Located, Scan, Segment, records_of,
-};
+use crate::segment::{AbortedRange, AppendedBatch, Home, LazyFile, Located, Scan, Segment};
 
 /// A closed segment, as a run reads it.
 #[derive(Debug)]
@@ -227,8 +225,9 @@ impl Compaction {
             return Ok(true);
         }
         let failed = |error| Error::batch(&source.records.path(), located.position, error);
-        let records = records_of(&batch, self.config.record_bytes_max()).map_err(failed)?;
-        for record in records.views() {
+        let records = batch.reader().map_err(failed)?;
+        let mut records = records.with_record_limit(self.config.record_bytes_max());
+        while let Some(record) = records.next_view() {
             let record = record.map_err(failed)?;
             if let Some(key) = record.key
                 && record.offset >= self.first_dirty

@@ -4,11 +4,9 @@
 //! - `state`: fields and accessors; `write`: appending, closing, truncating
 //! - `file`: opened when needed; `entries`: fixed-size entries, below both indexes
 //! - `offset_index`, `time_index`, `transaction_index`: the three indexes; `index_bytes`: the same in memory
-//! - `contents`: the records of a batch
 //! - `scan`: walking over batches; `search`: finding offsets and timestamps
 //!
 //! Both indexes are hints: a search checks the batch that an entry points to.
-mod contents;
 mod entries;
 mod file;
 mod index_bytes;
@@ -20,7 +18,6 @@ mod time_index;
 mod transaction_index;
 mod write;
 
-pub(crate) use contents::records_of;
 pub(crate) use file::{FileName, Home, LazyFile};
 pub(crate) use scan::{Found, Located, Scan};
 pub(crate) use search::{LogPosition, TimestampedRecord};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::contents::{RecordViews, Records};
 use super::header::{ATTRIBUTES_AT, HEADER_BYTES};
 use super::walk::walk_batch;
-use super::{BatchError, BatchHeader, CompressionType, compression};
+use super::{BatchError, BatchHeader, CompressionType, RecordReader, compression};
 
 /// A whole batch in borrowed bytes. Derefs to its [`BatchHeader`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +76,14 @@ impl<'a> BatchView<'a> {
     /// `UnknownCompression`, `Count`, `Compression`.
     pub fn records(&self, bytes_max: usize) -> Result<Records, BatchError> {
         Records::new(&self.header, self.decompress(bytes_max)?)
+    }
+
+    /// Returns a reader that decompresses the records as it advances. It copies the batch's body.
+    ///
+    /// # Errors
+    /// `UnknownCompression`, `Count`, `Compression`, `BytesAfterLastRecord`.
+    pub fn reader(&self) -> Result<RecordReader, BatchError> {
+        RecordReader::new(&self.header, Bytes::copy_from_slice(self.body()))
     }
 
     /// Offset and timestamp of the first record for which `is_wanted` holds. Nothing is held in memory: a compressed
@@ -157,6 +165,14 @@ impl Batch {
     /// `Crc`.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         self.view().check_crc()
+    }
+
+    /// Returns a reader that decompresses the records as it advances.
+    ///
+    /// # Errors
+    /// `UnknownCompression`, `Count`, `Compression`, `BytesAfterLastRecord`.
+    pub fn reader(&self) -> Result<RecordReader, BatchError> {
+        RecordReader::new(&self.header, self.bytes.slice(HEADER_BYTES..))
     }
 
     /// The records: slices of this batch, or of one decompressed buffer of at most `bytes_max` bytes.

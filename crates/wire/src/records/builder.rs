@@ -4,6 +4,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::batch::crc32c;
+use super::compression::Encoder;
 use super::header::{ATTRIBUTES_AT, CRC_AT, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
 use super::varint::{put_varint, put_varlong, varint_bytes, varlong_bytes};
 use super::{
@@ -256,16 +257,13 @@ impl BatchBuilder {
     ///
     /// # Errors
     /// `Compression`, `TooLarge`, `OffsetDelta` (after [`BatchBuilder::set_last_offset`]).
-    pub fn build(self) -> Result<BytesMut, BuildError> {
-        let base_offset = self.options.base_offset;
-        let last_offset_delta = i32::try_from(self.last_offset.wrapping_sub(base_offset))
-            .map_err(|_| BuildError::OffsetDelta { offset: self.last_offset, base_offset })?;
+    pub fn build(mut self) -> Result<BytesMut, BuildError> {
         let kind = match self.count {
             0 => CompressionType::None,
             _ => self.options.compression.kind(),
         };
         let bytes = if kind == CompressionType::None {
-            self.bytes
+            std::mem::take(&mut self.bytes)
         } else {
             let mut compressed = Vec::with_capacity(self.bytes.len() / 2 + HEADER_BYTES);
             compressed.resize(HEADER_BYTES, 0);
@@ -273,6 +271,32 @@ impl BatchBuilder {
             compression::compress(self.options.compression, records, &mut compressed)?;
             compressed
         };
+        self.write_header(kind, bytes)
+    }
+
+    /// Moves the records that are buffered into `encoder`, which is started if necessary. Returns the size of the batch
+    /// so far. The batch must then be completed by [`BatchBuilder::build_from`].
+    pub(super) fn flush(&mut self, encoder: &mut Option<Encoder>) -> Result<usize, BuildError> {
+        let encoder = match encoder {
+            Some(encoder) => encoder,
+            None => encoder.insert(Encoder::new(self.options.compression, vec![0; HEADER_BYTES])?),
+        };
+        encoder.write(&self.bytes[HEADER_BYTES..])?;
+        self.bytes.truncate(HEADER_BYTES);
+        Ok(encoder.size())
+    }
+
+    /// Writes a batch whose first records were flushed into `encoder`.
+    pub(super) fn build_from(self, mut encoder: Encoder) -> Result<BytesMut, BuildError> {
+        encoder.write(&self.bytes[HEADER_BYTES..])?;
+        self.write_header(self.options.compression.kind(), encoder.finish()?)
+    }
+
+    /// Fills the space for the header at the start of `bytes`.
+    fn write_header(&self, kind: CompressionType, bytes: Vec<u8>) -> Result<BytesMut, BuildError> {
+        let base_offset = self.options.base_offset;
+        let last_offset_delta = i32::try_from(self.last_offset.wrapping_sub(base_offset))
+            .map_err(|_| BuildError::OffsetDelta { offset: self.last_offset, base_offset })?;
         let mut bytes = BytesMut::from(Bytes::from(bytes));
         let size = bytes.len();
         let length = i32::try_from(size - LENGTH_OVERHEAD_BYTES)

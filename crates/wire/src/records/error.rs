@@ -142,6 +142,12 @@ pub enum BatchError {
     /// Records that decode well but break the topic's rules, one entry for each.
     #[error("one or more records have been rejected ({} in total)", .0.len())]
     Records(Vec<super::validate::RecordFault>),
+    /// The records of a compressed batch are too large in total.
+    #[error("the record batch decompresses to more than {maximum} bytes; send smaller batches")]
+    DecompressedTooLarge {
+        /// The limit.
+        maximum: usize,
+    },
 }
 
 impl BatchError {
@@ -163,7 +169,9 @@ impl BatchError {
             | BatchError::Sequence { .. }
             | BatchError::Record(_)
             | BatchError::BytesAfterLastRecord { .. } => ErrorCode::InvalidRecord,
-            BatchError::TooLarge { .. } => ErrorCode::MessageTooLarge,
+            BatchError::TooLarge { .. } | BatchError::DecompressedTooLarge { .. } => {
+                ErrorCode::MessageTooLarge
+            }
             BatchError::ZstdNotAllowed { .. } => ErrorCode::UnsupportedCompressionType,
             // Kafka lets these escape as unexpected exceptions, and answers so.
             BatchError::UnknownCompression { .. }
@@ -234,4 +242,12 @@ pub enum RecordError {
     /// The decompressor failed while the record was being read.
     #[error("failed to decompress record stream")]
     Stream,
+    /// A record of a compressed batch has too many headers.
+    #[error("the record has {count} headers, which exceeds the maximum of {maximum}")]
+    TooManyHeaders {
+        /// The number of headers.
+        count: usize,
+        /// The limit.
+        maximum: usize,
+    },
 }

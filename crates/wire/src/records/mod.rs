@@ -6,7 +6,8 @@
 //! # Layout
 //! - `header`: the 61 bytes before the records, and the attribute bits
 //! - `batch`: one batch in place; `batches`: one after another, with a cut-off tail
-//! - `record`: one record; `contents`: the records of a batch; `walk`: the one parser below both
+//! - `record`: one record; `contents`: the records of a batch; `reader`: the same in bounded memory;
+//!   `walk`: the one parser below all of them
 //! - `validate`: checks before an append; `patch`: changes in place
 //! - `builder`: writes batches; `rebuild`: writes one again; `control`: control records
 //! - `transaction`: producers and the ends of their transactions
@@ -20,6 +21,7 @@ mod control;
 mod error;
 mod header;
 mod patch;
+mod reader;
 mod rebuild;
 mod record;
 mod transaction;
@@ -40,10 +42,12 @@ pub use header::{
     decrement_sequence, increment_sequence,
 };
 pub use patch::BatchMut;
-pub use rebuild::{rebuild, retain, with_records};
+pub use reader::RecordReader;
+pub use rebuild::{rebuild, rebuild_within, retain, with_records};
 pub use record::{HeaderView, Headers, Record, RecordHeader, RecordView};
 pub use transaction::{EndedTransaction, ProducerEpoch};
 pub use validate::{
-    BatchLimits, RecordFault, RecordFaultKind, RecordRules, Summary, check_batch,
-    check_produce_shape, check_records, check_records_within, validate_produce,
+    BatchLimits, DecompressionLimits, RecordFault, RecordFaultKind, RecordRules, Summary,
+    check_batch, check_new_records, check_produce_shape, check_records, check_records_within,
+    validate_produce,
 };

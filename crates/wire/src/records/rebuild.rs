@@ -1,12 +1,18 @@
 //! Pure. Writes a batch again: with another codec, with offsets that count up, or with fewer records.
+//!
+//! Records stream from the decompressor into the compressor, so memory does not grow with their total size.
 use bytes::BytesMut;
 
 #[cfg(doc)]
 use super::BatchHeader;
+use super::compression::Encoder;
 use super::{
-    BatchBuilder, BatchError, BatchOptions, BatchView, BuildError, Compression, HEADER_BYTES,
-    HeaderView, RecordView, TimestampType,
+    BatchBuilder, BatchError, BatchOptions, BatchView, BuildError, Compression, HeaderView,
+    RecordReader, RecordView, TimestampType,
 };
+
+/// Uncompressed bytes that are buffered. A smaller batch is compressed in one step.
+const BUFFER_BYTES: usize = 4 << 20;
 
 /// Decodes the records of `batch` and writes them again, numbered from the batch's base offset without gaps, with
 /// this codec. Producer, flags, leader epoch and timestamps stay. For a broker whose `compression.type` is not the
@@ -19,17 +25,34 @@ pub fn rebuild(
     compression: Compression,
     bytes_max: usize,
 ) -> Result<BytesMut, BatchError> {
-    let records = batch.records(bytes_max)?;
+    renumber(batch, batch.reader()?.with_batch_limit(bytes_max), compression, usize::MAX)
+}
+
+/// Does the same as [`rebuild`] for records of any total size, and gives up early when the new batch grows beyond
+/// `output_bytes_max`. The limit is checked every few megabytes, so the caller must still check the result's size.
+///
+/// # Errors
+/// The same as [`rebuild`], and `TooLarge`.
+pub fn rebuild_within(
+    batch: &BatchView<'_>,
+    compression: Compression,
+    output_bytes_max: usize,
+) -> Result<BytesMut, BatchError> {
+    renumber(batch, batch.reader()?, compression, output_bytes_max)
+}
+
+fn renumber(
+    batch: &BatchView<'_>,
+    mut records: RecordReader,
+    compression: Compression,
+    output_bytes_max: usize,
+) -> Result<BytesMut, BatchError> {
     let options = BatchOptions { compression, ..options_of(batch) };
-    let mut builder = BatchBuilder::with_capacity(options, records.size() + HEADER_BYTES);
-    let mut headers: Vec<HeaderView<'_>> = Vec::new();
-    for record in records.views() {
-        let record = record?;
-        headers.clear();
-        headers.extend(record.headers());
-        builder.append(record.timestamp, record.key, record.value, &headers).map_err(refused)?;
+    let mut writer = Writer::new(options, output_bytes_max);
+    while let Some(record) = records.next_view() {
+        writer.append(writer.builder.last_offset().wrapping_add(1), &record?)?;
     }
-    builder.build().map_err(refused)
+    writer.finish()
 }
 
 /// Writes the batch again with the records for which `is_kept` holds, as [`with_records`] does. `None` when no record is
@@ -43,18 +66,19 @@ pub fn retain(
     bytes_max: usize,
     mut is_kept: impl FnMut(&RecordView<'_>) -> bool,
 ) -> Result<Option<BytesMut>, BatchError> {
-    let records = batch.records(bytes_max)?;
-    let mut kept = Vec::new();
-    for record in records.views() {
+    let mut records = batch.reader()?.with_batch_limit(bytes_max);
+    let mut writer = Writer::for_cleaner(batch, delete_horizon_ms)?;
+    while let Some(record) = records.next_view() {
         let record = record?;
         if is_kept(&record) {
-            kept.push(record);
+            writer.append(record.offset, &record)?;
         }
     }
-    match kept.is_empty() {
-        true => Ok(None),
-        false => with_records(batch, &kept, delete_horizon_ms).map(Some),
+    if writer.builder.is_empty() {
+        return Ok(None);
     }
+    writer.builder.set_last_offset(batch.last_offset());
+    writer.finish().map(Some)
 }
 
 /// Writes the batch again with these of its records, for a log cleaner. Offsets stay, and so does the range of the
@@ -68,20 +92,55 @@ pub fn with_records(
     records: &[RecordView<'_>],
     delete_horizon_ms: Option<i64>,
 ) -> Result<BytesMut, BatchError> {
-    let compression = Compression::of(batch.attributes.compression()?);
-    let given = options_of(batch);
-    let delete_horizon_ms = delete_horizon_ms.or(given.delete_horizon_ms);
-    let mut builder = BatchBuilder::new(BatchOptions { compression, delete_horizon_ms, ..given });
-    let mut headers: Vec<HeaderView<'_>> = Vec::new();
+    let mut writer = Writer::for_cleaner(batch, delete_horizon_ms)?;
     for record in records {
-        headers.clear();
-        headers.extend(record.headers());
-        builder
-            .append_at(record.offset, record.timestamp, record.key, record.value, &headers)
-            .map_err(refused)?;
+        writer.append(record.offset, record)?;
     }
-    builder.set_last_offset(batch.last_offset());
-    builder.build().map_err(refused)
+    writer.builder.set_last_offset(batch.last_offset());
+    writer.finish()
+}
+
+/// A batch builder that compresses its records whenever [`BUFFER_BYTES`] have accumulated.
+struct Writer {
+    builder: BatchBuilder,
+    encoder: Option<Encoder>,
+    bytes_max: usize,
+}
+
+impl Writer {
+    fn new(options: BatchOptions, bytes_max: usize) -> Self {
+        Self { builder: BatchBuilder::new(options), encoder: None, bytes_max }
+    }
+
+    fn for_cleaner(
+        batch: &BatchView<'_>,
+        delete_horizon_ms: Option<i64>,
+    ) -> Result<Self, BatchError> {
+        let compression = Compression::of(batch.attributes.compression()?);
+        let given = options_of(batch);
+        let delete_horizon_ms = delete_horizon_ms.or(given.delete_horizon_ms);
+        Ok(Self::new(BatchOptions { compression, delete_horizon_ms, ..given }, usize::MAX))
+    }
+
+    fn append(&mut self, offset: i64, record: &RecordView<'_>) -> Result<(), BatchError> {
+        if self.builder.uncompressed_bytes() >= BUFFER_BYTES {
+            let size = self.builder.flush(&mut self.encoder).map_err(refused)?;
+            if size > self.bytes_max {
+                return Err(BatchError::TooLarge { size, maximum: self.bytes_max });
+            }
+        }
+        let headers: Vec<HeaderView<'_>> = record.headers().collect();
+        self.builder
+            .append_at(offset, record.timestamp, record.key, record.value, &headers)
+            .map_err(refused)
+    }
+
+    fn finish(self) -> Result<BytesMut, BatchError> {
+        match self.encoder {
+            Some(encoder) => self.builder.build_from(encoder).map_err(refused),
+            None => self.builder.build().map_err(refused),
+        }
+    }
 }
 
 /// The options of `batch`, without its codec.

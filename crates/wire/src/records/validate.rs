@@ -3,12 +3,12 @@
 //! In Kafka's order: the shape of the request, the batch against the topic's limits, the batch's own promises, then
 //! every record. An uncompressed batch is walked once in place; a compressed one streams through one small buffer,
 //! so that memory stays bounded however much comes out. Nothing is allocated unless a record is refused.
-use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use super::walk::{Shape, walk_batch};
 use super::{
-    BatchError, BatchHeader, BatchView, BatchViews, CompressionType, NO_TIMESTAMP, TimestampType,
+    BatchError, BatchHeader, BatchView, BatchViews, CompressionType, NO_TIMESTAMP, RecordError,
+    TimestampType,
 };
 use crate::ErrorCode;
 
@@ -17,6 +17,17 @@ use crate::ErrorCode;
 pub struct BatchLimits {
     /// The topic's `max.message.bytes`.
     pub bytes_max: usize,
+}
+
+/// Limits on the contents of a compressed batch.
+#[derive(Clone, Copy, Debug)]
+pub struct DecompressionLimits {
+    /// The decompressed size of one record.
+    pub record_bytes_max: usize,
+    /// The decompressed size of all records.
+    pub batch_bytes_max: usize,
+    /// The number of headers of one record. An empty header takes two bytes in a batch, and 64 in a consumer.
+    pub headers_max: usize,
 }
 
 /// Rules for the records of a topic.
@@ -242,12 +253,33 @@ pub fn check_records_within(
     rules: &RecordRules,
     record_bytes_max: usize,
 ) -> Result<Summary, BatchError> {
-    let mut check = Check::new(batch, rules, batch.attributes.compression()?);
-    let ControlFlow::Continue(records_bytes) =
-        walk_batch(batch, record_bytes_max, |index, shape| {
-            check.record(index, shape);
-            ControlFlow::<Infallible>::Continue(())
-        })?;
+    let limits = DecompressionLimits {
+        record_bytes_max,
+        batch_bytes_max: usize::MAX,
+        headers_max: usize::MAX,
+    };
+    check_new_records(batch, rules, &limits)
+}
+
+/// Does the same as [`check_records`], and stops as soon as a compressed batch exceeds one of the `limits`.
+///
+/// # Errors
+/// As [`check_records`], and `DecompressedTooLarge`.
+pub fn check_new_records(
+    batch: &BatchView<'_>,
+    rules: &RecordRules,
+    limits: &DecompressionLimits,
+) -> Result<Summary, BatchError> {
+    let kind = batch.attributes.compression()?;
+    let mut check = Check::new(batch, rules, kind);
+    let walked = walk_batch(batch, limits.record_bytes_max, |index, shape| {
+        check.record(index, shape);
+        if kind == CompressionType::None { ControlFlow::Continue(()) } else { limits.check(shape) }
+    })?;
+    let records_bytes = match walked {
+        ControlFlow::Continue(bytes) => bytes,
+        ControlFlow::Break(error) => return Err(error),
+    };
     if !check.faults.is_empty() {
         return Err(BatchError::Records(check.faults));
     }
@@ -268,6 +300,24 @@ pub fn validate_produce<'a>(
     check_batch(&batch, limits)?;
     let summary = check_records(&batch, rules)?;
     Ok((batch, summary))
+}
+
+impl DecompressionLimits {
+    #[inline]
+    fn check(&self, shape: &Shape) -> ControlFlow<BatchError> {
+        let count = shape.header_count as usize;
+        if count > self.headers_max {
+            let error = RecordError::TooManyHeaders { count, maximum: self.headers_max };
+            return ControlFlow::Break(error.into());
+        }
+        // The headers are the end of a record.
+        if shape.headers.start + shape.headers.length > self.batch_bytes_max {
+            return ControlFlow::Break(BatchError::DecompressedTooLarge {
+                maximum: self.batch_bytes_max,
+            });
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 struct Check<'a> {

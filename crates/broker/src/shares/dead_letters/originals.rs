@@ -3,23 +3,26 @@
 use ottla_log::Isolation;
 use ottla_replicas::Tier;
 use ottla_wire::ErrorCode;
-use ottla_wire::records::Record;
+use ottla_wire::records::{BatchError, Record, RecordReader};
 
 use crate::shares::ShareLeader;
 use crate::shares::acquire::read;
 use crate::shares::unpack::{unpack, unreadable};
 
-/// Reads records by rising offsets, and keeps those of one batch.
+/// Reads records by rising offsets, and holds one record at a time.
 pub(super) struct Originals<'a> {
     leader: &'a ShareLeader,
-    records: Vec<Record>,
-    /// The first offset behind that batch.
+    /// The rest of the current batch.
+    records: Option<RecordReader>,
+    /// The last record that was read.
+    current: Option<Record>,
+    /// The first offset after the current batch.
     end: i64,
 }
 
 impl<'a> Originals<'a> {
     pub fn of(leader: &'a ShareLeader) -> Self {
-        Self { leader, records: Vec::new(), end: 0 }
+        Self { leader, records: None, current: None, end: 0 }
     }
 
     /// The record at an offset. `None` if the log has lost it, or its batch can't be unpacked.
@@ -28,12 +31,23 @@ impl<'a> Originals<'a> {
         if offset >= self.end {
             self.read_batch(offset)?;
         }
-        let found = self.records.binary_search_by_key(&offset, |record| record.offset);
-        Ok(found.ok().map(|at| &self.records[at]))
+        if self.current.as_ref().is_none_or(|record| record.offset < offset) {
+            self.records = self.records.take().map(|records| records.starting_at(offset));
+            match self.records.as_mut().and_then(Iterator::next).transpose() {
+                Ok(record) => self.current = record,
+                Err(error) => {
+                    self.warn(offset, &error);
+                    // The batch is opened again for its later records, which may be readable.
+                    self.end = offset + 1;
+                }
+            }
+        }
+        Ok(self.current.as_ref().filter(|record| record.offset == offset))
     }
 
     fn read_batch(&mut self, offset: i64) -> Result<(), ErrorCode> {
-        self.records.clear();
+        self.records = None;
+        self.current = None;
         // A read has one batch at the least.
         let slice = match read(self.leader, offset, Isolation::HighWatermark, 1) {
             Err(ErrorCode::OffsetOutOfRange) => None,
@@ -45,16 +59,17 @@ impl<'a> Originals<'a> {
             return Ok(());
         };
         self.end = place.header.next_offset();
-        match unpack(&slice, &place)?.and_then(|records| records.iter().collect()) {
-            Ok(records) => self.records = records,
-            Err(error) => {
-                let (topic, partition) = (self.leader.partition().topic(), self.leader.id().1);
-                tracing::warn!(
-                    %topic, partition, offset, %error,
-                    "cannot unpack a batch: dead letters of its records have headers only"
-                );
-            }
+        match unpack(&slice, &place)? {
+            Ok(records) => self.records = Some(records),
+            Err(error) => self.warn(offset, &error),
         }
         Ok(())
+    }
+
+    fn warn(&self, offset: i64, error: &BatchError) {
+        tracing::warn!(
+            topic = %self.leader.partition().topic(), partition = self.leader.id().1, offset, %error,
+            "cannot read a record: its dead letter has headers only"
+        );
     }
 }

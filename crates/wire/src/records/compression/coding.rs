@@ -1,6 +1,8 @@
 //! Pure. Compression and decompression by any of the codecs.
 use std::io::{self, Read};
 
+use bytes::Buf;
+
 use super::{Compression, CompressionError, CompressionType, gzip, lz4, snappy, zstd};
 
 /// Appends `input`, compressed, to `out`.
@@ -48,36 +50,54 @@ pub fn decompress(
 /// # Errors
 /// `Corrupt` when the start of the stream says so already.
 pub fn decoder(kind: CompressionType, input: &[u8]) -> Result<Decoder<'_>, CompressionError> {
-    Ok(Decoder(match kind {
-        CompressionType::None => Codec::None(input),
-        CompressionType::Gzip => Codec::Gzip(gzip::decoder(input)),
-        CompressionType::Snappy => Codec::Snappy(snappy::Decoder::new(input)),
-        CompressionType::Lz4 => Codec::Lz4(lz4::Decoder::new(input)),
-        CompressionType::Zstd => {
-            Codec::Zstd(zstd::Decoder::new(input).map_err(CompressionError::from_io)?)
-        }
-    }))
+    Codec::new(kind, input).map(Decoder)
 }
 
 /// Decompresses as it is read.
-pub struct Decoder<'a>(Codec<'a>);
-
-enum Codec<'a> {
-    None(&'a [u8]),
-    Gzip(gzip::Decoder<'a>),
-    Snappy(snappy::Decoder<'a>),
-    Lz4(lz4::Decoder<'a>),
-    Zstd(zstd::Decoder<'a>),
-}
+pub struct Decoder<'a>(Codec<&'a [u8]>);
 
 impl Read for Decoder<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer)
+    }
+}
+
+/// A decompressor over borrowed or owned input. The input must be contiguous, as `&[u8]` and `Bytes` are.
+pub(in crate::records) struct Codec<I: Buf>(CodecState<I>);
+
+enum CodecState<I: Buf> {
+    None(I),
+    Gzip(gzip::Decoder<I>),
+    Snappy(snappy::Decoder<I>),
+    Lz4(lz4::Decoder<I>),
+    Zstd(zstd::Decoder<I>),
+}
+
+impl<I: Buf> Codec<I> {
+    pub(in crate::records) fn new(
+        kind: CompressionType,
+        input: I,
+    ) -> Result<Self, CompressionError> {
+        Ok(Self(match kind {
+            CompressionType::None => CodecState::None(input),
+            CompressionType::Gzip => CodecState::Gzip(gzip::decoder(input)),
+            CompressionType::Snappy => CodecState::Snappy(snappy::Decoder::new(input)),
+            CompressionType::Lz4 => CodecState::Lz4(lz4::Decoder::new(input)),
+            CompressionType::Zstd => {
+                CodecState::Zstd(zstd::Decoder::new(input).map_err(CompressionError::from_io)?)
+            }
+        }))
+    }
+}
+
+impl<I: Buf + Clone> Read for Codec<I> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.0 {
-            Codec::None(input) => input.read(buffer),
-            Codec::Gzip(decoder) => decoder.read(buffer),
-            Codec::Snappy(decoder) => decoder.read(buffer),
-            Codec::Lz4(decoder) => decoder.read(buffer),
-            Codec::Zstd(decoder) => decoder.read(buffer),
+            CodecState::None(input) => input.reader().read(buffer),
+            CodecState::Gzip(decoder) => decoder.read(buffer),
+            CodecState::Snappy(decoder) => decoder.read(buffer),
+            CodecState::Lz4(decoder) => decoder.read(buffer),
+            CodecState::Zstd(decoder) => decoder.read(buffer),
         }
     }
 }

@@ -1,15 +1,23 @@
 //! gzip through zlib-rs. Members may follow one another.
 use std::io::Write;
 
+use bytes::Buf;
+use bytes::buf::Reader;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
 use super::CompressionError;
 
-pub(super) type Decoder<'a> = MultiGzDecoder<&'a [u8]>;
+pub(super) type Decoder<I> = MultiGzDecoder<Reader<I>>;
 
-pub(super) fn decoder(input: &[u8]) -> Decoder<'_> {
-    MultiGzDecoder::new(input)
+pub(super) fn decoder<I: Buf>(input: I) -> Decoder<I> {
+    MultiGzDecoder::new(input.reader())
+}
+
+pub(super) fn encoder<W: Write>(out: W, level: i32) -> GzEncoder<W> {
+    // -1 is zlib's name for its own default.
+    let level = u32::try_from(level).map(flate2::Compression::new).unwrap_or_default();
+    GzEncoder::new(out, level)
 }
 
 pub(super) fn compress(
@@ -17,9 +25,7 @@ pub(super) fn compress(
     level: i32,
     out: &mut Vec<u8>,
 ) -> Result<(), CompressionError> {
-    // -1 is zlib's name for its own default.
-    let level = u32::try_from(level).map(flate2::Compression::new).unwrap_or_default();
-    let mut encoder = GzEncoder::new(out, level);
+    let mut encoder = encoder(out, level);
     encoder
         .write_all(input)
         .and_then(|()| encoder.finish().map(drop))

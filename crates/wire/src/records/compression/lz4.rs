@@ -4,6 +4,8 @@
 //! Kafka's own clients cannot read them, so a log must not hold them.
 use std::io::{self, Read};
 
+use bytes::Buf;
+use bytes::buf::{Reader, Take};
 use lz4_flex::block::{CompressTable, compress_into_with_table, get_maximum_output_size};
 use lz4_flex::frame::FrameDecoder;
 
@@ -22,17 +24,29 @@ const UNCOMPRESSED: u32 = 1 << 31;
 /// Kafka's default level, which it writes with the fast compressor.
 const FAST_LEVEL: i32 = 9;
 /// The frame header: magic, version 1 with independent blocks, 64 KiB, header checksum.
-const FRAME_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, VERSION | INDEPENDENT_BLOCKS, 0x40, 0x82];
+pub(super) const FRAME_HEADER: [u8; 7] =
+    [0x04, 0x22, 0x4d, 0x18, VERSION | INDEPENDENT_BLOCKS, 0x40, 0x82];
 const BLOCK_BYTES: usize = 64 * 1024;
-const END_MARK: [u8; 4] = [0; 4];
+pub(super) const END_MARK: [u8; 4] = [0; 4];
 
 pub(super) fn compress(
     input: &[u8],
     level: i32,
     out: &mut Vec<u8>,
 ) -> Result<(), CompressionError> {
-    let mut blocks = BlockCompressor::of_level(level);
     out.extend_from_slice(&FRAME_HEADER);
+    compress_blocks(input, level, out)?;
+    out.extend_from_slice(&END_MARK);
+    Ok(())
+}
+
+/// Appends `input` to a frame whose header is written.
+pub(super) fn compress_blocks(
+    input: &[u8],
+    level: i32,
+    out: &mut Vec<u8>,
+) -> Result<(), CompressionError> {
+    let mut blocks = BlockCompressor::of_level(level);
     for block in input.chunks(BLOCK_BYTES) {
         let length_at = out.len();
         let block_at = length_at + 4;
@@ -47,7 +61,6 @@ pub(super) fn compress(
         out.truncate(block_at + length);
         out[length_at..block_at].copy_from_slice(&(length as u32 | mark).to_le_bytes());
     }
-    out.extend_from_slice(&END_MARK);
     Ok(())
 }
 
@@ -79,18 +92,18 @@ impl BlockCompressor {
 }
 
 /// Reads frames.
-pub(super) struct Decoder<'a> {
-    rest: &'a [u8],
-    frame: Option<FrameDecoder<&'a [u8]>>,
+pub(super) struct Decoder<I: Buf> {
+    rest: I,
+    frame: Option<FrameDecoder<Reader<Take<I>>>>,
 }
 
-impl<'a> Decoder<'a> {
-    pub(super) fn new(input: &'a [u8]) -> Self {
+impl<I: Buf> Decoder<I> {
+    pub(super) fn new(input: I) -> Self {
         Decoder { rest: input, frame: None }
     }
 }
 
-impl Read for Decoder<'_> {
+impl<I: Buf + Clone> Read for Decoder<I> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if buffer.is_empty() {
             return Ok(0);
@@ -102,19 +115,19 @@ impl Read for Decoder<'_> {
                     return Ok(count);
                 }
             }
-            if self.rest.is_empty() {
+            if !self.rest.has_remaining() {
                 return Ok(0);
             }
-            let (frame, rest) = split_frame(self.rest)?;
-            self.rest = rest;
-            self.frame = Some(FrameDecoder::new(frame));
+            let length = frame_length(self.rest.chunk())?;
+            self.frame = Some(FrameDecoder::new(self.rest.clone().take(length).reader()));
+            self.rest.advance(length);
         }
     }
 }
 
-/// The first frame and what follows it. The library takes a frame without an end for one that ends there, so the
+/// The length of the first frame. The library takes a frame without an end for one that ends there, so the
 /// end is looked for here.
-fn split_frame(input: &[u8]) -> io::Result<(&[u8], &[u8])> {
+fn frame_length(input: &[u8]) -> io::Result<usize> {
     let cut_off = || corrupt("stream ended prematurely");
     let Some((magic, [flags, ..])) = input.split_first_chunk::<4>() else {
         return Err(cut_off());
@@ -145,7 +158,7 @@ fn split_frame(input: &[u8]) -> io::Result<(&[u8], &[u8])> {
         at += 4;
         if length == 0 {
             at += checksum(CONTENT_CHECKSUM);
-            return input.split_at_checked(at).ok_or_else(cut_off);
+            return if at <= input.len() { Ok(at) } else { Err(cut_off()) };
         }
         at += length + checksum(BLOCK_CHECKSUM);
     }

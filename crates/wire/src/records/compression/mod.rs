@@ -5,10 +5,11 @@
 //!
 //! # Layout
 //! - `kind`: which codecs there are, and their levels
-//! - `coding`: bytes through a codec
+//! - `coding`: bytes through a codec; `encoder`: compression in pieces
 //! - `gzip`, `lz4`, `snappy`, `zstd`: one codec each
 //! - `error`: what can go wrong
 mod coding;
+mod encoder;
 mod error;
 mod gzip;
 mod kind;
@@ -16,7 +17,9 @@ mod lz4;
 mod snappy;
 mod zstd;
 
+pub(super) use coding::Codec;
 pub use coding::{Decoder, compress, decoder, decompress};
+pub(super) use encoder::Encoder;
 pub use error::CompressionError;
 use error::corrupt;
 pub use kind::{Compression, CompressionType, Levels};

@@ -2,11 +2,13 @@
 //! compressed length in front. Other clients write one bare block; both are read.
 use std::io::{self, Read};
 
+use bytes::Buf;
+
 use super::{CompressionError, corrupt};
 
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 /// Magic, then version and lowest compatible version as 32-bit numbers, both 1.
-const STREAM_HEADER: [u8; 16] =
+pub(super) const STREAM_HEADER: [u8; 16] =
     [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
 /// Uncompressed bytes of a block, as snappy-java cuts them.
 const BLOCK_BYTES: usize = 32 * 1024;
@@ -14,8 +16,13 @@ const BLOCK_BYTES: usize = 32 * 1024;
 const EXPANSION_MAX: usize = 22;
 
 pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), CompressionError> {
-    let mut encoder = snap::raw::Encoder::new();
     out.extend_from_slice(&STREAM_HEADER);
+    compress_blocks(input, out)
+}
+
+/// Appends `input` to a stream whose header is written.
+pub(super) fn compress_blocks(input: &[u8], out: &mut Vec<u8>) -> Result<(), CompressionError> {
+    let mut encoder = snap::raw::Encoder::new();
     for block in input.chunks(BLOCK_BYTES) {
         let length_at = out.len();
         let block_at = length_at + 4;
@@ -29,37 +36,38 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), Compressio
 }
 
 /// Reads either form.
-pub(super) struct Decoder<'a> {
-    rest: &'a [u8],
+pub(super) struct Decoder<I> {
+    rest: I,
     is_framed: bool,
     block: Vec<u8>,
     position: usize,
 }
 
-impl<'a> Decoder<'a> {
-    pub(super) fn new(input: &'a [u8]) -> Self {
-        Decoder {
-            rest: input,
-            is_framed: input.starts_with(&MAGIC),
-            block: Vec::new(),
-            position: 0,
-        }
+impl<I: Buf> Decoder<I> {
+    pub(super) fn new(input: I) -> Self {
+        let is_framed = input.chunk().starts_with(&MAGIC);
+        Decoder { rest: input, is_framed, block: Vec::new(), position: 0 }
     }
 
     /// Decompresses the next block; false at the end.
     fn next_block(&mut self) -> io::Result<bool> {
         // Streams may follow one another, each with its header.
-        while self.is_framed && self.rest.starts_with(&MAGIC) {
-            self.rest = self
-                .rest
-                .get(STREAM_HEADER.len()..)
-                .ok_or_else(|| corrupt("the snappy stream header is cut off"))?;
+        while self.is_framed && self.rest.chunk().starts_with(&MAGIC) {
+            if self.rest.remaining() < STREAM_HEADER.len() {
+                return Err(corrupt("the snappy stream header is cut off"));
+            }
+            self.rest.advance(STREAM_HEADER.len());
         }
-        if self.rest.is_empty() {
+        if !self.rest.has_remaining() {
             return Ok(false);
         }
-        let block =
-            if self.is_framed { self.take_framed_block()? } else { std::mem::take(&mut self.rest) };
+        let cut_off = || corrupt("a snappy block is cut off");
+        let length = if self.is_framed {
+            self.rest.try_get_u32().map_err(|_| cut_off())? as usize
+        } else {
+            self.rest.remaining()
+        };
+        let block = self.rest.chunk().get(..length).ok_or_else(cut_off)?;
         let claimed = snap::raw::decompress_len(block).map_err(io::Error::other)?;
         if claimed > block.len().saturating_mul(EXPANSION_MAX) {
             return Err(corrupt(format!(
@@ -70,20 +78,12 @@ impl<'a> Decoder<'a> {
         self.position = 0;
         self.block.resize(claimed, 0);
         snap::raw::Decoder::new().decompress(block, &mut self.block).map_err(io::Error::other)?;
+        self.rest.advance(length);
         Ok(true)
-    }
-
-    fn take_framed_block(&mut self) -> io::Result<&'a [u8]> {
-        let cut_off = || corrupt("a snappy block is cut off");
-        let (length, rest) = self.rest.split_first_chunk().ok_or_else(cut_off)?;
-        let length = u32::from_be_bytes(*length) as usize;
-        let (block, rest) = rest.split_at_checked(length).ok_or_else(cut_off)?;
-        self.rest = rest;
-        Ok(block)
     }
 }
 
-impl Read for Decoder<'_> {
+impl<I: Buf> Read for Decoder<I> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.position == self.block.len() {
             if !self.next_block()? {

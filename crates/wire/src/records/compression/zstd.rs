@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::io::{self, Read};
 
+use bytes::Buf;
 use zstd::zstd_safe::{
     CCtx, CParameter, DCtx, DParameter, InBuffer, OutBuffer, ResetDirective, compress_bound,
     get_error_name,
@@ -45,15 +46,15 @@ pub(super) fn compress(
 }
 
 /// Reads frames.
-pub(super) struct Decoder<'a> {
-    rest: &'a [u8],
+pub(super) struct Decoder<I> {
+    rest: I,
     is_in_frame: bool,
     /// Taken only when the decoder is dropped.
     context: Option<DCtx<'static>>,
 }
 
-impl<'a> Decoder<'a> {
-    pub(super) fn new(input: &'a [u8]) -> io::Result<Self> {
+impl<I> Decoder<I> {
+    pub(super) fn new(input: I) -> io::Result<Self> {
         let mut context = DECOMPRESSOR
             .take()
             .or_else(DCtx::try_create)
@@ -64,18 +65,18 @@ impl<'a> Decoder<'a> {
     }
 }
 
-impl Read for Decoder<'_> {
+impl<I: Buf> Read for Decoder<I> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let context = self.context.as_mut().expect("the context stays until the drop");
-        while !buffer.is_empty() && (self.is_in_frame || !self.rest.is_empty()) {
-            let was_at_end = self.rest.is_empty();
-            let mut input = InBuffer::around(self.rest);
+        while !buffer.is_empty() && (self.is_in_frame || self.rest.has_remaining()) {
+            let was_at_end = !self.rest.has_remaining();
+            let mut input = InBuffer::around(self.rest.chunk());
             let mut output = OutBuffer::around(&mut *buffer);
             // Zero says that the frame is complete, and all of it handed out.
             let hint = context.decompress_stream(&mut output, &mut input).map_err(failed)?;
             self.is_in_frame = hint != 0;
             let (consumed, produced) = (input.pos(), output.pos());
-            self.rest = &self.rest[consumed..];
+            self.rest.advance(consumed);
             if produced > 0 {
                 return Ok(produced);
             }
@@ -87,7 +88,7 @@ impl Read for Decoder<'_> {
     }
 }
 
-impl Drop for Decoder<'_> {
+impl<I> Drop for Decoder<I> {
     fn drop(&mut self) {
         if let Some(context) = self.context.take()
             && context.sizeof() <= KEPT_BYTES_MAX
