@@ -1,30 +1,50 @@
-//! Bodies of requests, within limits of size and time.
+//! Bodies of requests, within limits on their size, their duration, and the memory that they take once parsed.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
 use axum::http::StatusCode;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http_body_util::BodyExt as _;
+use ottla_java::json::count_values;
 use ottla_text_files::json_as_utf8;
-use tokio::time::timeout;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout_at};
+
+use crate::parameters;
 
 /// Longest wait for the next piece of a body.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The slowest average rate of a body after its first [`PAUSE_MAX`].
+const BYTES_PER_SECOND_MIN: usize = 16 << 10;
 /// Bytes beyond its limit that are read of a body, and dropped. A client that is cut off while it sends sees a broken
 /// connection, and not the answer.
 const EXCESS_MAX: usize = 16 << 20;
+/// A parsed field or value takes tens of bytes, even if it has two bytes in the body.
+const FORM_FIELDS_MAX: usize = 50_000;
+const JSON_VALUES_MAX: usize = 250_000;
+/// The start of a body that is not charged to [`BODY_MEMORY`], so that large requests cannot block ordinary ones.
+const UNCHARGED_BYTES: usize = 64 << 10;
+
+/// Bytes that the bodies of all servers in this process may hold at once.
+static BODY_MEMORY: Semaphore = Semaphore::const_new(64 << 20);
 
 /// Reason for which a body was not read to its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
     #[error("it is too large")]
     TooLarge,
-    #[error("the client has sent no more of it for 30 s")]
+    #[error("the client sends it too slowly")]
     Stalled,
     #[error("the client has not sent all of it")]
     Broken,
+    #[error("it has more than {FORM_FIELDS_MAX} fields")]
+    TooManyFields,
+    #[error("it has more than {JSON_VALUES_MAX} JSON values")]
+    TooManyValues,
+    #[error("the server is busy with other large requests; try again")]
+    Busy,
 }
 
 impl BodyError {
@@ -32,29 +52,73 @@ impl BodyError {
     #[must_use]
     pub fn status(self) -> StatusCode {
         match self {
-            Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::TooLarge | Self::TooManyFields | Self::TooManyValues => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
+            Self::Busy => StatusCode::SERVICE_UNAVAILABLE,
             Self::Stalled => StatusCode::REQUEST_TIMEOUT,
             Self::Broken => StatusCode::BAD_REQUEST,
         }
     }
 }
 
-/// Reads a body of at most `bytes_max`.
+/// The bytes of a body, which are charged to a budget until they are dropped.
+#[derive(Default)]
+struct Buffer {
+    bytes: Vec<u8>,
+    charge: Option<SemaphorePermit<'static>>,
+}
+
+impl Buffer {
+    fn append(&mut self, piece: &[u8], budget: &'static Semaphore) -> Result<(), BodyError> {
+        let charged =
+            (self.bytes.len() + piece.len()).saturating_sub(UNCHARGED_BYTES).min(piece.len());
+        if charged > 0 {
+            let charged = u32::try_from(charged).map_err(|_| BodyError::TooLarge)?;
+            let permit = budget.try_acquire_many(charged).map_err(|_| BodyError::Busy)?;
+            match &mut self.charge {
+                Some(charge) => charge.merge(permit),
+                None => self.charge = Some(permit),
+            }
+        }
+        self.bytes.extend_from_slice(piece);
+        Ok(())
+    }
+}
+
+impl AsRef<[u8]> for Buffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Reads a body of at most `bytes_max`. It counts against the memory for all bodies until the result is dropped.
 ///
 /// # Errors
-/// It has more, or the client does not send it.
-pub async fn read_body(mut body: Body, bytes_max: usize) -> Result<Bytes, BodyError> {
+/// It is larger, the client does not send it in time, or other bodies take all the memory.
+pub async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, BodyError> {
+    read_within(body, bytes_max, &BODY_MEMORY).await
+}
+
+async fn read_within(
+    mut body: Body,
+    bytes_max: usize,
+    budget: &'static Semaphore,
+) -> Result<Bytes, BodyError> {
     let read_max = bytes_max.saturating_add(EXCESS_MAX);
     // A client that says so beforehand need not send it.
     if body.size_hint().lower() > read_max as u64 {
         return Err(BodyError::TooLarge);
     }
-    let (mut bytes, mut read) = (BytesMut::new(), 0);
+    let started_at = Instant::now();
+    let mut outcome = Ok(Buffer::default());
+    let mut read = 0;
     loop {
-        let frame = match timeout(PAUSE_MAX, body.frame()).await {
+        let earned = Duration::from_secs((read / BYTES_PER_SECOND_MIN) as u64);
+        let deadline = Instant::now().min(started_at + earned) + PAUSE_MAX;
+        let frame = match timeout_at(deadline, body.frame()).await {
             Ok(Some(frame)) => frame.map_err(|_| BodyError::Broken)?,
-            Ok(None) if read > bytes_max => return Err(BodyError::TooLarge),
-            Ok(None) => return Ok(bytes.freeze()),
+            Ok(None) => return outcome.map(Bytes::from_owner),
             Err(_) => return Err(BodyError::Stalled),
         };
         // Trailers say nothing here.
@@ -63,8 +127,12 @@ pub async fn read_body(mut body: Body, bytes_max: usize) -> Result<Bytes, BodyEr
         if read > read_max {
             return Err(BodyError::TooLarge);
         }
-        if read <= bytes_max {
-            bytes.extend_from_slice(&piece);
+        if read > bytes_max {
+            outcome = Err(BodyError::TooLarge);
+        } else if let Ok(buffer) = &mut outcome
+            && let Err(error) = buffer.append(&piece, budget)
+        {
+            outcome = Err(error);
         }
     }
 }
@@ -72,18 +140,78 @@ pub async fn read_body(mut body: Body, bytes_max: usize) -> Result<Bytes, BodyEr
 /// Reads a body of JSON of at most `bytes_max`, as UTF-8 whatever encoding a file had that is sent.
 ///
 /// # Errors
-/// It has more, or the client does not send it.
+/// As [`read_body`], or the body has too many values.
 pub async fn read_json(body: Body, bytes_max: usize) -> Result<Bytes, BodyError> {
     let bytes = read_body(body, bytes_max).await?;
-    Ok(match json_as_utf8(&bytes) {
+    let text = match json_as_utf8(&bytes) {
         Cow::Borrowed(text) => bytes.slice_ref(text),
         Cow::Owned(text) => text.into(),
-    })
+    };
+    check_json_size(&text)?;
+    Ok(text)
+}
+
+/// Rejects a JSON text that would take too much memory to parse.
+///
+/// # Errors
+/// It has too many values.
+pub fn check_json_size(text: &[u8]) -> Result<(), BodyError> {
+    if count_values(text) > JSON_VALUES_MAX { Err(BodyError::TooManyValues) } else { Ok(()) }
+}
+
+/// Decodes the body of a form into names and values.
+///
+/// # Errors
+/// The form has too many fields.
+pub fn form_fields(body: &[u8]) -> Result<Vec<(String, String)>, BodyError> {
+    if body.split(|byte| *byte == b'&').nth(FORM_FIELDS_MAX).is_some() {
+        return Err(BodyError::TooManyFields);
+    }
+    Ok(parameters(&String::from_utf8_lossy(body)))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+
+    use futures_util::stream;
+    use tokio::time::sleep_until;
+
     use super::*;
+
+    /// A body of 100 pieces that arrive ten seconds apart.
+    fn trickle(piece_bytes: usize) -> Body {
+        let started_at = Instant::now();
+        Body::from_stream(stream::unfold(0, move |sent| async move {
+            sleep_until(started_at + Duration::from_secs(10 * sent)).await;
+            (sent < 100).then(|| (Ok::<_, Infallible>(vec![b' '; piece_bytes]), sent + 1))
+        }))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn body_must_keep_a_minimum_rate() {
+        assert_eq!(read_body(trickle(1), 1 << 20).await, Err(BodyError::Stalled));
+        assert!(read_body(trickle(10 * BYTES_PER_SECOND_MIN), 16 << 20).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn large_bodies_share_a_budget_that_small_bodies_do_not_need() {
+        static BUDGET: Semaphore = Semaphore::const_new(1000);
+        let read = |size| read_within(Body::from(vec![0; size]), 1 << 20, &BUDGET);
+        let held = read(UNCHARGED_BYTES + 1000).await.expect("it fits the budget");
+        assert_eq!(read(UNCHARGED_BYTES + 1).await, Err(BodyError::Busy));
+        assert!(read(UNCHARGED_BYTES).await.is_ok());
+        drop(held);
+        assert!(read(UNCHARGED_BYTES + 1000).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn json_values_are_limited_but_punctuation_in_strings_is_not() {
+        let read = |text: String| read_json(Body::from(text), 1 << 20);
+        let items = "1,".repeat(JSON_VALUES_MAX);
+        assert_eq!(read(format!("[{items}1]")).await, Err(BodyError::TooManyValues));
+        assert!(read(format!(r#"["\"{items}"]"#)).await.is_ok());
+    }
 
     #[tokio::test]
     async fn bodies_have_a_largest_size() {

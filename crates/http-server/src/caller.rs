@@ -43,13 +43,20 @@ impl<'r, B> From<&'r Request<B>> for Asked<'r> {
     }
 }
 
-/// Writes a decision: refusals as INFO, all others as DEBUG. `user` is the name of a login, where there is one.
+/// Logs a decision: denials, and changes by a user who has logged in, at INFO, and all others at DEBUG.
 pub(crate) fn log(asked: Asked<'_>, user: Option<&str>, denied: Option<Denied>) {
     let line = Line { asked, user, denied };
-    match denied {
-        Some(_) => tracing::info!(target: AUDIT, "{line}"),
-        None => tracing::debug!(target: AUDIT, "{line}"),
+    if denied.is_some() || user.is_some() && is_change(asked) {
+        tracing::info!(target: AUDIT, "{line}");
+    } else {
+        tracing::debug!(target: AUDIT, "{line}");
     }
+}
+
+fn is_change(asked: Asked<'_>) -> bool {
+    /// Paths on which applications read and write rows of SQL, many times per second.
+    const DATA_PATHS: [&str; 4] = ["/query", "/query-stream", "/close-query", "/inserts-stream"];
+    !asked.method.is_safe() && !DATA_PATHS.contains(&asked.path)
 }
 
 struct Line<'a> {

@@ -10,11 +10,12 @@
 //! # Layout
 //! - `address`: places to listen on
 //! - `listener`: bound addresses; `https`: their certificates
-//! - `server`: serves a listener until it is stopped; `connection`: one connection
+//! - `server`: serves a listener until it is stopped; `connection`: one connection; `quota`: limits for each user or address
 //! - `body`: bodies of requests; `query`: their parameters
 //! - `gate`: rules for all requests; `guard`: pages of other sites; `cross_origin`: sites that may read answers;
 //!   `response_headers`: headers of every answer
-//! - `login`: users with passwords; `caller`: the sender of a request, and the audit log
+//! - `login`: users with passwords; `caller`: the sender of a request, and the audit log; `proxies`: senders
+//!   behind a reverse proxy
 //! - [`confluent`]: settings that Confluent's servers share
 //! - `config`: settings of a server, and mistakes in them; `start_error`: reasons for which it does not start
 
@@ -30,13 +31,15 @@ mod guard;
 mod https;
 mod listener;
 mod login;
+mod proxies;
 mod query;
+mod quota;
 mod response_headers;
 mod server;
 mod start_error;
 
 pub use address::{Address, machine_name};
-pub use body::{BodyError, read_body, read_json};
+pub use body::{BodyError, check_json_size, form_fields, read_body, read_json};
 pub use caller::{Asked, Peer};
 pub use config::{ConfigError, HttpConfig, KEYS, tls_settings};
 pub use cross_origin::CrossOrigin;
@@ -45,7 +48,9 @@ pub use guard::{Foreign, Pages, is_loopback};
 pub use https::Https;
 pub use listener::HttpListener;
 pub use login::{Denied, Login, authorization_of_file};
+pub use proxies::TrustedProxies;
 pub use query::parameters;
+pub use quota::{Quota, QuotaPermit};
 pub use response_headers::ResponseHeaders;
 pub use server::HttpServer;
 pub use start_error::StartError;

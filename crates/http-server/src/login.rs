@@ -279,6 +279,14 @@ mod tests {
     }
 
     #[test]
+    fn last_user_can_be_removed() {
+        let (folder, login) = login(APACHE, "alice=secret\n");
+        let login = login.expect("a valid file");
+        fs::write(folder.path().join("users"), "# nobody\n").expect("written");
+        assert_eq!(login.user(&shown("alice:secret")), Err(Denied::Unauthorized));
+    }
+
+    #[test]
     fn files_that_would_let_everybody_in_are_refused() {
         assert!(login(APACHE, "# nobody\n").1.is_err());
         assert!(login("com.acme.LdapLoginModule", "a=b").1.is_err());

@@ -14,11 +14,13 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::HttpListener;
 use crate::connection::{self, stopped};
+use crate::{HttpListener, Quota};
 
 /// Connections of a listener. More wait until one of them has ended.
 const CONNECTIONS_MAX: u32 = 10_000;
+/// One IP address may hold one in this many of the connections that a listener can have.
+const ADDRESS_SHARE: u64 = 4;
 /// Connections leave one in so many file descriptors to the rest of the process: to the logs of a node and its clients.
 const DESCRIPTORS_LEFT: u64 = 4;
 
@@ -68,10 +70,15 @@ impl Drop for HttpServer {
     }
 }
 
+/// The number of file descriptors that connections may use.
+fn usable_descriptors() -> u64 {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    limit - limit / DESCRIPTORS_LEFT
+}
+
 /// True for a connection with one of the last descriptors. The system assigns the lowest free number.
 fn takes_last(stream: &TcpStream) -> bool {
-    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    u64::try_from(stream.as_raw_fd()).is_ok_and(|number| number >= limit - limit / DESCRIPTORS_LEFT)
+    u64::try_from(stream.as_raw_fd()).is_ok_and(|number| number >= usable_descriptors())
 }
 
 async fn serve(
@@ -81,6 +88,8 @@ async fn serve(
 ) {
     let routes = LazyCell::new(routes);
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX as usize));
+    let connections_max = usable_descriptors().min(CONNECTIONS_MAX.into());
+    let addresses = Quota::new((connections_max / ADDRESS_SHARE) as usize);
     loop {
         let accepted = tokio::select! {
             biased;
@@ -91,11 +100,17 @@ async fn serve(
             tracing::warn!("closing new HTTP connections: too few file descriptors are left");
             continue;
         }
+        let address = accepted.1.ip();
+        let Some(share) = addresses.try_acquire(address) else {
+            tracing::warn!(%address, "closing a new HTTP connection: its address has too many open connections");
+            continue;
+        };
         let place = Arc::clone(&places).acquire_owned().await;
         let https = listener.https.clone();
         let serving = connection::serve(accepted, https, Router::clone(&routes), stop.clone());
         connection::ConnectionTasks.execute(async move {
             serving.await;
+            drop(share);
             drop(place);
         });
     }

@@ -1,9 +1,11 @@
 //! JSON as Jackson has it: members keep their order, and numbers have Java's texts.
 
+mod count;
 mod read;
 
 use std::fmt;
 
+pub use self::count::count_values;
 use self::read::Reader;
 use crate::number::double_text;
 

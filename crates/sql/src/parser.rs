@@ -19,10 +19,13 @@ use crate::error::{Error, Result};
 use crate::types::SqlType;
 use lexer::TokenKind;
 pub use print::quoted;
-pub use script::{script, script_as_written, statements};
+pub use script::{check_size, script, script_as_written, statement_heads, statements};
 pub use statement::{STATEMENTS, property};
 use syntax::Parsed;
 use words::Parser;
+
+/// The most bytes that variables may insert into a text. Without a limit, each `DEFINE` could double a variable.
+const SUBSTITUTED_BYTES_MAX: usize = 1 << 20;
 
 /// Types by the names that `CREATE TYPE` gave them.
 pub type NamedTypes = HashMap<String, SqlType>;
@@ -48,16 +51,30 @@ pub fn parse(text: &str, types: &mut NamedTypes) -> Result<Vec<Parsed>> {
 
 /// Replaces `${name}` by the texts of variables.
 pub fn substitute(text: &str, variables: &HashMap<String, String>) -> Result<String> {
+    substitute_within(text, variables, &mut 0)
+}
+
+/// Does the same, and adds the bytes that it inserts to `substituted_bytes`.
+fn substitute_within(
+    text: &str,
+    variables: &HashMap<String, String>,
+    substituted_bytes: &mut usize,
+) -> Result<String> {
     let mut replaced = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(start) = rest.find("${") {
         let Some(length) = rest[start..].find('}') else { break };
         let name = &rest[start + 2..start + length];
         replaced.push_str(&rest[..start]);
-        match variables.get(name) {
-            Some(value) => replaced.push_str(value),
-            None => return Err(Error::new(format!("Undefined variable: {name}"))),
+        let value =
+            variables.get(name).ok_or_else(|| Error::new(format!("Undefined variable: {name}")))?;
+        *substituted_bytes += value.len();
+        if *substituted_bytes > SUBSTITUTED_BYTES_MAX {
+            return Err(Error::new(format!(
+                "The variables of a request may expand to at most {SUBSTITUTED_BYTES_MAX} bytes. Send fewer statements at once."
+            )));
         }
+        replaced.push_str(value);
         rest = &rest[start + length + 1..];
     }
     Ok(replaced + rest)

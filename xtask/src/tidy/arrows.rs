@@ -32,7 +32,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("registry", &["java", "machine"]),
     ("raft", &["wire"]),
     ("share-partition", &[]),
-    ("http-server", &["settings", "text-files", "security", "tls", "supervision"]),
+    ("http-server", &["java", "settings", "text-files", "security", "tls", "supervision"]),
     (
         "replicas",
         &[

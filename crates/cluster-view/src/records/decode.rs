@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ottla_client::RecordHeader;
-use ottla_java::json::Json;
+use ottla_java::json::{Json, count_values};
 use ottla_registry::framing::{Framed, SchemaId};
 use ottla_registry::schema::ParsedSchema;
 use ottla_serializers::{Field, framing, protobuf};
@@ -10,6 +10,9 @@ use ottla_serializers::{Field, framing, protobuf};
 use super::avro;
 use super::record::{Content, Part};
 use super::schemas::Schemas;
+
+/// A parsed JSON value takes tens of bytes, so a document with more values is shown as text.
+const JSON_VALUES_MAX: usize = 250_000;
 
 /// The way in which bytes are read as text, or text is written as bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -118,6 +121,9 @@ fn nested_json(bytes: &[u8]) -> Option<Json> {
 }
 
 pub(super) fn json(bytes: &[u8]) -> Result<Json, String> {
+    if count_values(bytes) > JSON_VALUES_MAX {
+        return Err(format!("the JSON has more than {JSON_VALUES_MAX} values"));
+    }
     Json::parse_exact(bytes).map_err(|problem| format!("not JSON: {problem}"))
 }
 

@@ -30,8 +30,8 @@ type ByName = Arc<BTreeMap<String, User>>;
 pub(super) struct Users {
     path: PathBuf,
     has_roles: bool,
-    /// Users, and the time of the file that they are from.
-    read: Mutex<(Option<SystemTime>, ByName)>,
+    /// The modification time and size of the file, and the users that were read from it.
+    read: Mutex<(Option<(SystemTime, u64)>, ByName)>,
 }
 
 /// Shows no passwords.
@@ -55,6 +55,13 @@ impl Users {
         let path = PathBuf::from(path.ok_or("Property Credentials file must be specified")?);
         warn_if_readable(&path);
         let read = read(&path, has_roles)?;
+        if read.is_empty() {
+            // Kafka accepts any credentials then.
+            return Err(format!(
+                "{}: the file has no users, so nobody could log in",
+                path.display()
+            ));
+        }
         Ok(Self { read: Mutex::new((modified(&path), Arc::new(read))), path, has_roles })
     }
 
@@ -88,8 +95,10 @@ impl Users {
     }
 }
 
-fn modified(path: &Path) -> Option<SystemTime> {
-    std::fs::metadata(path).and_then(|file| file.modified()).ok()
+/// The size tells a file that was truncated from the same file once it is rewritten, within one tick of the clock.
+fn modified(path: &Path) -> Option<(SystemTime, u64)> {
+    let file = std::fs::metadata(path).ok()?;
+    Some((file.modified().ok()?, file.len()))
 }
 
 fn read(path: &Path, has_roles: bool) -> Result<BTreeMap<String, User>, String> {
@@ -112,10 +121,5 @@ fn read(path: &Path, has_roles: bool) -> Result<BTreeMap<String, User>, String> 
         Ok(user) => Ok((entry.key, user)),
         Err(problem) => Err(failed(&format_args!("user {}: {problem}", entry.key))),
     });
-    let users: BTreeMap<_, _> = users.collect::<Result<_, String>>()?;
-    match users.is_empty() {
-        // Kafka accepts any credentials then.
-        true => Err(failed(&"the file has no users, so nobody could log in")),
-        false => Ok(users),
-    }
+    users.collect()
 }

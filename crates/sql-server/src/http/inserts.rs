@@ -9,6 +9,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use futures_util::{FutureExt as _, StreamExt as _};
+use ottla_http_server::check_json_size;
 use ottla_java::decimal::{Decimal, Rounding};
 use ottla_sql::Engine;
 use ottla_sql::datum::Datum;
@@ -66,8 +67,8 @@ pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Respon
     let mut rows = Rows { body, text, lines, has_ended: false };
     let refused = |problem: String| Refusal::new(BAD_REQUEST, problem);
     let first = rows.next(1).await.map_err(refused)?.pop().unwrap_or_default();
-    let first = Json::parse_exact(&first)
-        .map_err(|error| refused(format!("Invalid JSON in request: {error}")))?;
+    let first =
+        parse_line(&first).map_err(|error| refused(format!("Invalid JSON in request: {error}")))?;
     let Some(target) = first.get("target").and_then(Json::as_str) else {
         return Err(refused("The first line has no member target".to_owned()));
     };
@@ -92,6 +93,11 @@ pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Respon
         Some((Ok::<_, Infallible>(Bytes::from(answers)), inserts))
     });
     Ok(respond(200, "application/vnd.ksqlapi.delimited.v1", Body::from_stream(answers)))
+}
+
+fn parse_line(line: &[u8]) -> Result<Json, String> {
+    check_json_size(line).map_err(|error| error.to_string())?;
+    Json::parse_exact(line).map_err(|error| error.to_string())
 }
 
 /// Rows that come, and answers that go, in the same order.
@@ -181,7 +187,7 @@ fn record(
     line: &[u8],
 ) -> Result<InsertedRecord, Refusal> {
     let refused = |problem: String| Refusal::new(BAD_REQUEST, problem);
-    let row = Json::parse_exact(line)
+    let row = parse_line(line)
         .map_err(|error| refused(format!("Invalid JSON in inserts stream: {error}")))?;
     let source = engine.catalog.sources.get(target);
     let (mut columns, mut values) = (Vec::new(), Vec::new());

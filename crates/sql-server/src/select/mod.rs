@@ -5,8 +5,10 @@
 //! - `pull`: rows of tables as they are now; `table`: those of this server; `forward`: those of others
 //! - `print`: `PRINT`
 //! - `problems`: counts the records that a query skips
+//! - `backlog`: bounds the bytes that wait for a slow client
 //! - `output`: rows as clients want them written
 
+mod backlog;
 mod forward;
 pub(crate) mod output;
 mod print;

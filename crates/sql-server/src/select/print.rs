@@ -18,6 +18,7 @@ use ottla_sql::parser::request::Print;
 use ottla_sql::schemas::Schemas;
 use tokio::sync::mpsc;
 
+use super::backlog::Backlog;
 use super::{Registration, WAITING_MAX, partitions_of, push_queries_max};
 use crate::error::{BAD_REQUEST, Refusal};
 use crate::server::Server;
@@ -97,6 +98,7 @@ async fn work(
 ) {
     let mut seen = 0;
     let mut shown = 0;
+    let mut backlog = Backlog::default();
     while print.limit.is_none_or(|limit| shown < limit) {
         let records = tokio::select! {
             records = consumer.poll(POLL_TIMEOUT) => records,
@@ -126,6 +128,8 @@ async fn work(
                 return;
             }
         }
+        backlog.add(&records);
+        backlog.wait_for_client(&sender).await;
     }
 }
 

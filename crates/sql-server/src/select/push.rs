@@ -18,6 +18,7 @@ use ottla_sql::parser::syntax::Query;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
+use super::backlog::Backlog;
 use super::problems::Problems;
 use super::{Answer, Item, Registration, Rows, WAITING_MAX, push_queries_max};
 use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
@@ -35,6 +36,7 @@ struct Push {
     tasks: Tasks,
     output: Output,
     problems: Problems,
+    backlog: Backlog,
     /// Number of rows until the `LIMIT` is reached.
     rows_left: Option<usize>,
 }
@@ -74,6 +76,7 @@ pub(super) async fn run(
         tasks,
         output,
         problems,
+        backlog: Backlog::default(),
         rows_left: query.limit,
     };
     let (sender, receiver) = mpsc::channel(WAITING_MAX);
@@ -115,6 +118,7 @@ impl Push {
                 if self.inputs.is_complete() {
                     return Ok("Query Completed");
                 }
+                self.backlog.wait_for_client(sender).await;
                 self.fetch().await?;
             }
             let awaited = self.inputs.awaited();
@@ -142,6 +146,7 @@ impl Push {
             .note_buffered(|partition| self.tasks.buffered(partition))
             .map_err(|error| error.to_string())?;
         let records = self.inputs.poll().await.map_err(|error| error.to_string())?;
+        self.backlog.add(&records);
         tokio::task::block_in_place(|| self.tasks.add_records(records))
             .map_err(|error| format!("{error:?}"))
     }

@@ -9,6 +9,7 @@ use ottla_sql::expression::{Settings, is_on};
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
+use ottla_sql::parser::{check_size, script, script_as_written};
 
 use crate::config::{SqlConfig, plain_key};
 use crate::error::{BAD_REQUEST, BAD_STATEMENT, Refusal};
@@ -112,9 +113,10 @@ impl Session {
     pub fn parse(&self, server: &Server, statements: &str) -> Result<Vec<Parsed>, Refusal> {
         let known = server.known();
         let mut types = known.engine.catalog.types.clone();
-        let parsed = match self.is_on(server, "ksql.variable.substitution.enable") {
-            true => ottla_sql::parser::script(statements, &self.variables, &mut types),
-            false => ottla_sql::parser::script_as_written(statements, &mut types),
+        let parsed = if self.is_on(server, "ksql.variable.substitution.enable") {
+            script(statements, &self.variables, &mut types)
+        } else {
+            check_size(statements).and_then(|()| script_as_written(statements, &mut types))
         };
         let parsed = parsed.map_err(|error| Refusal {
             code: BAD_STATEMENT,

@@ -55,6 +55,15 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
     }
 }
 
+/// Yields the words of a text one by one, up to its end or its first error.
+pub(super) fn scan(text: &str) -> impl Iterator<Item = Token> {
+    let mut lexer = Lexer { text, at: 0, line: 1, column: 1 };
+    std::iter::from_fn(move || {
+        lexer.skip_space().ok()?;
+        lexer.next().ok().filter(|token| token.kind != TokenKind::End)
+    })
+}
+
 struct Lexer<'t> {
     text: &'t str,
     at: usize,

@@ -2,10 +2,36 @@
 
 use std::collections::HashMap;
 
+use super::lexer::scan;
 use super::request::Command;
 use super::syntax::Statement;
-use super::{NamedTypes, Parser, TokenKind, substitute};
-use crate::error::Result;
+use super::{NamedTypes, Parser, TokenKind, substitute_within};
+use crate::error::{Error, Result};
+
+/// The most tokens of a request. A token takes more than a hundred bytes once it is parsed.
+const TOKENS_MAX: usize = 250_000;
+
+/// Rejects a request that would take too much memory to parse. Stored statements are not checked.
+pub fn check_size(text: &str) -> Result<()> {
+    if text.len() > TOKENS_MAX && scan(text).nth(TOKENS_MAX).is_some() {
+        return Err(Error::new(format!(
+            "A request may have at most {TOKENS_MAX} words, literals and symbols. Send fewer statements at once."
+        )));
+    }
+    Ok(())
+}
+
+/// Yields the first keywords and names of each statement, such as `DROP STREAM orders`, for logs. It stops before the first
+/// literal or symbol, so passwords and data are never included.
+pub fn statement_heads(text: &str) -> impl Iterator<Item = String> {
+    const WORDS_MAX: usize = 8;
+    let heads = statements(text).into_iter().map(|(start, end)| {
+        let words = scan(&text[start..end])
+            .take_while(|token| matches!(token.kind, TokenKind::Word(_) | TokenKind::Quoted(_)));
+        words.take(WORDS_MAX).map(|token| token.text).collect::<Vec<_>>().join(" ")
+    });
+    heads.filter(|head| !head.is_empty())
+}
 
 /// Parses statements of all kinds. `${name}` is replaced by the text of a variable, which may be defined before it in the
 /// same text. `types` grows with each `CREATE TYPE`.
@@ -14,17 +40,20 @@ pub fn script(
     variables: &HashMap<String, String>,
     types: &mut NamedTypes,
 ) -> Result<Vec<Command>> {
+    check_size(text)?;
     if !text.contains("${") {
         return script_as_written(text, types);
     }
     let mut variables = variables.clone();
     let mut parsed = Vec::new();
+    let mut substituted_bytes = 0;
     for (start, end) in statements(text) {
         // Places are counted in the whole text.
         let before = &text[..start];
         let column = before.chars().rev().take_while(|character| *character != '\n').count();
         let mut padded = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
-        padded += &substitute(&text[start..end], &variables)?;
+        padded += &substitute_within(&text[start..end], &variables, &mut substituted_bytes)?;
+        check_size(&padded)?;
         for command in script_as_written(&padded, types)? {
             match &command {
                 Command::Statement(parsed) => match &parsed.statement {
@@ -83,7 +112,7 @@ pub fn statements(text: &str) -> Vec<(usize, usize)> {
 mod tests {
     use std::collections::HashMap;
 
-    use super::{Command, script, statements};
+    use super::{Command, TOKENS_MAX, script, statement_heads, statements};
     use crate::parser::request::{Print, Request};
 
     #[test]
@@ -92,6 +121,27 @@ mod tests {
         let parts: Vec<_> =
             statements(text).into_iter().map(|(start, end)| text[start..end].trim()).collect();
         assert_eq!(parts, ["SELECT ';' FROM a;", "-- no; end\n/* ; */ SHOW `a;b`;", "rest"]);
+    }
+
+    #[test]
+    fn heads_of_statements_have_no_literals_and_no_comments() {
+        let text = "-- don't\nCREATE SINK CONNECTOR c WITH ('password'='a;b');\nDROP\n STREAM `s`; SET 'x'='y';";
+        let heads: Vec<_> = statement_heads(text).collect();
+        assert_eq!(heads, ["CREATE SINK CONNECTOR c WITH", "DROP STREAM `s`", "SET"]);
+    }
+
+    #[test]
+    fn requests_that_grow_when_parsed_are_rejected() {
+        let error = |text: &str| {
+            script(text, &HashMap::new(), &mut HashMap::new())
+                .map(drop)
+                .expect_err("too large")
+                .message
+        };
+        let list = format!("SELECT ARRAY[{}1] FROM a;", "1,".repeat(TOKENS_MAX / 2));
+        assert!(error(&list).contains("at most 250000 words"));
+        let doubling = format!("DEFINE a = 'x';{}", "DEFINE a = '${a}${a}';".repeat(24));
+        assert!(error(&doubling).contains("may expand to at most"));
     }
 
     #[test]
