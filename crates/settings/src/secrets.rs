@@ -8,8 +8,16 @@ use std::fmt;
 pub fn is_secret(key: &str) -> bool {
     const PARTS: [&str; 6] =
         ["password", "passphrase", "secret", "jaas", "user.info", "keystore.key"];
-    const ENDS: [&str; 6] =
-        ["token", "private.key", "api.key", "access.key", "authorization", "credentials"];
+    const ENDS: [&str; 8] = [
+        "token",
+        "private.key",
+        "api.key",
+        "access.key",
+        "account.key",
+        "authorization",
+        "credential",
+        "credentials",
+    ];
     PARTS.iter().any(|part| key.contains(part)) || ENDS.iter().any(|end| key.ends_with(end))
 }
 
@@ -34,7 +42,27 @@ pub fn without_logins(text: &str) -> String {
             None => address,
         };
     }
-    shown + rest
+    without_oracle_logins(&(shown + rest))
+}
+
+/// Oracle's addresses have their own form: `jdbc:oracle:thin:name/password@host`.
+fn without_oracle_logins(text: &str) -> String {
+    const START: &str = "jdbc:oracle:";
+    let mut pieces = text.split(START);
+    let mut shown = pieces.next().unwrap_or_default().to_owned();
+    for address in pieces {
+        shown.push_str(START);
+        let login = address
+            .split_once(':')
+            .and_then(|(driver, rest)| Some((driver, rest.rsplit_once('@')?)));
+        match login {
+            Some((driver, (login, host))) if !login.is_empty() => {
+                shown.extend([driver, ":[hidden]@", host])
+            }
+            _ => shown.push_str(address),
+        }
+    }
+    shown
 }
 
 /// Settings whose `Debug` text has no secrets.
@@ -98,6 +126,8 @@ mod tests {
             ("http://host/ of name@host", "http://host/ of name@host"),
             ("http://a:b@c, https://d@e", "http://[hidden]@c, https://[hidden]@e"),
             ("https://a:b,c@d", "https://[hidden]@d"),
+            ("jdbc:oracle:thin:scott/ti@ger@db:1521", "jdbc:oracle:thin:[hidden]@db:1521"),
+            ("jdbc:oracle:thin:@//db:1521/a", "jdbc:oracle:thin:@//db:1521/a"),
             ("http://host/", "http://host/"),
             ("name@host://", "name@host://"),
             ("", ""),

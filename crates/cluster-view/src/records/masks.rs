@@ -1,7 +1,8 @@
 //! Fields of values that stay hidden. Pure.
 //!
 //! In doubt more is hidden: names count in any case and without underscores, and so does a text that stands where a
-//! mask expects fields, for it may have them inside.
+//! mask expects fields, for it may have them inside. A path matches at any depth, because Kafka Connect and Debezium
+//! wrap a row in envelopes such as `payload` and `after`.
 
 use ottla_java::json::Json;
 
@@ -51,7 +52,8 @@ impl Masks {
             name.strip_suffix('*').map_or(name == topic, |start| topic.starts_with(start))
         };
         let own = self.masks.iter().filter(|(name, _)| holds(name));
-        MaskedFields { paths: own.map(|(_, path)| path.clone()).collect() }
+        let paths = own.flat_map(|(_, path)| [Some(path.clone()), other_row_image(path)]);
+        MaskedFields { paths: paths.flatten().collect() }
     }
 }
 
@@ -67,7 +69,10 @@ impl MaskedFields {
             _ if self.paths.is_empty() => {}
             Content::Null => {}
             Content::Json(json @ (Json::Object(_) | Json::Array(_))) => {
-                self.paths.iter().for_each(|path| hide(json, path));
+                for path in &self.paths {
+                    hide(json, path);
+                    hide_nested(json, path);
+                }
             }
             content => {
                 *content = Content::Hidden;
@@ -86,18 +91,54 @@ fn hide(json: &mut Json, path: &str) {
         Json::Array(items) => items.iter_mut().for_each(|item| hide(item, path)),
         Json::Object(members) => {
             for (name, value) in members {
-                // Flattened values have dots in their names.
-                let name = loose(name);
-                if name == path || below(&name, path).is_some() {
-                    *value = HIDDEN.into();
-                } else if let Some(rest) = below(path, &name) {
-                    hide(value, rest);
-                }
+                hide_member(&loose(name), value, path);
             }
         }
         Json::Null => {}
         _ => *json = HIDDEN.into(),
     }
+}
+
+/// Hides a path wherever it starts within a value.
+fn hide_nested(json: &mut Json, path: &str) {
+    match json {
+        Json::Array(items) => items.iter_mut().for_each(|item| hide_nested(item, path)),
+        Json::Object(members) => {
+            for (name, value) in members {
+                // The path may also start within a flattened name, such as `after.email`.
+                let name = loose(name);
+                let starts = name.match_indices('.').map(|(dot, _)| dot + 1);
+                for start in std::iter::once(0).chain(starts) {
+                    hide_member(&name[start..], value, path);
+                }
+                hide_nested(value, path);
+            }
+        }
+        // Debezium's MongoDB connector and JSON columns have documents as strings.
+        Json::String(text) if text.trim_start().starts_with(['{', '[']) => {
+            let field = path.rsplit('.').next().unwrap_or(path);
+            if loose(text).contains(field) {
+                *json = HIDDEN.into();
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Hides a member if `path` names it, or the part of it that `path` names. Flattened values have dots in their names.
+fn hide_member(name: &str, value: &mut Json, path: &str) {
+    if name == path || below(name, path).is_some() {
+        *value = HIDDEN.into();
+    } else if let Some(rest) = below(path, name) {
+        hide(value, rest);
+    }
+}
+
+/// The same field in the other row of a change event: `before.email` for `after.email`, and the reverse.
+fn other_row_image(path: &str) -> Option<String> {
+    let path = below(path, "payload").unwrap_or(path);
+    let before = below(path, "after").map(|field| format!("before.{field}"));
+    before.or_else(|| below(path, "before").map(|field| format!("after.{field}")))
 }
 
 /// The rest of a path that begins with another.
@@ -115,7 +156,8 @@ mod tests {
     use crate::records::Record;
 
     fn masked(topic: &str, value: &str) -> String {
-        let masks = Masks::parse("orders*:card.number, orders:holder_name").expect("masks");
+        let masks = Masks::parse("orders*:card.number, orders:holder_name, rows:after.email")
+            .expect("masks");
         let mut value = Record::sample("", value.as_bytes()).value;
         masks.of(topic).apply(&mut value);
         value.content.text().replace(HIDDEN, "?")
@@ -139,6 +181,23 @@ mod tests {
         }
         assert_eq!(masked("orders-old", r#"{"holder_name":1}"#), r#"{"holder_name":1}"#);
         assert_eq!(masked("other", "text"), "text");
+    }
+
+    #[test]
+    fn fields_are_hidden_inside_envelopes() {
+        for (topic, value) in [
+            (
+                "orders",
+                r#"{"schema":{"field":"holder_name"},"payload":{"holder_name":"x","id":1}}"#,
+            ),
+            ("orders", r#"{"payload":{"before":{"card":{"number":"x"}},"tags":["a"]}}"#),
+            ("orders", r#"{"after.card.number":"x","after.card":{"number":"x"},"id":1}"#),
+            ("rows", r#"{"payload":{"before":{"email":"x"},"after":{"email":"x"}},"email":1}"#),
+        ] {
+            assert_eq!(masked(topic, value), value.replace("\"x\"", "\"?\""));
+        }
+        let document = r#"{"after":"{\"holderName\":1}","source":"{}"}"#;
+        assert_eq!(masked("orders", document), r#"{"after":"?","source":"{}"}"#);
     }
 
     #[test]

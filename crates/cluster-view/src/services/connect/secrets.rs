@@ -60,17 +60,94 @@ impl Secrets {
     }
 
     fn shown(&self, key: &str, value: &str) -> String {
-        let is_hidden = self.0.contains(key) || names_secret(key) || has_secret_member(value);
+        let is_hidden = self.0.contains(key)
+            || names_secret(key)
+            || has_secret_member(value)
+            || may_be_secret(key, value);
         if is_hidden && !value.is_empty() { HIDDEN.to_owned() } else { without_secrets(value) }
     }
 }
 
 /// True for the name of a secret in any spelling: `api.key`, `API_KEY`, `apiKey`.
 fn names_secret(name: &str) -> bool {
-    const ENDS: [&str; 6] =
-        ["pwd", "apikey", "accesskey", "privatekey", "customer.key", "sensitive.headers"];
+    const ENDS: [&str; 13] = [
+        "pwd",
+        "passwd",
+        "apikey",
+        "accesskey",
+        "accountkey",
+        "privatekey",
+        "customer.key",
+        "sensitive.headers",
+        "signature",
+        "cookie",
+        "license",
+        "credentials.json",
+        "keyfile",
+    ];
     let name = name.to_lowercase().replace(['_', '-'], ".");
     is_secret(&name) || ENDS.iter().any(|end| name.ends_with(end))
+}
+
+/// True for keys and HTTP headers, unless they are known to be harmless. Each vendor names its own, so no list of secret
+/// ones can be complete.
+fn may_be_secret(setting: &str, value: &str) -> bool {
+    /// Words before `key` when the key is that of a record or a row.
+    const DATA_KEYS: [&str; 10] = [
+        "primary",
+        "partition",
+        "record",
+        "message",
+        "routing",
+        "sort",
+        "hash",
+        "row",
+        "kafka",
+        "document",
+    ];
+    /// Words after `header` in settings that do not hold the value of a header.
+    const HEADER_OPTIONS: [&str; 9] = [
+        "converter",
+        "separator",
+        "delimiter",
+        "prefix",
+        "name",
+        "names",
+        "format",
+        "encoding",
+        "field",
+    ];
+    let setting = setting.to_lowercase().replace(['_', '-'], ".");
+    let words: Vec<&str> = setting.split('.').collect();
+    // Transforms work on the keys and headers of records.
+    if matches!(words[0], "transforms" | "predicates") || matches!(value.trim(), "true" | "false") {
+        return false;
+    }
+    if let [.., kind, "key"] = words[..] {
+        return !DATA_KEYS.contains(&kind);
+    }
+    let Some(index) = words.iter().position(|word| matches!(*word, "header" | "headers")) else {
+        return false;
+    };
+    let rest = &words[index + 1..];
+    if rest.first().is_some_and(|word| HEADER_OPTIONS.contains(word))
+        || is_harmless_header(&rest.join("-"))
+    {
+        return false;
+    }
+    if !value.contains([':', '=']) {
+        // This is either the value of the header that the setting names, or a list of names.
+        return !rest.is_empty();
+    }
+    let headers = value.split([',', '|', '\n']).filter_map(|header| header.split_once([':', '=']));
+    headers.map(|(name, _)| name.trim().to_lowercase()).any(|name| !is_harmless_header(&name))
+}
+
+fn is_harmless_header(name: &str) -> bool {
+    matches!(
+        name,
+        "accept" | "accept-encoding" | "content-encoding" | "content-type" | "user-agent"
+    )
 }
 
 /// True for JSON such as `{"private_key": …}`, and for headers such as `Authorization: …`.
@@ -98,7 +175,11 @@ fn without_parameters(line: &str) -> String {
     while let Some((before, after)) = rest.split_once('=') {
         shown.extend([before, "="]);
         rest = after;
-        if names_secret(last_name(before)) {
+        let name = last_name(before);
+        // These names are secrets only as parameters of a URL.
+        let is_url_secret = matches!(name, "key" | "sig" | "auth" | "code")
+            && before.strip_suffix(name).is_some_and(|start| start.ends_with(['?', '&']));
+        if is_url_secret || names_secret(name) {
             let value = after.trim_start_matches(' ');
             let end = match value.chars().next() {
                 Some(quote @ ('"' | '\'')) => value[1..].find(quote).map(|end| end + 2),
@@ -159,6 +240,35 @@ mod tests {
         assert!(Secrets::default().hide(&stored).values().all(|value| value == HIDDEN));
         let open =
             config(&[("key.converter", "a"), ("url", "http://secrets:80"), ("b", r#"{"key": 1}"#)]);
+        assert_eq!(Secrets::default().hide(&open), open);
+    }
+
+    #[test]
+    fn keys_and_headers_are_hidden_unless_they_are_known_to_be_harmless() {
+        let stored = config(&[
+            ("http.headers.additional", "Accept:a,X-Auth-Token:xyzzy"),
+            ("headers", "Cookie:session=xyzzy|Accept:a"),
+            ("http.request.headers", r#"{"X-Vendor": "xyzzy"}"#),
+            ("iceberg.catalog.header.X-Vendor", "xyzzy"),
+            ("iceberg.catalog.credential", "id:xyzzy"),
+            ("azblob.account.key", "xyzzy"),
+            ("vendor.shared.key", "xyzzy"),
+            ("connection.url", "jdbc:oracle:thin:scott/xyzzy@db"),
+            ("azure.connection.string", "AccountName=a;AccountKey=xyzzy==;b=c"),
+            ("http.url", "https://host/hook?v=1&sig=xyzzy"),
+        ]);
+        let shown = Secrets::default().hide(&stored);
+        assert!(!format!("{shown:?}").contains("xyzzy"), "{shown:?}");
+        assert_eq!(Secrets::default().restore(shown, &stored), Ok(stored));
+        let open = config(&[
+            ("headers", "Content-Type: application/json; charset=utf-8|Accept:a"),
+            ("http.headers.content.type", "application/json"),
+            ("header.converter", "a.B"),
+            ("header.separator", ":"),
+            ("errors.deadletterqueue.context.headers.enable", "true"),
+            ("transforms.drop.headers", "a,b"),
+            ("table.primary.key", "id"),
+        ]);
         assert_eq!(Secrets::default().hide(&open), open);
     }
 
