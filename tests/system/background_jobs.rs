@@ -1,11 +1,12 @@
-//! A background job that keeps failing appears in `ottla status` until it succeeds.
+//! A background job that keeps failing appears in `ottla status` and in the console until it succeeds.
 
 use std::fs;
 use std::process::Output;
 
+use crate::console::browser::{Browser, address, with_console};
 use crate::harness::cluster::format;
 use crate::harness::node::Setup;
-use crate::harness::wait::until;
+use crate::harness::wait::{until, until_true};
 
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
 
@@ -49,7 +50,7 @@ fn repair(node: &Setup, broker: &Setup) {
 
 #[test]
 fn failing_job_of_a_broker_is_shown_until_it_succeeds() {
-    let mut setup = Setup::new();
+    let mut setup = with_console(Setup::new());
     let host = *setup.address().ip();
     setup.change("listeners", format!("PLAINTEXT://{host}:9092,TOKENS://{host}:9094"));
     setup.change("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,TOKENS:SASL_PLAINTEXT");
@@ -61,7 +62,16 @@ fn failing_job_of_a_broker_is_shown_until_it_succeeds() {
     let text = failing_status(&setup);
     assert!(text.contains("broker 1 has a failing background job"), "{text}");
     assert!(text.contains("No such file"), "the last error is missing in {text}");
+    let mut browser = Browser::new(address(&setup));
+    browser
+        .await_text("/", "broker 1 has a failing background job")
+        .says("token-keys")
+        .says("No such file");
+
     repair(&setup, &setup);
+    until_true("the console no longer shows the job", || {
+        !browser.get("/").text().contains("failing background job")
+    });
 }
 
 #[test]

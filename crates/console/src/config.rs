@@ -5,7 +5,7 @@ use ottla_cluster_view::Properties;
 use ottla_cluster_view::logins::{BEARER, Mechanism, bearer_settings};
 use ottla_cluster_view::records::Masks;
 use ottla_cluster_view::services::{Service, ServiceKind, Services};
-use ottla_http_server::{Address, Https, StartError, is_loopback, tls_settings};
+use ottla_http_server::{Address, Https, StartError, TrustedProxies, is_loopback, tls_settings};
 
 use crate::provider::{Issuer, Provider};
 use crate::sites::PublicUrl;
@@ -34,6 +34,7 @@ pub struct ConsoleConfig {
     pub(crate) listener: Address,
     pub(crate) https: Option<Https>,
     pub(crate) public_url: Option<PublicUrl>,
+    pub(crate) trusted_proxies: TrustedProxies,
     /// Settings of clients, without a login.
     pub(crate) client: Properties,
     /// Mechanisms that a password is tried with, in this order.
@@ -101,6 +102,9 @@ impl ConsoleConfig {
             listener,
             https,
             public_url: own.read("url", PublicUrl::parse)?,
+            trusted_proxies: own
+                .read("trusted.proxies", TrustedProxies::parse)?
+                .unwrap_or_default(),
             services: services(&mut own, &client)?,
             exports: own.read("export.enable", |text| text.to_lowercase().parse())?.unwrap_or(true),
             masks: own.read("masks", Masks::parse)?.unwrap_or_default(),

@@ -7,11 +7,13 @@
 //! - `sites`: requests that another site may have sent; `sessions`: browsers and their logins
 //! - `provider`: tokens from a provider of OpenID Connect
 //! - `visit`: a request with its session, as pages see it; `refusal`: errors for people
+//! - `audit`: logins and changes in the audit log
 //! - `streams`: answers that are sent piece by piece
 //! - `pages`: a file for each; `parts`: addresses, layout, forms and tables that they share
 //! - `assets`: style sheet and script
 
 mod assets;
+mod audit;
 mod config;
 mod pages;
 mod parts;

@@ -20,6 +20,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
 use maud::html;
 
+use crate::audit;
 use crate::parts::layout;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
@@ -27,6 +28,7 @@ use crate::visit::{Answer, Visit};
 /// Answers a request with its page, or with a page that says why there is none.
 pub(crate) async fn answer(visit: &mut Visit) -> Response {
     if visit.asked.is_change {
+        audit::change(visit);
         match change(visit).await {
             Ok(response) => return response,
             // The page comes again with status 200: a mistake in a form is no error of the request.
@@ -38,20 +40,23 @@ pub(crate) async fn answer(visit: &mut Visit) -> Response {
         Some(refusal) => Err(refusal),
         None => show(visit).await,
     };
-    shown.unwrap_or_else(|refusal| {
-        let title = layout::section(&visit.asked.path).unwrap_or("Not found");
-        let mut response = visit.framed(
-            title,
-            html! {
-                @match refusal.login {
-                    Some(kind) => (login::service_form(visit, kind)),
-                    None => (refusal),
-                }
-            },
-        );
-        *response.status_mut() = refusal.status;
-        response
-    })
+    shown.unwrap_or_else(|refusal| refused(visit, &refusal))
+}
+
+/// The page that says why a request has no other answer.
+pub(crate) fn refused(visit: &Visit, refusal: &Refusal) -> Response {
+    let title = layout::section(&visit.asked.path).unwrap_or("Not found");
+    let mut response = visit.framed(
+        title,
+        html! {
+            @match refusal.login {
+                Some(kind) => (login::service_form(visit, kind)),
+                None => (refusal),
+            }
+        },
+    );
+    *response.status_mut() = refusal.status;
+    response
 }
 
 fn show(visit: &Visit) -> BoxFuture<'_, Answer> {
@@ -86,7 +91,6 @@ fn change(visit: &Visit) -> BoxFuture<'_, Answer> {
         ["brokers"] => brokers::change(visit).boxed(),
         ["transactions"] => transactions::change(visit).boxed(),
         ["security"] => security::change(visit).boxed(),
-        ["login"] if visit.action() == "out" => ready(Ok(login::out(visit))).boxed(),
         _ => ready(Err(Refusal::no_action())).boxed(),
     }
 }

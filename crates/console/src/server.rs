@@ -10,9 +10,11 @@ use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use ottla_cluster_view::logins::{Brake, Mechanism};
 use ottla_http_server::{
-    HttpListener, HttpServer, Peer, StartError, is_loopback, machine_name, parameters, read_body,
+    BodyError, HttpListener, HttpServer, Peer, Quota, StartError, form_fields, is_loopback,
+    machine_name, parameters, read_body,
 };
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
@@ -23,16 +25,20 @@ use crate::pages::login::openid::{self, Waiting};
 use crate::parts::address::Addresses;
 use crate::parts::layout;
 use crate::refusal::Refusal;
-use crate::sessions::{self, Pending, Session, Sessions};
+use crate::sessions::{self, Pending, RECHECK_INTERVAL, Session, Sessions};
 use crate::sites::Sites;
+use crate::streams::Owner;
 use crate::visit::{Asked, Visit};
-use crate::{ConsoleConfig, assets, pages};
+use crate::{ConsoleConfig, assets, audit, pages};
 
 /// Largest form, and the largest of a browser that has not logged in.
 const FORM_BYTES_MAX: usize = 16 << 20;
 const LOGIN_BYTES_MAX: usize = 64 << 10;
-/// Searches, live views and exports of all sessions together.
+/// Searches, live views and exports in all, and of one user in all sessions.
 const STREAMS_MAX: usize = 128;
+const STREAMS_OF_OWNER_MAX: usize = 32;
+/// Pages that read records at the same time. Each holds several megabytes, so further requests wait.
+const RECORD_PAGES_MAX: usize = 4;
 /// Requests for the provider's endpoints that are under way. Any visitor can cause one.
 const DISCOVERIES_MAX: usize = 32;
 /// Time for requests under way when the console stops.
@@ -68,6 +74,8 @@ pub(crate) struct Console {
     pub(crate) pending: Mutex<Pending<Waiting>>,
     pub(crate) discoveries: Semaphore,
     pub(crate) streams: Arc<Semaphore>,
+    pub(crate) streams_by_owner: Quota<Owner>,
+    pub(crate) record_pages: Semaphore,
     pub(crate) addresses: Addresses,
     sites: Sites,
     /// Name of the cookie. It has the port, for cookies know no ports.
@@ -103,6 +111,8 @@ impl ConsoleServer {
             pending: Mutex::new(Pending::new()),
             discoveries: Semaphore::new(DISCOVERIES_MAX),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            streams_by_owner: Quota::new(STREAMS_OF_OWNER_MAX),
+            record_pages: Semaphore::new(RECORD_PAGES_MAX),
             addresses: Addresses::new(prefix.unwrap_or_default()),
             sites: Sites { protocol: address.protocol(), public_origin: origin, names },
             cookie: format!("ottla-console-{}", listener.address().port()),
@@ -120,6 +130,12 @@ impl ConsoleServer {
         format!("{}://{}:{}", listener.protocol(), listener.host(), self.http.address.port())
     }
 
+    /// Returns true if users have to log in.
+    #[must_use]
+    pub fn asks_for_login(&self) -> bool {
+        self.console.config.asks_for_login()
+    }
+
     /// Ends all sessions, and stops listening.
     pub async fn stop(self) {
         self.console.sessions.end_all();
@@ -131,8 +147,11 @@ impl Console {
     /// Has the browser keep this id.
     pub(crate) fn set_cookie(&self, response: &mut Response, id: &str) {
         let secure = if is_secure(&self.config) { "; Secure" } else { "" };
-        let cookie = format!("{}={id}; Path=/; HttpOnly; SameSite=Strict{secure}", self.cookie);
-        let cookie = HeaderValue::try_from(cookie).expect("ids are Base64");
+        let path = self.addresses.root();
+        let cookie =
+            format!("{}={id}; Path={path}; HttpOnly; SameSite=Strict{secure}", self.cookie);
+        let cookie =
+            HeaderValue::try_from(cookie).expect("ids are Base64, and the path is part of a URI");
         response.headers_mut().entry(header::SET_COOKIE).or_insert(cookie);
     }
 
@@ -211,6 +230,7 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
     }
     let known_id = console.browser_id(&head);
     let peer = head.extensions.get::<Peer>().map(|peer| peer.address.ip());
+    let peer = peer.map(|peer| console.config.trusted_proxies.client(peer, &head.headers));
     let mut asked = Asked {
         path,
         query: parameters(head.uri.query().unwrap_or_default()),
@@ -229,13 +249,16 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
         let to = &console.addresses;
         return Ok(layout::leading_on(to, "Opening", &to.of_request(&asked)));
     }
+    // The body stays charged to the memory for all bodies until its fields have been used.
+    let body = if is_change { read_form(console, &asked, body).await? } else { Bytes::new() };
     if is_change {
-        asked.form = form(console, &asked, body).await?;
+        asked.form = checked_fields(console, &asked, &body)?;
     }
     let browser_id = asked.browser_id.clone();
+    let origin = console.origin(host);
     let mut response = match console.session(&asked)? {
-        Some(session) => pages::answer(&mut Visit::new(Arc::clone(console), session, asked)).await,
-        None => pages::login::answer(console, &asked, &console.origin(host)).await,
+        Some(session) => in_session(Visit::new(Arc::clone(console), session, asked), &origin).await,
+        None => pages::login::answer(console, &asked, &origin).await,
     };
     if known_id.is_none() {
         console.set_cookie(&mut response, &browser_id);
@@ -243,19 +266,46 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
     Ok(response)
 }
 
-/// Fields of a form that has the token of its browser.
-async fn form(
+/// Answers a request of a session, if the cluster still accepts the session's credentials.
+async fn in_session(mut visit: Visit, origin: &str) -> Response {
+    if pages::login::is_logout(&visit.asked) {
+        return pages::login::out(&visit);
+    }
+    let age_max = if visit.asked.is_change { Duration::ZERO } else { RECHECK_INTERVAL };
+    match visit.session.recheck(age_max).await {
+        Ok(true) => pages::answer(&mut visit).await,
+        Ok(false) => {
+            let principal = format!("User:{}", visit.session.user.as_deref().unwrap_or_default());
+            audit::login(&principal, audit::Login::Revoked, pages::login::CONSOLE, &visit.asked);
+            pages::login::answer(&visit.console, &visit.asked, origin).await
+        }
+        Err(error) => pages::refused(&visit, &error.into()),
+    }
+}
+
+async fn read_form(
     console: &Console,
     asked: &Asked,
     body: axum::body::Body,
-) -> Result<Vec<(String, String)>, Refusal> {
+) -> Result<Bytes, Refusal> {
     let is_stranger =
         console.config.asks_for_login() && console.sessions.find(&asked.browser_id).is_none();
-    let bytes = read_body(body, if is_stranger { LOGIN_BYTES_MAX } else { FORM_BYTES_MAX }).await;
-    let bytes = bytes.map_err(|error| {
-        Refusal::new(error.status(), format!("The form was not read: {error}."))
-    })?;
-    let fields = parameters(&String::from_utf8_lossy(&bytes));
+    read_body(body, if is_stranger { LOGIN_BYTES_MAX } else { FORM_BYTES_MAX })
+        .await
+        .map_err(unread)
+}
+
+fn unread(error: BodyError) -> Refusal {
+    Refusal::new(error.status(), format!("The form was not read: {error}."))
+}
+
+/// Fields of a form that has the token of its browser.
+fn checked_fields(
+    console: &Console,
+    asked: &Asked,
+    body: &[u8],
+) -> Result<Vec<(String, String)>, Refusal> {
+    let fields = form_fields(body).map_err(unread)?;
     let token = fields.iter().find(|(name, _)| name == "token").map_or("", |(_, token)| token);
     let expected = console.sessions.token(&asked.browser_id);
     if !bool::from(token.as_bytes().ct_eq(expected.as_bytes())) {

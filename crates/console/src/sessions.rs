@@ -1,7 +1,8 @@
 //! Browsers and their logins.
 //!
 //! A cookie holds a random id, from which the token of forms is derived. A session is stored once there is something to
-//! remember, and ends after [`IDLE_MAX`] or with its bearer token. Passwords and bearer tokens live no longer than their session.
+//! remember, and ends after [`IDLE_MAX`], after [`AGE_MAX`], with its bearer token, or when the cluster no longer accepts its
+//! credentials. Passwords and bearer tokens live no longer than their session.
 
 pub(crate) mod bearer;
 mod login;
@@ -16,10 +17,11 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use ottla_client::{Admin, ClientConfig, Cluster, Error};
 use ottla_cluster_view::Properties;
+use ottla_cluster_view::logins::is_let_in;
 use ottla_cluster_view::services::ServiceKind;
 use parking_lot::Mutex;
 use sha2::Sha256;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) use self::login::{Credentials, log_in};
@@ -28,11 +30,13 @@ use crate::parts::layout::Notice;
 
 /// Time without a request after which a session ends.
 const IDLE_MAX: Duration = Duration::from_mins(30);
+/// Time after a login at which its session ends. Pages that refresh themselves never let a session become idle.
+const AGE_MAX: Duration = Duration::from_hours(12);
+/// Time for which a session reads without another check of its credentials.
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// Stored sessions, in all and of one user. One more ends that which was idle longest.
 const SESSIONS_MAX: usize = 1000;
 const SESSIONS_OF_USER_MAX: usize = 20;
-/// Searches, live views and exports that one session has under way.
-const STREAMS_MAX: usize = 32;
 
 /// Id of the session that browsers share on a cluster without logins, until they change something. No cookie has it.
 pub(crate) const SHARED: &str = "";
@@ -48,7 +52,9 @@ pub(crate) struct Session {
     pub(crate) service_logins: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
     /// Result of the last change, which the next page shows.
     pub(crate) notice: Arc<Mutex<Option<Notice>>>,
-    pub(crate) streams: Arc<Semaphore>,
+    started_at: Instant,
+    /// Time at which the cluster last accepted the credentials on a new connection.
+    checked_at: Mutex<Instant>,
     used_at: Arc<Mutex<Instant>>,
     /// Expiry of its bearer token.
     ends_at: Option<Instant>,
@@ -65,7 +71,8 @@ impl Session {
             admin: Admin::new(cluster),
             service_logins: Arc::default(),
             notice: Arc::default(),
-            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            started_at: Instant::now(),
+            checked_at: Mutex::new(Instant::now()),
             used_at: Arc::new(Mutex::new(Instant::now())),
             ends_at: None,
             has_ended: watch::Sender::new(false),
@@ -75,6 +82,23 @@ impl Session {
     /// Puts off the end for idleness.
     pub(crate) fn touch(&self) {
         *self.used_at.lock() = Instant::now();
+    }
+
+    /// Logs in again if the last check is `age_max` old, and ends the session if the cluster rejects the credentials.
+    /// Returns false in that case. The check needs a new connection, because brokers keep open connections of a removed user.
+    pub(crate) async fn recheck(&self, age_max: Duration) -> Result<bool, Error> {
+        let now = Instant::now();
+        if self.user.is_none() || now < *self.checked_at.lock() + age_max {
+            return Ok(true);
+        }
+        let cluster = Cluster::new(ClientConfig::from_properties(&self.client)?.config)?;
+        let is_valid = is_let_in(&cluster).await?;
+        if is_valid {
+            *self.checked_at.lock() = now;
+        } else {
+            self.has_ended.send_replace(true);
+        }
+        Ok(is_valid)
     }
 
     /// Waits for its end.
@@ -89,8 +113,8 @@ impl Session {
 
     /// Time at which it ends unless it is used before.
     fn deadline(&self) -> Instant {
-        let idle = self.used_at() + IDLE_MAX;
-        self.ends_at.map_or(idle, |ends_at| ends_at.min(idle))
+        let latest = (self.used_at() + IDLE_MAX).min(self.started_at + AGE_MAX);
+        self.ends_at.map_or(latest, |ends_at| ends_at.min(latest))
     }
 }
 
@@ -117,7 +141,8 @@ impl Sessions {
 
     /// The session of this id, which counts as used.
     pub(crate) fn find(&self, id: &str) -> Option<Arc<Session>> {
-        self.stored.lock().get(id).cloned().inspect(|session| session.touch())
+        let session = self.stored.lock().get(id).cloned();
+        session.filter(|session| !*session.has_ended.borrow()).inspect(|session| session.touch())
     }
 
     /// Stores a session until it has been idle for too long, or its bearer token expires.
@@ -144,7 +169,7 @@ impl Sessions {
         let new = Arc::new(Session {
             service_logins: Arc::clone(&old.service_logins),
             notice: Arc::clone(&old.notice),
-            streams: Arc::clone(&old.streams),
+            started_at: old.started_at,
             used_at: Arc::clone(&old.used_at),
             ..new
         });
@@ -190,7 +215,7 @@ async fn expire(stored: Weak<Stored>, id: String, session: Arc<Session>) {
     while Instant::now() < session.deadline() {
         tokio::select! {
             () = sleep_until(session.deadline()) => {}
-            () = session.ended() => return,
+            () = session.ended() => break,
         }
     }
     if let Some(stored) = stored.upgrade() {
@@ -224,6 +249,18 @@ mod tests {
         stored.ended().await;
         assert!(begun.elapsed() >= IDLE_MAX * 3 / 2);
         assert!(sessions.find("a").is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn session_in_constant_use_ends_at_its_maximum_age() {
+        let sessions = Sessions::new();
+        let stored = sessions.store("a", session("ann"));
+        while stored.started_at.elapsed() < AGE_MAX {
+            assert!(sessions.find("a").is_some());
+            advance(IDLE_MAX / 2).await;
+        }
+        stored.ended().await;
+        assert!(stored.started_at.elapsed() < AGE_MAX + IDLE_MAX / 2);
     }
 
     #[tokio::test(start_paused = true)]

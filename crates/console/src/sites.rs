@@ -24,6 +24,10 @@ impl PublicUrl {
         let (Some(scheme @ ("http" | "https")), Some(host)) = (uri.scheme_str(), uri.host()) else {
             return Err(EXPECTED);
         };
+        // The path becomes an attribute of the cookie, which a semicolon would end.
+        if uri.path().contains(';') {
+            return Err(EXPECTED);
+        }
         let usual = if scheme == "https" { 443 } else { 80 };
         let port = uri.port_u16().filter(|port| *port != usual).map(|port| format!(":{port}"));
         let origin = format!("{scheme}://{}{}", host.to_lowercase(), port.unwrap_or_default());

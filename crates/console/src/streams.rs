@@ -3,6 +3,7 @@
 //! Their work is dropped when the browser leaves or the session ends, and goes no faster than the browser reads.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,11 +15,11 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
 use maud::{Markup, Render as _};
-use tokio::sync::{Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
 
 use crate::refusal::Refusal;
-use crate::sessions::Session;
+use crate::sessions::{RECHECK_INTERVAL, Session};
 use crate::visit::{Answer, Visit};
 
 /// Pieces that wait for the browser.
@@ -28,6 +29,13 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Element in which the script shows the refusal that ends a stream of events.
 pub(crate) const ALERTS: &str = "alerts";
+
+/// The holder of a quota: a user, or an address on a cluster without logins.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Owner {
+    User(String),
+    Address(IpAddr),
+}
 
 /// The way to a browser.
 #[derive(Clone)]
@@ -97,8 +105,10 @@ impl Visit {
     /// A body that `work` writes. If the work fails or is dropped the connection breaks, so that no half file looks whole.
     pub(crate) fn stream(&self, work: impl FnOnce(Outlet) -> Work) -> Result<Body, Refusal> {
         let session = Arc::clone(&self.session);
-        let take = |places: &Arc<Semaphore>| Arc::clone(places).try_acquire_owned().ok();
-        let place = take(&session.streams).zip(take(&self.console.streams)).ok_or_else(|| {
+        let owner = session.user.clone().map_or(Owner::Address(self.asked.peer), Owner::User);
+        let of_owner = self.console.streams_by_owner.try_acquire(owner);
+        let of_all = Arc::clone(&self.console.streams).try_acquire_owned().ok();
+        let place = of_owner.zip(of_all).ok_or_else(|| {
             let sentence = "Too many searches and live views are open.";
             Refusal::new(StatusCode::TOO_MANY_REQUESTS, sentence).hint("Close one of them.")
         })?;
@@ -109,6 +119,7 @@ impl Visit {
                 outcome = work => outcome.is_ok(),
                 () = pieces.closed() => return,
                 () = session.ended() => false,
+                () = recheck_until_rejected(&session) => false,
             };
             drop((place, session));
             if !is_whole {
@@ -117,5 +128,16 @@ impl Visit {
             }
         });
         Ok(Body::from_stream(stream::poll_fn(move |context| received.poll_recv(context))))
+    }
+}
+
+/// Returns when the cluster rejects the session's credentials. A live view sends no request that would check them.
+async fn recheck_until_rejected(session: &Session) {
+    loop {
+        sleep(RECHECK_INTERVAL / 4).await;
+        // While no broker answers, the stream has no records to send either.
+        if let Ok(false) = session.recheck(RECHECK_INTERVAL).await {
+            return;
+        }
     }
 }

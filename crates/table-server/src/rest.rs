@@ -30,6 +30,7 @@ const STOP_PATIENCE: Duration = Duration::from_secs(1);
 /// A catalog that listens.
 pub struct CatalogServer {
     http: HttpServer,
+    asks_for_login: bool,
 }
 
 /// State that all requests share.
@@ -54,7 +55,8 @@ impl CatalogServer {
                 StartError::new(format!("cannot listen on {address}"), error)
                     .hint("choose another address as ottla.iceberg.listener")
             })?;
-        if users.must_log_in() && !address.is_secure && !is_loopback(&address.authority) {
+        let asks_for_login = users.must_log_in();
+        if asks_for_login && !address.is_secure && !is_loopback(&address.authority) {
             tracing::warn!(
                 "logins reach the Iceberg catalog at {address} unencrypted; hint: listen on https://"
             );
@@ -62,13 +64,19 @@ impl CatalogServer {
         let gate = HttpConfig::default().gate(&listener, Pages::OfThisMachine);
         let rest = Arc::new(Rest { gate, catalog, users, reader_config: reader_config(&config) });
         let http = HttpServer::start(listener, || Router::new().fallback(serve).with_state(rest));
-        Ok(Self { http })
+        Ok(Self { http, asks_for_login })
     }
 
     /// Address at which it listens, with its protocol.
     #[must_use]
     pub fn url(&self) -> String {
         self.http.url()
+    }
+
+    /// Returns true if readers have to log in.
+    #[must_use]
+    pub fn asks_for_login(&self) -> bool {
+        self.asks_for_login
     }
 
     /// Stops listening.

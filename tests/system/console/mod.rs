@@ -1,9 +1,10 @@
 //! The console over HTTP, and the verbs that tell the same in a terminal. Its script is judged in Chromium, by
 //! `cargo xtask conformance console`.
 
-mod browser;
+pub mod browser;
 mod cluster;
 mod counters;
+mod guards;
 mod health;
 mod login_provider;
 mod logins;

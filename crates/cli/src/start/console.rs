@@ -7,7 +7,7 @@ use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_command_line::connect;
 use ottla_command_line::options::{Parser, Stop, end};
 use ottla_console::{ConsoleConfig, ConsoleServer};
-use ottla_http_server::{is_loopback, tls_settings};
+use ottla_http_server::tls_settings;
 use ottla_tls::ClientTls;
 
 use super::beside::Surroundings;
@@ -35,12 +35,13 @@ const OPTIONS: [(&str, &str, &str); 5] = [
 ];
 
 /// Keys of a node that are the console's, beside those of [`OPTIONS`].
-const OTHER_KEYS: [&str; 6] = [
+const OTHER_KEYS: [&str; 7] = [
     "ottla.console.export.enable",
     "ottla.console.masks",
     "ottla.console.openid.client.id",
     "ottla.console.openid.client.secret",
     "ottla.console.openid.scope",
+    "ottla.console.trusted.proxies",
     PROVIDER,
 ];
 const PROVIDER: &str = "ottla.console.openid.url";
@@ -107,15 +108,8 @@ pub(super) async fn beside_node(
                 config.add_service(own_service(node, kind, url)?);
             }
         }
-        let address = config.listener();
-        if !config.asks_for_login()
-            && !is_loopback(&address.authority)
-            && !own_client::is_open_to_others(node.config, node.listening)
-        {
-            tracing::warn!(
-                "visitors of the console at {address} need no login, and act by a listener that takes clients of this \
-                 machine alone; hint: set {LISTENER}={USUAL_ADDRESS}, or give the node a listener with SASL"
-            );
+        if !config.asks_for_login() {
+            own_client::warn_of_open_server(node, "console", LISTENER, config.listener());
         }
         anyhow::Ok(ConsoleServer::start(config).await?)
     };

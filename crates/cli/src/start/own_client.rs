@@ -1,10 +1,11 @@
 //! The way to a node for the schema registry, SQL, tables and the console beside it, which are its clients.
 
 use anyhow::{Result, bail};
-use ottla_http_server::is_loopback;
+use ottla_http_server::{Address, is_loopback};
 use ottla_metadata::config::{ServerConfig, list_items};
 use ottla_node::authentication::{ProtocolMap, SecurityProtocol};
 
+use super::beside::Surroundings;
 use super::http_part::Values;
 
 /// Settings of TLS that count for both ends of a connection and tell nobody who is at its other end.
@@ -149,11 +150,27 @@ pub(super) fn is_secured(config: &ServerConfig, listening: &[String]) -> bool {
 }
 
 /// True if clients on other machines reach a listener of the node that asks for no login.
-pub(super) fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> bool {
+fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> bool {
     let listeners = Listener::all(config, listening);
     let is_for_clients = |one: &Listener<'_>| !one.is_for_brokers || listeners.len() == 1;
     let is_open = |one: &Listener<'_>| !one.asks_for_login() && !is_loopback(one.address);
     listeners.iter().any(|listener| is_for_clients(listener) && is_open(listener))
+}
+
+/// Warns if a server without logins gives other machines access that the node's own listeners do not give them.
+/// `setting` names the server's address.
+pub(super) fn warn_of_open_server(
+    node: Surroundings<'_>,
+    server: &str,
+    setting: &str,
+    address: &Address,
+) {
+    if !is_loopback(&address.authority) && !is_open_to_others(node.config, node.listening) {
+        tracing::warn!(
+            "visitors of the {server} at {address} need no login, and act by a listener that takes clients of this \
+             machine alone; hint: set {setting} to an address on localhost, or give the node a listener with SASL"
+        );
+    }
 }
 
 /// True if settings behind a prefix have clients show a password or a certificate.
@@ -223,7 +240,7 @@ pub(super) fn for_users(
     let listener = listeners.iter().min_by_key(|one| {
         let mechanisms = one.mechanisms_for_users();
         let fails_provider = has_provider && !mechanisms.contains(&BEARER);
-        (fails_provider, one.is_for_brokers, !one.asks_for_login(), mechanisms == [BEARER])
+        (!one.asks_for_login(), fails_provider, one.is_for_brokers, mechanisms == [BEARER])
     })?;
     let (mut values, mechanisms) =
         (listener.settings(&Values::new()), listener.mechanisms_for_users());

@@ -84,11 +84,16 @@ impl Parts {
 
     /// Their addresses, for the greeting.
     pub(super) fn addresses(&self) -> String {
+        let catalog = self.tables.catalog.as_ref();
+        let console = self.console.as_ref();
+        let noted = |url: String, asks_for_login: bool| {
+            vec![if asks_for_login { format!("{url} (login required)") } else { url }]
+        };
         let parts = [
             ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
             ("SQL", self.sql.as_ref().map(SqlServer::urls)),
-            ("tables", self.tables.catalog.as_ref().map(|catalog| vec![catalog.url()])),
-            ("console", self.console.as_ref().map(|console| vec![console.url()])),
+            ("tables", catalog.map(|catalog| noted(catalog.url(), catalog.asks_for_login()))),
+            ("console", console.map(|console| noted(console.url(), console.asks_for_login()))),
         ];
         let told = |(name, urls): (&str, Option<Vec<String>>)| {
             Some(format!(", {name} on {}", urls?.join(", ")))

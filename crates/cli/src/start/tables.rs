@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
+use ottla_http_server::Address;
 use ottla_metadata::image::{MetadataImage, ResourceType};
 use ottla_node::{KnownTopics, Node};
 use ottla_object_store::StoreSettings;
@@ -88,7 +89,12 @@ async fn catalog(
         let users = own_client::for_users(node.config, node.listening, false);
         let users = users.context(own_client::NO_USERS)?;
         let config = CatalogConfig::from_properties(values, store, users)?;
-        anyhow::Ok(CatalogServer::start(config).await?)
+        let catalog = CatalogServer::start(config).await?;
+        let address = node.config.text(LISTENER).and_then(|text| Address::parse(text.trim()));
+        if let Some(address) = address.filter(|_| !catalog.asks_for_login()) {
+            own_client::warn_of_open_server(node, "Iceberg catalog", LISTENER, &address);
+        }
+        anyhow::Ok(catalog)
     };
     started.await.context("the node writes Iceberg tables, and runs without their catalog")
 }

@@ -11,8 +11,8 @@ use maud::{Markup, html};
 use ottla_cluster_view::figures::counted;
 use ottla_cluster_view::logins::Mechanism;
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
-use ottla_cluster_view::text::visible;
 
+use crate::audit::{self, Login};
 use crate::parts::address::Addresses;
 use crate::parts::{form, layout};
 use crate::refusal::Refusal;
@@ -25,8 +25,10 @@ use crate::visit::{Answer, Asked, Visit, WHOLE};
 pub(crate) const SERVICE: &str = "log-in-to-service";
 /// Action of a login by a pasted token, and its field.
 const BEARER: &str = "bearer";
-/// Log target of decisions about users.
-const AUDIT: &str = "ottla_audit";
+/// The principal of a bearer token that the cluster has not accepted.
+const UNKNOWN_BEARER: &str = "BearerToken:unknown";
+/// The console's name in the audit log.
+pub(crate) const CONSOLE: &str = "the console";
 
 /// Answers a browser that has not logged in, whatever it asks for. `origin` is that of the console, as browsers see it.
 pub(crate) async fn answer(console: &Arc<Console>, asked: &Asked, origin: &str) -> Response {
@@ -118,6 +120,10 @@ pub(crate) fn onward(to: &Addresses, next: &str) -> Response {
     Redirect::to(if is_own { next } else { &home }).into_response()
 }
 
+pub(crate) fn is_logout(asked: &Asked) -> bool {
+    asked.is_change && asked.path == ["login"] && asked.text("action") == "out"
+}
+
 pub(crate) fn out(visit: &Visit) -> Response {
     visit.console.sessions.end(&visit.asked.browser_id);
     Redirect::to(&visit.to().page(&["login"]).to_string()).into_response()
@@ -143,16 +149,21 @@ pub(crate) async fn to_service(visit: &Visit) -> Answer {
     let service = visit.config().services.get(kind).ok_or_else(|| Refusal::no_service(kind))?;
     let (user, peer) = (visit.text("user"), visit.asked.peer);
     let source = format!("{}/{user}", kind.name());
-    admit(&visit.console, &source, &visit.asked)?;
+    let principal = format!("User:{user}");
+    admit(&visit.console, &source, &principal, &visit.asked)?;
     let user_info = format!("{user}:{}", visit.text("password"));
     match service.with_login(Some(user_info.clone())).check_login().await {
         Ok(()) => {}
         Err(ServiceError::LoginNeeded { .. }) => {
+            audit::login(&principal, Login::Denied, &kind.to_string(), &visit.asked);
             let mut refusal = wrong_login();
             refusal.login = Some(kind);
             return Err(refusal);
         }
-        Err(error) => return Err(error.into()),
+        Err(error) => {
+            visit.console.brake.lock().withdraw(&source, peer);
+            return Err(error.into());
+        }
     }
     visit.console.brake.lock().forgive(&source, peer);
     visit.session.service_logins.lock().insert(kind, user_info);
@@ -161,44 +172,44 @@ pub(crate) async fn to_service(visit: &Visit) -> Answer {
 
 async fn by_password(console: &Console, asked: &Asked) -> Result<Session, Refusal> {
     let (user, peer) = (asked.text("user").trim(), asked.peer);
-    admit(console, user, asked)?;
     let is_token = !asked.text("delegation").is_empty();
+    let (kind, wrong) =
+        if is_token { ("DelegationToken", wrong_token()) } else { ("User", wrong_login()) };
+    let principal = format!("{kind}:{user}");
+    admit(console, user, &principal, asked)?;
     let credentials = Credentials { user, password: asked.text("password"), is_token };
-    let session = sessions::log_in(console, credentials).await?;
-    let (kind, wrong) = match is_token {
-        true => ("DelegationToken", wrong_token()),
-        false => ("User", wrong_login()),
-    };
-    audit(&format!("{kind}:{user}"), session.is_some(), asked);
+    let session = sessions::log_in(console, credentials).await;
+    let session = session.inspect_err(|_| console.brake.lock().withdraw(user, peer))?;
+    let outcome = if session.is_some() { Login::Allowed } else { Login::Denied };
+    audit::login(&principal, outcome, CONSOLE, asked);
     session.ok_or(wrong).inspect(|_| console.brake.lock().forgive(user, peer))
 }
 
 async fn by_token(console: &Console, asked: &Asked) -> Result<Session, Refusal> {
     // A token names its user only once it is taken, so the brake counts by browser and by address.
-    admit(console, &asked.browser_id, asked)?;
+    admit(console, &asked.browser_id, UNKNOWN_BEARER, asked)?;
     let token = asked.text(BEARER).trim();
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
-    settle(console, asked, bearer::log_in(console, token, None).await?).ok_or_else(wrong_token)
+    let session = bearer::log_in(console, token, None).await;
+    let session =
+        session.inspect_err(|_| console.brake.lock().withdraw(&asked.browser_id, asked.peer))?;
+    settle(console, asked, session).ok_or_else(wrong_token)
 }
 
 /// Tells the audit log and the brake how a login by a bearer token has ended.
 fn settle(console: &Console, asked: &Asked, session: Option<Session>) -> Option<Session> {
     match session.as_ref().and_then(|session| session.user.as_deref()) {
-        Some(user) => audit(&format!("User:{user}"), true, asked),
-        None => audit("BearerToken:unknown", false, asked),
+        Some(user) => audit::login(&format!("User:{user}"), Login::Allowed, CONSOLE, asked),
+        None => audit::login(UNKNOWN_BEARER, Login::Denied, CONSOLE, asked),
     }
     session.inspect(|_| console.brake.lock().forgive(&asked.browser_id, asked.peer))
 }
 
-/// Logs a login with the browser's address, for brokers see the console's only.
-fn audit(principal: &str, is_allowed: bool, asked: &Asked) {
-    let (principal, peer) = (visible(principal), asked.peer);
-    let outcome = if is_allowed { "Allowed" } else { "Denied" };
-    tracing::info!(target: AUDIT, "Principal = {principal} is {outcome} to log in to the console from host = {peer}");
-}
-
-fn admit(console: &Console, user: &str, asked: &Asked) -> Result<(), Refusal> {
-    console.brake.lock().admit(user, asked.peer, Instant::now()).map_err(|pause| {
+/// Counts an attempt of `source`, unless it has to wait.
+fn admit(console: &Console, source: &str, principal: &str, asked: &Asked) -> Result<(), Refusal> {
+    let admitted = console.brake.lock().admit(source, asked.peer, Instant::now());
+    admitted.map_err(|pause| {
+        audit::login(principal, Login::Throttled, CONSOLE, asked);
         Refusal::new(StatusCode::TOO_MANY_REQUESTS, "Too many logins have failed.")
             .hint(format!("Try again in {}.", counted(pause.as_secs() + 1, "second")))
     })

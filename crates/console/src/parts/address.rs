@@ -30,6 +30,11 @@ impl Addresses {
         Self { prefix }
     }
 
+    /// The path below which all pages are, for the cookie.
+    pub(crate) fn root(&self) -> &str {
+        if self.prefix.is_empty() { "/" } else { &self.prefix }
+    }
+
     /// The page at these steps; none for the overview.
     pub(crate) fn page(&self, steps: &[&str]) -> Address {
         let steps: Vec<_> =

@@ -27,6 +27,8 @@ use crate::catalog::random;
 pub(super) const TOKEN_LIFETIME: Duration = Duration::from_hours(1);
 /// Logins that are remembered. One more replaces the oldest.
 const KNOWN_MAX: usize = 10_000;
+/// A user with this many remembered logins replaces only their own, and so cannot end the tokens of all others.
+const KNOWN_OF_USER: usize = KNOWN_MAX / 10;
 
 /// Defaults of the users' clients: a request waits for each answer.
 const CLIENT_DEFAULTS: [(&str, &str); 3] = [
@@ -130,6 +132,10 @@ impl Users {
         }
         let missing = "A login of the cluster is needed: a name with its password, or a token";
         let login = login.ok_or_else(|| Refusal::unauthorized(missing))?;
+        if let Login::Password { user, .. } = &login {
+            let checked = self.brake.lock().check(user, peer, Instant::now());
+            checked.map_err(|pause| throttled(user, peer, pause))?;
+        }
         let known = self.known.lock().get(&login).cloned();
         if let Some((settings, _)) = known.filter(|(_, since)| since.elapsed() < TOKEN_LIFETIME) {
             match User::checked(settings).await? {
@@ -173,13 +179,12 @@ impl Users {
         password: &str,
         peer: IpAddr,
     ) -> Result<Option<User>, Refusal> {
-        self.brake.lock().admit(name, peer, Instant::now()).map_err(|pause| {
-            let message = format!("Too many logins have failed: wait {} s", pause.as_secs() + 1);
-            Refusal::new(StatusCode::TOO_MANY_REQUESTS, "TooManyRequestsException", message)
-        })?;
+        let admitted = self.brake.lock().admit(name, peer, Instant::now());
+        admitted.map_err(|pause| throttled(name, peer, pause))?;
         for mechanism in &self.mechanisms {
             let settings = mechanism.settings(&self.client, name, password, false);
-            if let Some(user) = User::checked(settings).await? {
+            let checked = User::checked(settings).await;
+            if let Some(user) = checked.inspect_err(|_| self.brake.lock().withdraw(name, peer))? {
                 self.brake.lock().forgive(name, peer);
                 return Ok(Some(user));
             }
@@ -191,10 +196,44 @@ impl Users {
         let mut known = self.known.lock();
         known.retain(|_, (_, since)| since.elapsed() < TOKEN_LIFETIME);
         if known.len() >= KNOWN_MAX {
-            let oldest = known.iter().min_by_key(|(_, (_, since))| *since);
+            let has_many =
+                known.values().filter(|(other, _)| *other == settings).count() >= KNOWN_OF_USER;
+            let candidates = known.iter().filter(|(_, (other, _))| !has_many || *other == settings);
+            let oldest = candidates.min_by_key(|(_, (_, since))| *since);
             let oldest = oldest.map(|(login, _)| login.clone());
             oldest.and_then(|oldest| known.remove(&oldest));
         }
         known.insert(login, (settings, Instant::now()));
+    }
+}
+
+/// Logs and rejects an attempt that has to wait.
+fn throttled(user: &str, peer: IpAddr, pause: Duration) -> Refusal {
+    let user = visible(user);
+    tracing::info!(
+        target: "ottla_audit",
+        "Principal = User:{user} is Denied (too many failed logins) to log in to the Iceberg catalog from host = {peer}"
+    );
+    let message = format!("Too many logins have failed: wait {} s", pause.as_secs() + 1);
+    Refusal::new(StatusCode::TOO_MANY_REQUESTS, "TooManyRequestsException", message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_user_cannot_displace_the_tokens_of_others() {
+        let users = Users::new(Properties::new());
+        let settings = |user: &str| Properties::from([("user".to_owned(), user.to_owned())]);
+        let of_bob = Login::Token("bob".to_owned());
+        users.remember(of_bob.clone(), settings("bob"));
+        let of_ann = (1..KNOWN_MAX)
+            .map(|index| (Login::Token(index.to_string()), (settings("ann"), Instant::now())));
+        users.known.lock().extend(of_ann);
+        users.remember(Login::Token("one more".to_owned()), settings("ann"));
+        let known = users.known.lock();
+        assert!(known.contains_key(&of_bob));
+        assert_eq!(known.len(), KNOWN_MAX);
     }
 }

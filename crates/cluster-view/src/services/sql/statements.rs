@@ -8,6 +8,7 @@ use std::time::Duration;
 use ottla_http_client::{OpenBody, StatusCode};
 use ottla_java::json::Json;
 use ottla_sql::parser::request::{Command, Request};
+pub use ottla_sql::parser::statement_heads;
 use ottla_sql::parser::syntax::Statement;
 use ottla_sql::parser::{script, statements};
 use serde_json::json;
@@ -19,7 +20,7 @@ use crate::figures::{bytes, duration};
 use crate::services::{Service, ServiceError};
 
 /// Statements of one text at most.
-const STATEMENTS_MAX: usize = 200;
+pub const STATEMENTS_MAX: usize = 200;
 /// Bytes of all answers to one text at most.
 const BYTES_MAX: usize = 8 << 20;
 /// Longest wait for a result that ends by itself.

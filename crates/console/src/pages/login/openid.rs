@@ -11,7 +11,7 @@ use std::time::Instant;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Redirect, Response};
 
-use super::{admit, page, settle, welcome};
+use super::{UNKNOWN_BEARER, admit, page, settle, welcome};
 use crate::parts::address::Addresses;
 use crate::parts::layout;
 use crate::provider::{Attempt, Provider, ProviderError};
@@ -98,7 +98,7 @@ async fn log_in(
         let error = ProviderError::refused(asked.text("error"), asked.text("error_description"));
         return Err(refusal(provider, error));
     }
-    admit(console, &asked.browser_id, asked)?;
+    admit(console, &asked.browser_id, UNKNOWN_BEARER, asked)?;
     let grant = provider.exchange(&attempt, asked.text("code")).await;
     let grant = grant.map_err(|error| refusal(provider, error))?;
     let session = bearer::log_in(console, &grant.access_token, grant.lifetime).await?;

@@ -32,6 +32,8 @@ pub(super) async fn show(visit: &Visit, topic: &Topic, page: &str) -> Answer {
         "delete" => delete::show(visit, topic).boxed(),
         _ => return Err(Refusal::not_found("A topic has no such page.")),
     };
+    // A stream holds the permit only until it starts, because streams have their own limit.
+    let _permit = visit.console.record_pages.acquire().await;
     shown.await
 }
 

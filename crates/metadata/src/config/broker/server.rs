@@ -287,6 +287,14 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "Address of the SQL server that the console asks; that of this node when not set.",
     ),
     key(
+        "ottla.console.trusted.proxies",
+        Kind::String,
+        None,
+        (Rule::Any, Update::ReadOnly),
+        Effect::Full,
+        "IP addresses and CIDR ranges of proxies whose X-Forwarded-For header the console trusts, separated by commas.",
+    ),
+    key(
         "ottla.console.url",
         Kind::String,
         None,
