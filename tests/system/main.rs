@@ -6,6 +6,7 @@
 //! # Layout
 //! - `harness`: a node as a process, connections to it, load on it, and waiting
 //! - `hostile`: bytes that are no requests; `mutations`: requests that were spoiled; `slow`: clients that stall
+//! - `decoding`: small input that grows when it is decompressed or parsed
 //! - `logins`: SASL, right and wrong; `secured`: listeners with TLS and logins, between nodes too
 //! - `beside`: SQL and schemas beside a node; `workers`: Kafka Connect
 //! - `console`: the web console over HTTP, `ottla status` and `ottla tail`
@@ -50,6 +51,7 @@ mod console;
 mod crash;
 mod credentials;
 mod damage;
+mod decoding;
 mod deleted_records;
 mod descriptors;
 mod directories;

@@ -1,0 +1,191 @@
+//! Input that is small on the wire and large once it is decompressed or parsed. The node's peak memory must not follow it.
+
+use std::net::SocketAddrV4;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use hyper::Method;
+use ottla_wire::ErrorCode;
+use ottla_wire::records::{BatchBuilder, BatchOptions, Batches, Compression, CompressionType};
+use serde_json::json;
+
+use crate::console::browser::{Browser, address, with_console};
+use crate::harness::client::{Client, fetch_request, now_ms, produce_request};
+use crate::harness::node::{Node, Setup};
+use crate::harness::wait::{until, until_true};
+
+const MIB: usize = 1 << 20;
+/// The growth of the node that a test allows. It includes the pages of the program that are loaded meanwhile.
+const GROWTH_MAX: u64 = 200 << 20;
+const RECORDS: usize = 300;
+
+/// About 13 KB that hold 300 records of 1 MiB, each with its own key.
+static LARGE_BATCH: LazyLock<Bytes> = LazyLock::new(|| compressed(&[MIB; RECORDS]));
+
+fn compressed(value_sizes: &[usize]) -> Bytes {
+    let compression = Compression::of(CompressionType::Zstd);
+    let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+    for (index, size) in value_sizes.iter().enumerate() {
+        let key = format!("key-{index}");
+        builder
+            .append(now_ms(), Some(key.as_bytes()), Some(&vec![b'a'; *size]), &[])
+            .expect("a record");
+    }
+    builder.build().expect("a batch").freeze()
+}
+
+fn produce(client: &mut Client, topic: &str, batch: &Bytes) -> ErrorCode {
+    let response = client.call(&produce_request(topic, batch.clone()), 9).expect("a response");
+    ErrorCode::from_code(response.responses[0].partition_responses[0].error_code)
+}
+
+/// Creates the topic `large` with [`LARGE_BATCH`] in it.
+fn write_large_batch(node: &Node, configs: &[(&str, &str)]) -> Client {
+    let mut client = Client::to(node.address);
+    client.create_topic("large", 1, configs);
+    assert_eq!(produce(&mut client, "large", &LARGE_BATCH), ErrorCode::None);
+    client
+}
+
+#[track_caller]
+fn assert_bounded(node: &Node, peak_before: u64) {
+    let growth = node.memory_peak().saturating_sub(peak_before);
+    assert!(growth < GROWTH_MAX, "the node grew by {} MiB", growth >> 20);
+}
+
+fn on_port(setup: &Setup, port: u16) -> SocketAddrV4 {
+    SocketAddrV4::new(*setup.address().ip(), port)
+}
+
+fn post_json(server: SocketAddrV4, path: &str, body: String) -> (u16, String) {
+    let headers = [("Content-Type", "application/json")];
+    let page = Browser::new(server).send(Method::POST, path, &headers, body);
+    (page.status, page.html)
+}
+
+#[test]
+fn large_batch_is_recompressed_compacted_and_recovered() {
+    let setup = Setup::new().set("log.cleaner.backoff.ms", 50);
+    let node = setup.start();
+    let before = node.memory_peak();
+    let configs = [
+        ("compression.type", "lz4"),
+        ("max.message.bytes", "8000000"),
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("segment.ms", "1"),
+    ];
+    let mut client = write_large_batch(&node, &configs);
+    let records_in_first_batch = |client: &mut Client| {
+        let response = client.call(&fetch_request("large", 0, 0), 12).expect("a response");
+        let records = response.responses[0].partitions[0].records.as_ref()?.bytes()?.clone();
+        let batch = Batches::new(records).next()?.expect("a whole batch");
+        Some(batch.reader().expect("a valid batch").map(Result::unwrap).count())
+    };
+    until_true("the cleaner removes the record whose key was written again", || {
+        // Each write also closes the segment before it.
+        assert_eq!(produce(&mut client, "large", &compressed(&[1])), ErrorCode::None);
+        records_in_first_batch(&mut client) == Some(RECORDS - 1)
+    });
+    assert_bounded(&node, before);
+
+    node.kill();
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    assert_eq!(until("the log is recovered", || records_in_first_batch(&mut client)), RECORDS - 1);
+    assert_bounded(&node, before);
+}
+
+#[test]
+fn record_above_the_limit_is_rejected_unless_the_topic_allows_it() {
+    let setup = Setup::new();
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic("default", 1, &[]);
+    client.create_topic("raised", 1, &[("max.message.bytes", "70000000")]);
+    let batch = compressed(&[64 * MIB]);
+    assert_eq!(produce(&mut client, "default", &batch), ErrorCode::InvalidRecord);
+    assert_eq!(produce(&mut client, "raised", &batch), ErrorCode::None);
+}
+
+#[test]
+fn console_reads_a_large_batch_and_names_a_record_that_it_skips() {
+    let setup = with_console(Setup::new());
+    let node = setup.start();
+    let before = node.memory_peak();
+    let mut client = write_large_batch(&node, &[]);
+    let mut browser = Browser::new(address(&setup));
+    assert_eq!(browser.get("/topics/large").status, 200);
+    browser.get("/topics/large/record?partition=0&offset=299").says("key-299");
+
+    client.create_topic("mixed", 1, &[]);
+    assert_eq!(produce(&mut client, "mixed", &compressed(&[1, 17 * MIB, 1])), ErrorCode::None);
+    let page = browser.await_text("/topics/mixed", "Records are left out");
+    page.says("exceeds the configured maximum record size");
+    browser.get("/topics/mixed/record?partition=0&offset=2").says("key-2");
+    assert_bounded(&node, before);
+}
+
+#[test]
+fn table_writer_keeps_every_record_of_a_large_batch() {
+    let setup = Setup::new();
+    let catalog = on_port(&setup, 8181);
+    let store = format!("file://{}", setup.folder().join("store").display());
+    let setup = setup.set("ottla.iceberg.listener", catalog).set("ottla.remote.storage.url", store);
+    let node = setup.start();
+    let before = node.memory_peak();
+    write_large_batch(
+        &node,
+        &[("ottla.iceberg.mode", "raw"), ("ottla.iceberg.commit.interval.ms", "500")],
+    );
+    until_true("the table has all records", || {
+        let path = "/v1/namespaces/topics/tables/large";
+        let table = Browser::new(catalog).send(Method::GET, path, &[], String::new());
+        table.html.contains(&format!(r#""total-records":"{RECORDS}""#))
+    });
+    assert_bounded(&node, before);
+}
+
+#[test]
+fn sql_query_reads_every_record_of_a_large_batch() {
+    let setup = Setup::new();
+    let sql = on_port(&setup, 8088);
+    let setup = setup.set("ottla.sql.listener", sql);
+    let node = setup.start();
+    write_large_batch(&node, &[]);
+    let create =
+        "CREATE STREAM large (k STRING KEY, v STRING) WITH (KAFKA_TOPIC='large', FORMAT='KAFKA');";
+    let (status, body) = post_json(sql, "/ksql", json!({"ksql": create}).to_string());
+    assert_eq!(status, 200, "{body}");
+    let before = node.memory_peak();
+    let query = json!({"sql": "SELECT k FROM large WHERE v IS NOT NULL;"});
+    let (_, rows) = post_json(sql, "/query-stream", query.to_string());
+    assert_eq!(rows.matches("key-").count(), RECORDS, "{rows}");
+    assert_bounded(&node, before);
+}
+
+#[test]
+fn forms_json_and_statements_with_too_many_parts_are_rejected() {
+    let setup = with_console(Setup::new());
+    let sql = on_port(&setup, 8088);
+    let registry = on_port(&setup, 8081);
+    let setup = setup.set("ottla.sql.listener", sql).set("ottla.registry.listener", registry);
+    let node = setup.start();
+    let before = node.memory_peak();
+
+    let origin = format!("http://{}", address(&setup));
+    let form = "a&".repeat(8 * MIB);
+    let page =
+        Browser::new(address(&setup)).send(Method::POST, "/topics", &[("Origin", &origin)], form);
+    assert_eq!(page.says("more than 50000 fields").status, 413);
+
+    let list = format!("[{}1]", "1,".repeat(500_000));
+    for (server, path) in [(sql, "/ksql"), (registry, "/subjects/a/versions")] {
+        let (_, body) = post_json(server, path, list.clone());
+        assert!(body.contains("more than 250000 JSON values"), "{path}: {body}");
+    }
+    let statement = json!({"ksql": format!("SELECT ARRAY{list} FROM a;")});
+    let (status, body) = post_json(sql, "/ksql", statement.to_string());
+    assert!(status == 400 && body.contains("at most 250000 words"), "{status}");
+    assert_bounded(&node, before);
+}
