@@ -15,6 +15,8 @@ mod cases;
 mod converter;
 mod json_schema;
 mod known;
+#[cfg(test)]
+mod leaves;
 mod options;
 mod protobuf;
 

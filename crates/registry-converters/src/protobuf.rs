@@ -15,6 +15,7 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType as Type, Value};
+use ottla_registry::decoding::decode_message;
 use ottla_registry::schema::protobuf::ProtobufSchema;
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 use ottla_serializers::framing::{self, Framed};
@@ -177,7 +178,7 @@ impl Format for Protobuf {
         data: &[u8],
     ) -> Result<Value, ConnectError> {
         let descriptor = protobuf::message_at(schema_of(writer)?, path).map_err(failed)?;
-        let message = DynamicMessage::decode(descriptor.clone(), data).map_err(failed)?;
+        let message = decode_message(descriptor.clone(), data).map_err(failed)?;
         let schema = schema.ok_or_else(|| ConnectError::data("the schema is missing"))?;
         if schema.kind == Type::Struct {
             return read_message(&message, schema, None);

@@ -1,5 +1,6 @@
 //! Protobuf's binary data, written from JSON and read into it, in Protobuf's own JSON format.
 
+use ottla_registry::decoding::decode_message;
 use ottla_registry::schema::protobuf::ProtobufSchema;
 use prost_reflect::prost::Message as _;
 use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
@@ -60,7 +61,7 @@ fn decode_with(
     bytes: &[u8],
     options: SerializeOptions,
 ) -> Result<String, Error> {
-    let message = DynamicMessage::decode(message, bytes)
+    let message = decode_message(message, bytes)
         .map_err(|error| Error::data(format!("invalid Protobuf data: {error}")))?;
     let mut text = Vec::new();
     let options = options.skip_default_fields(false);

@@ -2,29 +2,31 @@
 //! be read becomes a row with its bytes and the reason.
 //!
 //! # Layout
-//! - `avro`, `protobuf`, `json_schema`: a writer's schema as a type, and its data as values; `moment`: dates and times
+//! - `plan`: the model of a writer's schema as a type; `conversion`: logical types
+//! - `avro`, `protobuf`, `json_schema`: data as values of that type
 //! - `decoder`: one of these three, and the part of a value that is the row
 //! - `evolve`: columns for the fields of that type; `placement`: values in their order
 //! - `layout`: the table's columns, and our own among them
-//! - `bounds`: limits of schemas and rows
+//! - `bounds`: limits of schemas
 
 pub mod avro;
 mod bounds;
+mod conversion;
 mod decoder;
 mod evolve;
 mod json_schema;
 mod layout;
-mod moment;
 mod placement;
+mod plan;
 mod protobuf;
 
 use std::collections::HashMap;
 
 use ottla_data_files::parquet::Value;
+pub use ottla_registry::decoding::Budget;
 use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
 use ottla_registry::schema::ParsedSchema;
 
-pub use self::bounds::Budget;
 use self::decoder::Decoders;
 pub use self::layout::{Columns, KAFKA, first_schema};
 use self::layout::{Layout, error_field, value_field};

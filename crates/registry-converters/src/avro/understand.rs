@@ -6,6 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::repeated::STRUCT_ID;
 use ottla_connect_api::data::{Field, Schema, SchemaType, Struct, Value, logical, long_decimal};
 use ottla_registry::json::{Json, Members};
+use ottla_registry::model::{LogicalType, Meaning, TimeUnit};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, Record, TypeId};
 
 use super::{
@@ -60,17 +61,15 @@ fn whole(attributes: &Members, name: &str) -> Option<i64> {
 pub fn branch_name(format: &Avro, kind: &Kind) -> String {
     match kind.named() {
         Some(named) if format.is_enhanced => named.name.full(),
-        Some(named) => named.name.simple.clone(),
-        None => kind.word().to_owned(),
+        _ => kind.simple_name().to_owned(),
     }
 }
 
 /// True for the entries of a map that Avro has as a list.
 pub fn is_map_entry(avro: &AvroSchema, id: TypeId) -> bool {
     let Kind::Record(named, record) = avro.kind(id) else { return false };
-    let internal = text(avro.attributes(id), "connect.internal.type");
     let is_named = named.name.full() == format!("{NAMESPACE}.{MAP_ENTRY}");
-    record.fields.len() == 2 && (is_named || internal == Some(MAP_ENTRY))
+    record.fields.len() == 2 && (is_named || avro.is_map_entry(id))
 }
 
 impl Understander<'_> {
@@ -128,23 +127,25 @@ impl Understander<'_> {
         kind: &Kind,
         attributes: &Members,
     ) -> Result<Schema, ConnectError> {
-        let logical_type = text(attributes, "logicalType");
+        let meaning = LogicalType::from_avro(attributes).map(|logical| logical.meaning);
         Ok(match kind {
             Kind::Primitive(Primitive::Null) => {
                 let message = "Standalone null schemas are not supported by this converter";
                 return Err(ConnectError::data(message));
             }
             Kind::Primitive(Primitive::Boolean) => Schema::new(SchemaType::Boolean),
-            Kind::Primitive(Primitive::Int) => {
-                match (logical_type, text(attributes, "connect.type")) {
-                    (Some("date"), _) => Schema::logical(logical::DATE, 0),
-                    (Some("time-millis"), _) => Schema::logical(logical::TIME, 0),
-                    (None, Some("int8")) => Schema::new(SchemaType::Int8),
-                    (None, Some("int16")) => Schema::new(SchemaType::Int16),
-                    _ => Schema::new(SchemaType::Int32),
+            Kind::Primitive(Primitive::Int) => match (meaning, text(attributes, "connect.type")) {
+                (Some(Meaning::Date), _) => Schema::logical(logical::DATE, 0),
+                (Some(Meaning::Time(TimeUnit::Milliseconds)), _) => {
+                    Schema::logical(logical::TIME, 0)
                 }
-            }
-            Kind::Primitive(Primitive::Long) if logical_type == Some("timestamp-millis") => {
+                (None, Some("int8")) => Schema::new(SchemaType::Int8),
+                (None, Some("int16")) => Schema::new(SchemaType::Int16),
+                _ => Schema::new(SchemaType::Int32),
+            },
+            Kind::Primitive(Primitive::Long)
+                if meaning == Some(Meaning::Timestamp(TimeUnit::Milliseconds)) =>
+            {
                 Schema::logical(logical::TIMESTAMP, 0)
             }
             Kind::Primitive(Primitive::Long) => Schema::new(SchemaType::Int64),
@@ -152,8 +153,8 @@ impl Understander<'_> {
             Kind::Primitive(Primitive::Double) => Schema::new(SchemaType::Float64),
             Kind::Primitive(Primitive::String) => Schema::new(SchemaType::String),
             Kind::Primitive(Primitive::Bytes) | Kind::Fixed(..) => {
-                let mut schema = match logical_type {
-                    Some("decimal") => decimal(attributes),
+                let mut schema = match meaning {
+                    Some(Meaning::Decimal { precision, scale }) => decimal(precision, scale),
                     _ => Schema::new(SchemaType::Bytes),
                 };
                 if let Kind::Fixed(_, size) = kind {
@@ -266,10 +267,9 @@ impl Understander<'_> {
     }
 }
 
-fn decimal(attributes: &Members) -> Schema {
-    let scale = whole(attributes, "scale").and_then(|scale| scale.try_into().ok());
+fn decimal(precision: Option<u32>, scale: Option<i32>) -> Schema {
     let mut schema = Schema::logical(logical::DECIMAL, scale.unwrap_or(0));
-    let precision = whole(attributes, "precision").filter(|one| *one != PRECISION_DEFAULT);
+    let precision = precision.filter(|precision| i64::from(*precision) != PRECISION_DEFAULT);
     schema
         .parameters
         .extend(precision.map(|precision| (PRECISION.to_owned(), precision.to_string())));

@@ -3,7 +3,7 @@
 //! # Layout
 //! - `describe`: Connect's schemas as JSON Schemas
 //! - `write`: values for them
-//! - `understand`: JSON Schemas as Connect's; `read`: values with them
+//! - `understand`: the models of JSON Schemas as Connect's; `read`: values with them
 
 mod describe;
 mod read;
@@ -17,6 +17,8 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{JsonConverter, value_of_json};
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType as Kind, Value};
 use ottla_connect_api::json::Json;
+use ottla_registry::decoding::Budget;
+use ottla_registry::model::{Kind as ModelKind, Model};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 
 use crate::converter::Format;
@@ -94,37 +96,40 @@ impl Format for JsonSchema {
         _path: &[usize],
         version: Option<i32>,
     ) -> Result<Option<Arc<Schema>>, ConnectError> {
-        let ParsedSchema::Json(writer) = writer else {
-            let kind = writer.schema_type();
-            return Err(ConnectError::data(format!("the schema is {kind}, not JSON")));
-        };
-        let linked = writer.linked().map_err(|error| ConnectError::data(error.to_string()))?;
-        let linked = linked.iter().map(|schema| Json::parse(schema.to_string().as_bytes()));
-        let linked: Vec<Json> = linked.collect::<Result<_, _>>().map_err(ConnectError::data)?;
-        if matches!(linked.first(), Some(Json::Object(members)) if members.is_empty()) {
+        let model = model_of(writer)?;
+        if matches!(model.kind(model.root()), ModelKind::Any) {
             return Ok(None);
         }
-        let mut schema = understand::schema(&linked, self.is_optional_unless_required)?;
+        let mut schema = understand::schema(model, self.is_optional_unless_required)?;
         schema.version = schema.version.or(version);
         Ok(Some(Arc::new(schema)))
     }
 
     fn read(
         &self,
-        _writer: &ParsedSchema,
+        writer: &ParsedSchema,
         _path: &[usize],
         schema: Option<&Arc<Schema>>,
         data: &[u8],
     ) -> Result<Value, ConnectError> {
-        let json = Json::parse(data).map_err(ConnectError::data)?;
-        match schema {
-            None => value_of_json(None, &json),
-            Some(schema) => {
-                let keeps_nulls = self.writer.keeps_nulls;
-                read::Reader { keeps_nulls }.value(schema, Some(&json), None)
-            }
-        }
+        let budget = Budget::for_json(data).map_err(read::too_large)?;
+        let Some(schema) = schema else {
+            return value_of_json(None, &Json::parse(data).map_err(ConnectError::data)?);
+        };
+        // A double would round the digits of a decimal.
+        let json = Json::parse_exact(data).map_err(ConnectError::data)?;
+        let model = model_of(writer)?;
+        let mut reader = read::Reader { model, keeps_nulls: self.writer.keeps_nulls, budget };
+        reader.value(model.root(), schema, Some(&json), None)
     }
+}
+
+fn model_of(schema: &ParsedSchema) -> Result<&Model, ConnectError> {
+    let ParsedSchema::Json(schema) = schema else {
+        let kind = schema.schema_type();
+        return Err(ConnectError::data(format!("the schema is {kind}, not JSON")));
+    };
+    schema.model().map_err(|error| ConnectError::data(format!("Unsupported schema: {error}")))
 }
 
 #[cfg(test)]

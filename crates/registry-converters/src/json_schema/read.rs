@@ -1,132 +1,168 @@
-//! JSON data as Connect's values, by the schema of the registry.
+//! JSON data as Connect values, by the model of its schema and the Connect schema that was mapped from it.
 
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::value_of_json;
 use ottla_connect_api::data::repeated::Around;
-use ottla_connect_api::data::{Field, Schema, SchemaType as Kind, Struct, Value};
+use ottla_connect_api::data::{Schema, Struct, Value};
 use ottla_connect_api::json::Json;
+use ottla_registry::decoding::{Budget, TooLarge, VALUE_BYTES};
+use ottla_registry::model::{Kind, Model, TypeId, select_branches};
 
-use super::write::has_text_keys;
-use super::{ENUM, KEY, ONE_OF, VALUE};
+use super::understand::entry_types;
+use super::{KEY, VALUE};
 
-/// Reads values by their schemas.
-pub struct Reader {
+/// Reads one record.
+pub struct Reader<'a> {
+    pub model: &'a Model,
     pub keeps_nulls: bool,
+    pub budget: Budget,
 }
 
-impl Reader {
-    /// A value by its schema, which is within the structs in `around`. A member that is missing is no mistake, whatever its
-    /// schema.
+pub fn too_large(error: TooLarge) -> ConnectError {
+    ConnectError::data(error.to_string())
+}
+
+impl Reader<'_> {
+    /// Reads a value whose schema is within the structs in `around`. A missing member is not an error, whatever its schema.
     pub fn value(
-        &self,
+        &mut self,
+        id: TypeId,
         schema: &Arc<Schema>,
         json: Option<&Json>,
         around: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
-        let json = match json {
-            Some(json) if !json.is_null() => json,
-            _ if schema.default.is_some() && !self.keeps_nulls => {
-                return Ok(schema.default.clone().unwrap_or(Value::Null));
+        let (id, _) = self.model.unwrap_nullable(id);
+        self.spend(VALUE_BYTES)?;
+        match (json, &schema.default) {
+            (Some(json), _) if !json.is_null() => self.present(id, schema, json, around),
+            (_, Some(default)) if !self.keeps_nulls => {
+                self.spend(value_bytes(default))?;
+                Ok(default.clone())
             }
-            Some(json) if !schema.optional => return value_of_json(Some(schema), json),
-            _ => return Ok(Value::Null),
-        };
+            (Some(json), _) if !schema.optional => value_of_json(Some(schema), json),
+            _ => Ok(Value::Null),
+        }
+    }
+
+    fn present(
+        &mut self,
+        id: TypeId,
+        schema: &Arc<Schema>,
+        json: &Json,
+        around: Option<&Around<'_>>,
+    ) -> Result<Value, ConnectError> {
+        let model = self.model;
         let unknown = || ConnectError::data("the schema stands for a struct that is not around it");
         let (schema, around) = Around::resolve(schema, around).ok_or_else(unknown)?;
-        let structure = |values| Value::Struct(Struct { schema: Arc::clone(schema), values });
         let inside = Around::fields_of(schema, around);
-        match (schema.kind, json) {
-            (Kind::Struct, _) if schema.is(ONE_OF) => {
-                let index = best_branch(schema, json, &inside)?;
-                let mut values = vec![Value::Null; schema.fields.len()];
-                values[index] =
-                    self.value(&schema.fields[index].schema, Some(json), Some(&inside))?;
-                Ok(structure(values))
+        match (model.kind(id), json, &schema.element) {
+            (Kind::Union { .. }, ..) => self.union(id, schema, json, &inside),
+            (Kind::Record(record), Json::Object(_), _) => {
+                let mut values = Vec::with_capacity(record.fields.len());
+                for (declared, field) in record.fields.iter().zip(&schema.fields) {
+                    let member = json.get(&field.name);
+                    values.push(self.value(declared.id, &field.schema, member, Some(&inside))?);
+                }
+                Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
             }
-            (Kind::Struct, Json::Object(_)) => {
-                let field =
-                    |field: &Field| self.value(&field.schema, json.get(&field.name), Some(&inside));
-                Ok(structure(schema.fields.iter().map(field).collect::<Result<_, _>>()?))
-            }
-            (Kind::Array, Json::Array(items)) => {
-                let missing = || ConnectError::data("the schema does not say what the array holds");
-                let element = schema.element.as_ref().ok_or_else(missing)?;
-                let items = items.iter().map(|item| self.value(element, Some(item), around));
+            (Kind::Array(item), Json::Array(items), Some(element)) => {
+                let items = items.iter().map(|json| self.value(*item, element, Some(json), around));
                 Ok(Value::Array(items.collect::<Result<_, _>>()?))
             }
-            (Kind::Map, Json::Object(members)) => {
-                let missing = || ConnectError::data("the schema does not say what the map holds");
-                let element = schema.element.as_ref().ok_or_else(missing)?;
-                let entry = |(name, value): &(String, Json)| {
-                    Ok((Value::String(name.clone()), self.value(element, Some(value), around)?))
-                };
-                Ok(Value::Map(members.iter().map(entry).collect::<Result<_, ConnectError>>()?))
+            (Kind::Map { value, .. }, Json::Object(members), Some(element)) => {
+                let mut entries = Vec::with_capacity(members.len());
+                for (name, json) in members {
+                    self.spend(VALUE_BYTES + name.len())?;
+                    let value = self.value(*value, element, Some(json), around)?;
+                    entries.push((Value::String(name.clone()), value));
+                }
+                Ok(Value::Map(entries))
             }
-            (Kind::Map, Json::Array(entries)) if !has_text_keys(schema) => {
-                let missing = || ConnectError::data("Found invalid map entry");
-                let (Some(key), Some(element)) = (&schema.key, &schema.element) else {
-                    return Err(missing());
-                };
-                let entry = |entry: &Json| match entry {
-                    Json::Object(members) if members.len() == 2 => Ok((
-                        self.value(key, entry.get(KEY), around)?,
-                        self.value(element, entry.get(VALUE), around)?,
-                    )),
-                    _ => Err(missing()),
-                };
-                Ok(Value::Map(entries.iter().map(entry).collect::<Result<_, _>>()?))
+            (Kind::Entries(entry), Json::Array(entries), _) => {
+                self.entries(*entry, schema, entries, around)
             }
-            // Symbols may be numbers.
-            (Kind::String, json) if json.as_str().is_none() && is_enumeration(schema) => {
-                Ok(Value::String(json.to_string()))
+            (Kind::Any | Kind::Null, ..) => self.text(json),
+            // Symbols can be numbers.
+            (Kind::Enum(_), ..) if json.as_str().is_none() => self.text(json),
+            (Kind::Int64, Json::Number(digits), _) if exceeds_int64(digits) => {
+                Err(ConnectError::data(format!("The integer {digits:.100} does not fit INT64")))
             }
-            _ => value_of_json(Some(schema), json),
+            _ => {
+                self.spend(json.as_str().map_or(0, str::len))?;
+                value_of_json(Some(schema), json)
+            }
         }
+    }
+
+    fn union(
+        &mut self,
+        id: TypeId,
+        schema: &Arc<Schema>,
+        json: &Json,
+        inside: &Around<'_>,
+    ) -> Result<Value, ConnectError> {
+        let model = self.model;
+        let branches: Vec<_> = model.branches(id).into_iter().map(|id| (model, id)).collect();
+        let selected = select_branches(&branches, json, &mut self.budget).map_err(too_large)?;
+        if selected.is_empty() {
+            return Err(ConnectError::data("Did not find matching oneof field for data"));
+        }
+        self.spend(branches.len() * VALUE_BYTES)?;
+        let mut values = vec![Value::Null; branches.len()];
+        for index in selected {
+            let branch = &schema.fields[index].schema;
+            values[index] = self.value(branches[index].1, branch, Some(json), Some(inside))?;
+        }
+        Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
+    }
+
+    fn entries(
+        &mut self,
+        entry: TypeId,
+        schema: &Schema,
+        entries: &[Json],
+        around: Option<&Around<'_>>,
+    ) -> Result<Value, ConnectError> {
+        let invalid = || ConnectError::data("Found invalid map entry");
+        let [key_id, value_id] = entry_types(self.model, entry)?;
+        let (key, value) = schema.key.as_ref().zip(schema.element.as_ref()).ok_or_else(invalid)?;
+        let mut pairs = Vec::with_capacity(entries.len());
+        for entry in entries {
+            if entry.members().len() != 2 {
+                return Err(invalid());
+            }
+            let key = self.value(key_id, key, entry.get(KEY), around)?;
+            pairs.push((key, self.value(value_id, value, entry.get(VALUE), around)?));
+        }
+        Ok(Value::Map(pairs))
+    }
+
+    fn text(&mut self, json: &Json) -> Result<Value, ConnectError> {
+        let text = format!("{json:#}");
+        self.spend(text.len())?;
+        Ok(Value::String(text))
+    }
+
+    fn spend(&mut self, bytes: usize) -> Result<(), ConnectError> {
+        self.budget.spend(bytes).map_err(too_large)
     }
 }
 
-fn is_enumeration(schema: &Schema) -> bool {
-    schema.parameters.iter().any(|(name, _)| name == ENUM)
+fn exceeds_int64(digits: &str) -> bool {
+    digits.parse::<i64>().is_err() && digits.parse().is_ok_and(|n: f64| n.abs() >= i64::MAX as f64)
 }
 
-/// The branch of a `oneOf` that fits a value: one of the value's type or, for objects, the one with the most members in it.
-fn best_branch(schema: &Schema, json: &Json, inside: &Around<'_>) -> Result<usize, ConnectError> {
-    let fits = |schema: &Schema| match schema.kind {
-        Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64 => json.as_i64().is_some(),
-        Kind::Float32 | Kind::Float64 => {
-            matches!(json, Json::Integer(_) | Json::Double(_) | Json::Number(_))
+/// Returns the bytes that a copy of a value counts as, besides the value itself.
+fn value_bytes(value: &Value) -> usize {
+    let nested = |value| VALUE_BYTES + value_bytes(value);
+    match value {
+        Value::String(text) => text.len(),
+        Value::Array(values) | Value::Struct(Struct { values, .. }) => {
+            values.iter().map(nested).sum()
         }
-        Kind::Boolean => matches!(json, Json::Boolean(_)),
-        Kind::String => json.as_str().is_some(),
-        Kind::Array => matches!(json, Json::Array(_)),
-        Kind::Map => match json {
-            Json::Object(_) => has_text_keys(schema),
-            Json::Array(_) => !has_text_keys(schema),
-            _ => false,
-        },
-        Kind::Bytes | Kind::Struct => false,
-    };
-    let fields = || schema.fields.iter().enumerate();
-    if let Some((index, _)) = fields().find(|(_, field)| fits(&field.schema)) {
-        return Ok(index);
+        Value::Map(entries) => entries.iter().map(|(key, value)| nested(key) + nested(value)).sum(),
+        _ => 0,
     }
-    // A text is bytes where no branch has texts, and an object belongs to the first of equals.
-    let others = fields().rev().filter(|(_, field)| match field.schema.kind {
-        Kind::Bytes => !matches!(json, Json::Object(_) | Json::Array(_) | Json::Boolean(_)),
-        Kind::Struct => matches!(json, Json::Object(_)),
-        _ => false,
-    });
-    let best = others.max_by_key(|(_, field)| members(&field.schema, json, Some(inside)));
-    let missing = || ConnectError::data("Did not find matching oneof field for data");
-    best.map(|(index, _)| index).ok_or_else(missing)
-}
-
-/// Number of the schema's fields that an object has, with those of the objects inside.
-fn members(schema: &Arc<Schema>, json: &Json, around: Option<&Around<'_>>) -> usize {
-    let (schema, around) = Around::resolve(schema, around).unwrap_or((schema, around));
-    let inside = Around::fields_of(schema, around);
-    let found = schema.fields.iter().filter_map(|field| Some((field, json.get(&field.name)?)));
-    found.map(|(field, json)| 1 + members(&field.schema, json, Some(&inside))).sum()
 }

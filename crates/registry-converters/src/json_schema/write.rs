@@ -4,6 +4,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::{Schema, SchemaType as Kind, Struct, Value};
 use ottla_connect_api::json::Json;
+use ottla_registry::model::merge_branch;
 
 use super::{KEY, ONE_OF, VALUE};
 
@@ -77,10 +78,15 @@ impl Writer {
     /// An object, or the value of the branch that a union has.
     fn structure(&self, schema: &Schema, record: &Struct) -> Result<Option<Json>, ConnectError> {
         if record.schema.is(ONE_OF) {
-            return match record.fields().find(|(_, value)| !value.is_null()) {
-                Some((branch, value)) => self.value(Some(&branch.schema), value),
-                None => self.value(Some(schema), &Value::Null),
-            };
+            let mut merged = Json::Null;
+            for (branch, value) in record.fields().filter(|(_, value)| !value.is_null()) {
+                let json = self.value(Some(&branch.schema), value)?;
+                merge_branch(&mut merged, json.unwrap_or(Json::Null));
+            }
+            if merged.is_null() {
+                return self.value(Some(schema), &Value::Null);
+            }
+            return Ok(Some(merged));
         }
         let mut members = Vec::with_capacity(record.values.len());
         for (field, value) in record.fields() {

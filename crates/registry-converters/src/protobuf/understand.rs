@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::repeated::STRUCT_ID;
 use ottla_connect_api::data::{Field, Schema, SchemaType as Type, logical};
+use ottla_registry::model::{LogicalType, Meaning, Vocabulary, field_parameter};
 use ottla_registry::schema::protobuf::ProtobufSchema;
-use prost_reflect::{Cardinality, FieldDescriptor, Kind, MapKey, MessageDescriptor};
+use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
 use super::{ENUM, KIND, PRECISION, Protobuf, TAG, UNION, WRAPPER, entry_of, wrapped};
 use crate::converter::STRUCTS_MAX;
@@ -149,12 +150,6 @@ impl Protobuf {
         kind: Kind,
         open: &mut Open<'_>,
     ) -> Result<Schema, ConnectError> {
-        let file = open.schema;
-        let param = |name: &str| {
-            let params = file.field_params(field.parent_message().full_name(), field.name());
-            let found = params.into_iter().find(|(known, _)| known == name).map(|(_, value)| value);
-            found.or_else(|| param(field, name))
-        };
         // Types that Connect lacks stand in a parameter.
         let own_kind = match kind {
             Kind::Sint32 => Some("sint32"),
@@ -172,11 +167,13 @@ impl Protobuf {
             Schema { parameters: parameters.into_iter().collect(), ..Schema::new(kind) }
         };
         Ok(match kind {
-            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => match param("connect.type").as_deref() {
-                Some("int8") => Schema::new(Type::Int8),
-                Some("int16") => Schema::new(Type::Int16),
-                _ => number(Type::Int32),
-            },
+            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => {
+                match field_parameter(field, Some(open.schema), "connect.type").as_deref() {
+                    Some("int8") => Schema::new(Type::Int8),
+                    Some("int16") => Schema::new(Type::Int16),
+                    _ => number(Type::Int32),
+                }
+            }
             Kind::Uint32
             | Kind::Fixed32
             | Kind::Int64
@@ -198,18 +195,9 @@ impl Protobuf {
                 let parameters = own.chain(of.values().map(symbol)).collect();
                 Schema { parameters, ..Schema::new(Type::String).named(name) }
             }
-            Kind::Message(message) => match message.full_name() {
-                "google.protobuf.Timestamp" => Schema::logical(logical::TIMESTAMP, 0),
-                "google.type.Date" => Schema::logical(logical::DATE, 0),
-                "google.type.TimeOfDay" => Schema::logical(logical::TIME, 0),
-                "confluent.type.Decimal" => {
-                    let scale = param("scale").and_then(|scale| scale.parse().ok());
-                    let mut schema = Schema::logical(logical::DECIMAL, scale.unwrap_or(0));
-                    let precision = param("precision").filter(|text| text.parse::<i32>().is_ok());
-                    schema.parameters.extend(precision.map(|text| (PRECISION.to_owned(), text)));
-                    schema
-                }
-                _ => match wrapped(&message) {
+            Kind::Message(message) => match logical_schema(field, open.schema) {
+                Some(schema) => schema,
+                None => match wrapped(&message) {
                     Some(kind) => Schema::new(kind),
                     None => self.structure(&message, open)?,
                 },
@@ -226,12 +214,20 @@ fn is_in_union(field: &FieldDescriptor) -> bool {
     field.containing_oneof().is_some_and(|one_of| !one_of.is_synthetic())
 }
 
-/// A parameter that Connect has left in the options of a field.
-fn param(field: &FieldDescriptor, name: &str) -> Option<String> {
-    let extension = field.parent_pool().get_extension_by_name("confluent.field_meta")?;
-    let options = field.options();
-    let meta = options.get_extension(&extension);
-    let params = meta.as_message()?.get_field_by_name("params")?.into_owned();
-    let value = params.as_map()?.get(&MapKey::String(name.to_owned()))?;
-    value.as_str().map(str::to_owned)
+/// Returns the schema of a field whose message is one of the logical types that Confluent's converter recognizes.
+fn logical_schema(field: &FieldDescriptor, file: &ProtobufSchema) -> Option<Schema> {
+    let found = LogicalType::from_field(field, Some(file));
+    match found.filter(|found| found.vocabulary == Vocabulary::Protobuf)?.meaning {
+        Meaning::Timestamp(_) => Some(Schema::logical(logical::TIMESTAMP, 0)),
+        Meaning::Date => Some(Schema::logical(logical::DATE, 0)),
+        Meaning::Time(_) => Some(Schema::logical(logical::TIME, 0)),
+        Meaning::Decimal { precision, scale } => {
+            let mut schema = Schema::logical(logical::DECIMAL, scale.unwrap_or(0));
+            let precision =
+                precision.map(|precision| (PRECISION.to_owned(), precision.to_string()));
+            schema.parameters.extend(precision);
+            Some(schema)
+        }
+        Meaning::LocalTimestamp(_) | Meaning::ZonedTimestamp | Meaning::Json => None,
+    }
 }

@@ -18,6 +18,18 @@ use crate::json::{Json, Members};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TypeId(usize);
 
+impl TypeId {
+    pub(crate) fn new(index: usize) -> Self {
+        Self(index)
+    }
+
+    /// Returns a number that identifies the type within its schema.
+    #[must_use]
+    pub fn index(self) -> usize {
+        self.0
+    }
+}
+
 /// An Avro schema whose names are all known.
 #[derive(Clone, Debug)]
 pub struct AvroSchema {
@@ -200,6 +212,17 @@ impl AvroSchema {
         &self.types[id.0].attributes
     }
 
+    pub(crate) fn type_count(&self) -> usize {
+        self.types.len()
+    }
+
+    /// Returns true for a record that Connect's converter marks as an entry of a map.
+    #[must_use]
+    pub fn is_map_entry(&self, id: TypeId) -> bool {
+        let marker = self.attributes(id).get("connect.internal.type");
+        marker.and_then(Json::as_text) == Some("MapEntry")
+    }
+
     #[must_use]
     pub fn canonical_text(&self) -> String {
         print::text(self, false)
@@ -231,6 +254,12 @@ impl Kind {
             Self::Fixed(named, _) | Self::Enum(named, _) | Self::Record(named, _) => Some(named),
             _ => None,
         }
+    }
+
+    /// Returns the type's name without its namespace, or the word for a type that has no name.
+    #[must_use]
+    pub fn simple_name(&self) -> &str {
+        self.named().map_or(self.word(), |named| named.name.simple.as_str())
     }
 
     /// The word that a schema has for this kind of type.

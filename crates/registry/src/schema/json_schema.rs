@@ -14,8 +14,11 @@ pub use node::{
     Rest, TextRules,
 };
 
+use std::sync::{Arc, OnceLock};
+
 use super::{Dependency, InvalidSchema};
 use crate::json::Json;
+use crate::model::Model;
 
 /// A JSON Schema that was understood.
 #[derive(Clone, Debug)]
@@ -24,6 +27,7 @@ pub struct JsonSchema {
     dependencies: Vec<Dependency>,
     nodes: Vec<Node>,
     root: NodeId,
+    model: Arc<OnceLock<Result<Model, InvalidSchema>>>,
 }
 
 impl JsonSchema {
@@ -36,7 +40,8 @@ impl JsonSchema {
         let json = Json::parse(text)
             .map_err(|error| InvalidSchema::new(format!("Invalid JSON: {error}")))?;
         let (nodes, root) = load::load(text, dependencies)?;
-        Ok(Self { text: json, dependencies: dependencies.to_vec(), nodes, root })
+        let dependencies = dependencies.to_vec();
+        Ok(Self { text: json, dependencies, nodes, root, model: Arc::default() })
     }
 
     #[must_use]
@@ -65,6 +70,14 @@ impl JsonSchema {
     /// When one of them is not JSON.
     pub fn linked(&self) -> Result<Vec<Json>, InvalidSchema> {
         linked::link(&self.text, &self.dependencies)
+    }
+
+    /// Returns the schema's model, which is built on the first call.
+    ///
+    /// # Errors
+    /// The schema combines too many subschemas.
+    pub fn model(&self) -> Result<&Model, InvalidSchema> {
+        self.model.get_or_init(|| Model::from_json_schema(self)).as_ref().map_err(Clone::clone)
     }
 
     #[must_use]

@@ -64,7 +64,10 @@ impl Decoder<'_> {
                 match (self.form, schema.kind(id)) {
                     (Form::Plain, _) | (_, Kind::Primitive(Primitive::Null)) => value,
                     (Form::Tagged, kind) => {
-                        Json::Object([(branch::tag(kind), value)].into_iter().collect())
+                        let tag = branch::tag(kind);
+                        self.reader.copy(&tag)?;
+                        self.reader.budget().spend_values(1)?;
+                        Json::Object([(tag, value)].into_iter().collect())
                     }
                 }
             }
@@ -72,11 +75,12 @@ impl Decoder<'_> {
                 let bytes = self.reader.fixed(*size)?;
                 self.bytes(bytes)
             }
-            Kind::Enum(_, symbols) => Json::Text(self.reader.one_of(&symbols.symbols)?.clone()),
+            Kind::Enum(_, symbols) => Json::from(self.reader.symbol(&symbols.symbols)?),
             Kind::Record(_, record) => {
                 let mut members = Members::with_capacity(record.fields.len());
                 for field in &record.fields {
-                    members.insert(field.name.clone(), self.value(field.schema)?);
+                    let name = self.reader.copy(&field.name)?.to_owned();
+                    members.insert(name, self.value(field.schema)?);
                 }
                 Json::Object(members)
             }

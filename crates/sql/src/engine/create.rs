@@ -7,7 +7,6 @@ use super::{Engine, Outcome, PlanVersion, TopicSize};
 use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
 use crate::formats::codec::Layout;
-use crate::formats::protobuf::Oneofs;
 use crate::formats::{Format, FormatKind, SCHEMA_ID, avro, registered, support};
 use crate::parser::syntax::{Constraint, CreateSource, SourceKind};
 use crate::schemas::OUTAGE;
@@ -86,8 +85,8 @@ impl Engine {
         if let Some(known) = self.catalog.sources.get(name).filter(|_| !self.is_replaying)
             && let Err(error) = check_replaced(known, &source)
         {
-            // A source that has a column for each member of a Protobuf `oneof` keeps those columns.
-            source = self.source_with(create, Oneofs::Flat)?;
+            // A source whose columns were inferred by the earlier rules keeps those columns.
+            source = self.source_with(create, PlanVersion::V1).map_err(|_| error.clone())?;
             check_replaced(known, &source).map_err(|_| error)?;
         }
         match self.register(&source) {
@@ -101,18 +100,17 @@ impl Engine {
 
     /// Stream or table that a statement describes.
     pub fn source_of(&self, create: &CreateSource) -> Result<Source> {
-        let oneofs = if self.version == PlanVersion::V1 { Oneofs::Flat } else { Oneofs::Struct };
-        self.source_with(create, oneofs)
+        self.source_with(create, self.version)
     }
 
-    fn source_with(&self, create: &CreateSource, oneofs: Oneofs) -> Result<Source> {
+    fn source_with(&self, create: &CreateSource, version: PlanVersion) -> Result<Source> {
         let with = With::new(&create.properties, true)?;
         let Some(topic) = with.text("KAFKA_TOPIC") else {
             refuse!("Missing required property \"KAFKA_TOPIC\" which has no default value.");
         };
         let (key, value) = self.formats(&with)?;
         let wrap = with.truth("WRAP_SINGLE_VALUE")?;
-        let columns = self.columns(create, (&topic, &key, &value), wrap == Some(false), oneofs)?;
+        let columns = self.columns(create, (&topic, &key, &value), wrap == Some(false), version)?;
         let is_key = |column: &&Column| column.role == ColumnRole::Key;
         let keys = columns.iter().filter(is_key).count();
         if create.kind == SourceKind::Table && keys == 0 {
@@ -201,7 +199,7 @@ impl Engine {
         create: &CreateSource,
         (topic, key, value): (&str, &Format, &Format),
         has_bare_value: bool,
-        oneofs: Oneofs,
+        version: PlanVersion,
     ) -> Result<Vec<Column>> {
         let mut columns = Vec::new();
         for element in &create.elements {
@@ -236,7 +234,7 @@ impl Engine {
                 format,
                 part,
                 (id.is_some(), has_bare_value),
-                oneofs,
+                version,
             )?;
             let inferred = inferred.into_iter().map(|(name, kind)| Column {
                 name,
@@ -258,7 +256,7 @@ impl Engine {
         format: &Format,
         part: &str,
         (has_id, has_bare_value): (bool, bool),
-        oneofs: Oneofs,
+        version: PlanVersion,
     ) -> Result<Vec<(String, SqlType)>> {
         let Some(schema) = registered::writer(format, subject, &*self.schemas)? else {
             if part == "KEY" && !has_id {
@@ -270,9 +268,12 @@ impl Engine {
                 subject.rsplit_once('-').map_or(subject, |(topic, _)| topic)
             );
         };
-        let columns = registered::infer(format, &schema, part == "KEY", has_bare_value, oneofs)?;
+        let columns = registered::infer(format, &schema, part == "KEY", has_bare_value, version)?;
         if has_id {
             return Ok(columns);
+        }
+        if version > PlanVersion::V1 {
+            registered::check_distinct(&columns)?;
         }
         Ok(columns
             .into_iter()

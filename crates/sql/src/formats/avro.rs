@@ -1,30 +1,31 @@
 //! AVRO, with the schemas that Kafka Connect makes of columns.
 
 mod binary;
+mod unions;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use ottla_registry::decoding::Budget;
 use ottla_registry::framing::{Framed, SchemaId};
-use ottla_registry::json::Json as SchemaJson;
-use ottla_registry::schema::avro::binary::Reader;
-use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
+use ottla_registry::schema::avro::AvroSchema;
 
 use super::Format;
 use super::codec::{Codec, Layout, framed, unframed};
-use super::registered::{bare_name, content, row, writer};
+use super::registered::{content, row, writer};
 use crate::datum::{Datum, Row};
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result};
 use crate::json::{self, Json};
 use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find};
 use crate::types::SqlType;
 use binary::{decode, encode};
+use unions::StructUnions;
 
 /// Record that values are written as unless a name is given.
 pub const VALUE_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
 
-fn parse(schema: &RegisteredSchema) -> std::result::Result<AvroSchema, String> {
+pub(super) fn parse(schema: &RegisteredSchema) -> std::result::Result<AvroSchema, String> {
     AvroSchema::parse(&schema.text, &schema.dependencies, false).map_err(|error| error.to_string())
 }
 
@@ -114,91 +115,10 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
     }
 }
 
-/// True for the records that stand for entries of maps.
-fn is_entry(schema: &AvroSchema, id: TypeId) -> bool {
-    schema.attributes(id).get("connect.internal.type").and_then(SchemaJson::as_text)
-        == Some("MapEntry")
-}
-
-fn attribute<'s>(schema: &'s AvroSchema, id: TypeId, name: &str) -> Option<&'s SchemaJson> {
-    schema.attributes(id).get(name)
-}
-
-fn number(schema: &AvroSchema, id: TypeId, name: &str) -> Option<u32> {
-    attribute(schema, id, name).and_then(|value| value.to_string().trim_matches('"').parse().ok())
-}
-
-fn logical_type(schema: &AvroSchema, id: TypeId) -> &str {
-    attribute(schema, id, "logicalType").and_then(SchemaJson::as_text).unwrap_or_default()
-}
-
-/// Columns of a schema. Fields of types that SQL does not have are left out.
-pub fn infer(
-    schema: &RegisteredSchema,
-    is_key: bool,
-    is_whole: bool,
-) -> Result<Vec<(String, SqlType)>> {
-    let parsed = parse(schema).map_err(Error::new)?;
-    let root = parsed.root();
-    match column_type(&parsed, root, &mut Vec::new()) {
-        Some(SqlType::Struct(fields)) if !is_whole => Ok(fields),
-        Some(kind) => Ok(vec![(bare_name(is_key), kind)]),
-        None => refuse!("Unsupported type in the schema: {}", parsed.kind(root).word()),
-    }
-}
-
-/// Type of a column. A record inside itself has none; `open` are the records around it.
-fn column_type(schema: &AvroSchema, id: TypeId, open: &mut Vec<TypeId>) -> Option<SqlType> {
-    if open.contains(&id) {
-        return None;
-    }
-    let mut inner = |id: TypeId| column_type(schema, id, open);
-    Some(match schema.kind(id) {
-        Kind::Primitive(Primitive::Null) => return None,
-        Kind::Primitive(Primitive::Boolean) => SqlType::Boolean,
-        Kind::Primitive(Primitive::Int) => match logical_type(schema, id) {
-            "date" => SqlType::Date,
-            "time-millis" => SqlType::Time,
-            _ => SqlType::Integer,
-        },
-        Kind::Primitive(Primitive::Long) => match logical_type(schema, id) {
-            "timestamp-millis" => SqlType::Timestamp,
-            _ => SqlType::Bigint,
-        },
-        Kind::Primitive(Primitive::Float | Primitive::Double) => SqlType::Double,
-        Kind::Primitive(Primitive::Bytes) | Kind::Fixed(..) => match logical_type(schema, id) {
-            "decimal" => {
-                let precision = number(schema, id, "precision").unwrap_or(64);
-                SqlType::Decimal(precision, number(schema, id, "scale").unwrap_or(0))
-            }
-            _ => SqlType::Bytes,
-        },
-        Kind::Primitive(Primitive::String) | Kind::Enum(..) => SqlType::String,
-        Kind::Array(element) if is_entry(schema, *element) => {
-            let SqlType::Struct(fields) = inner(*element)? else { return None };
-            SqlType::map(fields.first()?.1.clone(), fields.get(1)?.1.clone())
-        }
-        Kind::Array(element) => SqlType::array(inner(*element)?),
-        Kind::Map(value) => SqlType::map(SqlType::String, inner(*value)?),
-        Kind::Union(branches) => {
-            let is_null =
-                |id: &&TypeId| matches!(schema.kind(**id), Kind::Primitive(Primitive::Null));
-            let others: Vec<_> = branches.iter().filter(|id| !is_null(id)).collect();
-            match others[..] {
-                [one] => inner(*one)?,
-                _ => return None,
-            }
-        }
-        Kind::Record(_, record) => {
-            open.push(id);
-            let fields = record.fields.iter().filter_map(|field| {
-                Some((field.name.clone(), column_type(schema, field.schema, open)?))
-            });
-            let fields = fields.collect();
-            open.pop();
-            SqlType::Struct(fields)
-        }
-    })
+/// A writer's schema as the codec reads it.
+struct ReaderSchema {
+    schema: AvroSchema,
+    unions: StructUnions,
 }
 
 /// Codec of AVRO.
@@ -209,7 +129,7 @@ pub struct AvroCodec {
     /// Why nothing is written with that schema.
     refusal: Option<String>,
     schemas: Arc<dyn Schemas>,
-    readers: Mutex<HashMap<SchemaId, Arc<AvroSchema>>>,
+    readers: Mutex<HashMap<SchemaId, Arc<ReaderSchema>>>,
 }
 
 impl AvroCodec {
@@ -230,13 +150,19 @@ impl AvroCodec {
         })
     }
 
-    fn reader(&self, id: SchemaId) -> std::result::Result<Arc<AvroSchema>, String> {
+    fn reader(&self, id: SchemaId) -> std::result::Result<Arc<ReaderSchema>, String> {
         let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(reader) = readers.get(&id) {
             return Ok(reader.clone());
         }
-        let schema = find(&*self.schemas, id)?;
-        let reader = Arc::new(parse(&schema)?);
+        let schema = parse(&find(&*self.schemas, id)?)?;
+        let row_type = match &self.columns[..] {
+            [(_, kind)] if self.is_bare => kind.clone(),
+            columns => SqlType::Struct(columns.to_vec()),
+        };
+        let mut unions = StructUnions::new();
+        unions::find(&schema, schema.root(), &row_type, &mut unions);
+        let reader = Arc::new(ReaderSchema { schema, unions });
         readers.insert(id, reader.clone());
         Ok(reader)
     }
@@ -257,9 +183,9 @@ impl Codec for AvroCodec {
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
         let framed = unframed(id, bytes)?;
-        let schema = self.reader(framed.id)?;
-        let value = decode_all(&schema, framed.data())?;
-        row(value, &self.columns, self.is_bare)
+        let reader = self.reader(framed.id)?;
+        let value = decode(&reader.schema, &reader.unions, framed.data())?;
+        row(value, &self.columns, self.is_bare, &mut Budget::for_input(bytes.len()))
     }
 }
 
@@ -281,9 +207,5 @@ pub fn decode_with(
 ) -> std::result::Result<Datum, String> {
     let schema = find(schemas, framed.id)?;
     let parsed = parse(&schema)?;
-    decode_all(&parsed, framed.data())
-}
-
-fn decode_all(schema: &AvroSchema, data: &[u8]) -> std::result::Result<Datum, String> {
-    decode(schema, schema.root(), &mut Reader::new(data)).map_err(|error| error.to_string())
+    decode(&parsed, &StructUnions::new(), framed.data())
 }

@@ -1,19 +1,27 @@
 //! JSON_SR: JSON with a JSON Schema in the registry.
 
-use std::collections::BTreeSet;
+mod earlier;
+mod values;
+
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use ottla_registry::decoding::Budget;
 use ottla_registry::framing::SchemaId;
+use ottla_registry::model::{Kind, Model};
+use ottla_registry::schema::json_schema::JsonSchema;
 
+use self::values::{base64_scale, find_decimals, unwrap_unions};
 use super::codec::{Codec, Layout, framed, unframed};
-use super::json_text::JsonText;
-use super::registered::{bare_name, check_reader, writer};
-use super::{Format, SCHEMA_ID};
+use super::json_text::{JsonText, Scales};
+use super::registered::writer;
+use super::{Format, SCHEMA_ID, infer};
 use crate::datum::{Datum, Row};
-use crate::error::{Error, Result, refuse};
+use crate::error::{Error, Result};
 use crate::json::{self, Json};
-use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas};
+use crate::plan::PlanVersion;
+use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find, missing};
 use crate::types::SqlType;
 
 /// Codec of JSON_SR.
@@ -25,8 +33,10 @@ pub struct JsonSchemaCodec {
     /// Members of the schema that no column fills.
     others: Vec<String>,
     schemas: Arc<dyn Schemas>,
-    /// Schemas whose data may be read.
-    checked: Mutex<BTreeSet<SchemaId>>,
+    /// The model of the schema to write with, if it has unions of several types.
+    unions: Option<Model>,
+    /// Schemas whose data may be read, with their models if they have decimals in Base64.
+    readers: Mutex<HashMap<SchemaId, Option<Arc<Model>>>>,
 }
 
 impl JsonSchemaCodec {
@@ -35,31 +45,54 @@ impl JsonSchemaCodec {
         let writer = writer(format, layout.subject, &**schemas)?;
         let known = match &writer {
             Some(schema) if format.property(SCHEMA_ID).is_some() && !layout.is_bare => {
-                infer(schema, false, false)?
+                // Members that only later versions infer are omitted, because their schemas may not allow null.
+                match earlier::root_type(&schema.text)? {
+                    Some(SqlType::Struct(fields)) => fields,
+                    _ => Vec::new(),
+                }
             }
             _ => Vec::new(),
         };
         let is_other = |name: &String| !layout.columns.iter().any(|(column, _)| column == name);
         let others = known.into_iter().map(|(name, _)| name).filter(is_other).collect();
         let refusal = writer.as_ref().and_then(|schema| schema.refusals.writes.clone());
+        let model = writer.as_ref().and_then(|schema| model_of(schema).ok());
         Ok(Self {
+            unions: model.filter(has_unions),
             json: JsonText::new(layout.columns.to_vec(), layout.is_bare),
             writer: writer.map(|schema| schema.id),
             refusal,
             others,
             schemas: schemas.clone(),
-            checked: Mutex::default(),
+            readers: Mutex::default(),
         })
     }
 
-    fn check(&self, id: SchemaId) -> std::result::Result<(), String> {
-        let mut checked = self.checked.lock().unwrap_or_else(PoisonError::into_inner);
-        if !checked.contains(&id) {
-            check_reader(&*self.schemas, id)?;
-            checked.insert(id);
+    /// Rejects a schema with rules that would have to run. Returns its model if the data cannot be read without it.
+    fn reader(&self, id: SchemaId) -> std::result::Result<Option<Arc<Model>>, String> {
+        let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(model) = readers.get(&id) {
+            return Ok(model.clone());
         }
-        Ok(())
+        // JSON whose schema is missing or invalid is read without it.
+        let model = match find(&*self.schemas, id) {
+            Err(error) if error == missing(id) => None,
+            found => model_of(&found?).ok(),
+        };
+        let has_decimals = |model: &Model| model.types().any(|one| base64_scale(one).is_some());
+        let model = model.filter(has_decimals).map(Arc::new);
+        readers.insert(id, model.clone());
+        Ok(model)
     }
+}
+
+fn has_unions(model: &Model) -> bool {
+    model.types().any(|declared| match &declared.kind {
+        Kind::Union { branches, .. } => {
+            branches.iter().filter(|id| !model.is_null(**id)).count() > 1
+        }
+        _ => false,
+    })
 }
 
 impl Codec for JsonSchemaCodec {
@@ -70,6 +103,9 @@ impl Codec for JsonSchemaCodec {
         if let Json::Object(members) = &mut json {
             members.extend(self.others.iter().map(|name| (name.clone(), Json::Null)));
         }
+        if let Some(model) = &self.unions {
+            unwrap_unions(model, model.root(), &mut json);
+        }
         Ok(framed(id, format!("{json:#}").as_bytes()))
     }
 
@@ -79,8 +115,12 @@ impl Codec for JsonSchemaCodec {
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
         let framed = unframed(id, bytes)?;
-        self.check(framed.id)?;
-        self.json.row(framed.data())
+        let Some(model) = self.reader(framed.id)? else { return self.json.row(framed.data()) };
+        let mut budget = Budget::for_json(framed.data())?;
+        let document = Json::parse_exact(framed.data())?;
+        let mut scales = Scales::new();
+        find_decimals(&model, model.root(), &document, &mut scales, &mut budget)?;
+        self.json.row_of(&document, &scales, budget)
     }
 }
 
@@ -158,69 +198,15 @@ fn schema_of(kind: &SqlType) -> Json {
     }
 }
 
-/// Columns of a schema.
-pub fn infer(
-    schema: &RegisteredSchema,
-    is_key: bool,
-    is_whole: bool,
-) -> Result<Vec<(String, SqlType)>> {
-    let document = Json::parse_exact(&schema.text).map_err(Error::new)?;
-    match type_of(&document, 0) {
-        Some(SqlType::Struct(fields)) if !is_whole => Ok(fields),
-        Some(kind) => Ok(vec![(bare_name(is_key), kind)]),
-        None => refuse!("Unsupported type in the schema: {}", schema.text),
+/// Returns the type of a schema's values, or `None` if SQL has no type for them.
+pub fn root_type(schema: &RegisteredSchema, version: PlanVersion) -> Result<Option<SqlType>> {
+    if version == PlanVersion::V1 {
+        return earlier::root_type(&schema.text);
     }
+    infer::root_type(&model_of(schema).map_err(Error::new)?, version)
 }
 
-fn parameter(schema: &Json, name: &str) -> Option<u32> {
-    schema.get("connect.parameters")?.get(name)?.as_str()?.parse().ok()
-}
-
-fn type_of(schema: &Json, depth: u32) -> Option<SqlType> {
-    if depth > 50 {
-        return None;
-    }
-    let inner = |schema: &Json| type_of(schema, depth + 1);
-    if let Some(choices) = schema.get("oneOf").or_else(|| schema.get("anyOf")) {
-        let is_null = |choice: &&Json| choice.get("type").and_then(Json::as_str) == Some("null");
-        let mut others = choices.elements().iter().filter(|choice| !is_null(choice));
-        return others.next().and_then(inner);
-    }
-    let connect = schema.get("connect.type").and_then(Json::as_str).unwrap_or_default();
-    let title = schema.get("title").and_then(Json::as_str).unwrap_or_default();
-    match title.strip_prefix("org.apache.kafka.connect.data.") {
-        Some("Date") => return Some(SqlType::Date),
-        Some("Time") => return Some(SqlType::Time),
-        Some("Timestamp") => return Some(SqlType::Timestamp),
-        Some("Decimal") => {
-            let precision = parameter(schema, "connect.decimal.precision").unwrap_or(64);
-            return Some(SqlType::Decimal(precision, parameter(schema, "scale").unwrap_or(0)));
-        }
-        _ => {}
-    }
-    Some(match schema.get("type").and_then(Json::as_str)? {
-        "boolean" => SqlType::Boolean,
-        "integer" if matches!(connect, "int8" | "int16" | "int32") => SqlType::Integer,
-        "integer" => SqlType::Bigint,
-        "number" => SqlType::Double,
-        "string" if connect == "bytes" => SqlType::Bytes,
-        "string" => SqlType::String,
-        "array" => SqlType::array(inner(schema.get("items")?)?),
-        "object" if connect == "map" => {
-            SqlType::map(SqlType::String, inner(schema.get("additionalProperties")?)?)
-        }
-        "object" => {
-            let members = schema.get("properties").map_or(&[][..], Json::members);
-            let index = |schema: &Json| {
-                schema.get("connect.index").and_then(Json::as_i64).unwrap_or(i64::MAX)
-            };
-            let mut members: Vec<_> = members.iter().collect();
-            members.sort_by_key(|(_, schema)| index(schema));
-            let fields = members
-                .into_iter()
-                .filter_map(|(name, schema)| Some((name.clone(), inner(schema)?)));
-            SqlType::Struct(fields.collect())
-        }
-        _ => return None,
-    })
+fn model_of(schema: &RegisteredSchema) -> std::result::Result<Model, String> {
+    let parsed = JsonSchema::parse(&schema.text, &schema.dependencies);
+    parsed.and_then(|parsed| parsed.model().cloned()).map_err(|error| error.to_string())
 }

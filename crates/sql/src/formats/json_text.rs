@@ -1,17 +1,25 @@
 //! JSON.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use num_bigint::BigInt;
 use ottla_java::decimal::Decimal;
+use ottla_registry::decoding::Budget;
+use ottla_registry::model::{JsonShape, JsonTarget, select_branches};
 
 use super::codec::Codec;
+use super::infer::are_union_fields;
 use crate::datum::{Datum, Row};
 use crate::json::Json;
 use crate::time;
 use crate::types::SqlType;
+
+/// The scales of the decimals that a document has in Base64, by the addresses of their strings.
+pub(super) type Scales = BTreeMap<*const Json, i32>;
 
 /// Codec of JSON.
 pub struct JsonText {
@@ -45,32 +53,48 @@ impl JsonText {
         self.row_with(text, &|_| true)
     }
 
+    /// Returns the row of a parsed document that has decimals in Base64.
+    pub(super) fn row_of(
+        &self,
+        document: &Json,
+        scales: &Scales,
+        budget: Budget,
+    ) -> Result<Row, String> {
+        self.read_columns(document, Reader { scales, budget }, &|_| true)
+    }
+
     /// Row of a text with null in the columns that are not used.
     fn row_with(&self, text: &[u8], is_used: &dyn Fn(usize) -> bool) -> Result<Row, String> {
-        let document = Json::parse_exact(text)?;
+        let reader = Reader { scales: &Scales::new(), budget: Budget::for_json(text)? };
+        self.read_columns(&Json::parse_exact(text)?, reader, is_used)
+    }
+
+    fn read_columns(
+        &self,
+        document: &Json,
+        mut reader: Reader<'_>,
+        is_used: &dyn Fn(usize) -> bool,
+    ) -> Result<Row, String> {
         if self.is_bare {
-            return Ok(vec![read(&document, &self.columns[0].1)?]);
+            return Ok(vec![reader.read(document, &self.columns[0].1)?]);
         }
-        match &document {
-            Json::Null => Ok(vec![Datum::Null; self.columns.len()]),
-            Json::Object(members) => self
-                .columns
-                .iter()
-                .enumerate()
-                .map(|(place, (name, kind))| match is_used(place) {
-                    true => {
-                        member(members, name).map_or(Ok(Datum::Null), |value| read(value, kind))
-                    }
-                    // Any JSON makes a text.
-                    false if *kind == SqlType::String => Ok(Datum::Null),
-                    false => {
-                        let value = member(members, name).map(|value| read(value, kind));
-                        value.transpose().map(|_| Datum::Null)
-                    }
-                })
-                .collect(),
-            _ => Err("the JSON is no object".to_owned()),
+        let members = match document {
+            Json::Null => return Ok(vec![Datum::Null; self.columns.len()]),
+            _ if is_branch(document, &self.columns) => {
+                return reader.union(document, &self.columns);
+            }
+            Json::Object(members) => members,
+            _ => return Err("expected a JSON object".to_owned()),
+        };
+        let mut row = Row::with_capacity(self.columns.len());
+        for (index, (name, kind)) in self.columns.iter().enumerate() {
+            let is_used = is_used(index);
+            // An unused column is read for its errors, and a STRING has none.
+            let value = (is_used || *kind != SqlType::String).then(|| member(members, name));
+            let value = value.flatten().map(|value| reader.read(value, kind)).transpose()?;
+            row.push(value.filter(|_| is_used).unwrap_or_default());
         }
+        Ok(row)
     }
 }
 
@@ -126,52 +150,147 @@ fn text_of(value: &Json) -> String {
     }
 }
 
-/// Value of a column. Numbers may stand in texts.
-pub fn read(value: &Json, kind: &SqlType) -> Result<Datum, String> {
-    let wrong = || format!("Can't convert type. value: {value:.100}, expected: {kind}");
-    let number = || match value {
-        Json::Number(text) | Json::String(text) => Decimal::parse(text.trim()),
-        _ => None,
-    };
-    let converted = match (kind, value) {
-        (_, Json::Null) => Some(Datum::Null),
-        (SqlType::Boolean, Json::Boolean(value)) => Some(Datum::Boolean(*value)),
-        #[expect(clippy::cast_possible_truncation, reason = "numbers are cut as in Java")]
-        (SqlType::Integer, _) => number().map(|number| Datum::Integer(number.to_bigint() as i32)),
-        (SqlType::Bigint, _) => number().map(|number| Datum::Bigint(number.to_bigint())),
-        (SqlType::Double, Json::Number(text) | Json::String(text)) => {
-            text.trim().parse().ok().map(Datum::Double)
+/// Returns true if the fields stand for the branches of a union, and the value is that of a branch. A query writes such a
+/// struct as an ordinary object.
+fn is_branch(value: &Json, fields: &[(String, SqlType)]) -> bool {
+    are_union_fields(fields) && !are_union_fields(value.members())
+}
+
+/// Reads the values of one document.
+struct Reader<'a> {
+    scales: &'a Scales,
+    budget: Budget,
+}
+
+impl Reader<'_> {
+    /// Reads the value of a column. Numbers may be strings.
+    fn read(&mut self, value: &Json, kind: &SqlType) -> Result<Datum, String> {
+        self.budget.spend_values(1)?;
+        Ok(match (kind, value) {
+            (_, Json::Null) => Datum::Null,
+            (SqlType::String, _) => {
+                let text = text_of(value);
+                self.budget.spend(text.len())?;
+                Datum::text(text)
+            }
+            (SqlType::Array(element), Json::Array(elements)) => {
+                let elements = elements.iter().map(|value| self.read(value, element));
+                Datum::Array(elements.collect::<Result<Arc<[_]>, _>>()?)
+            }
+            (SqlType::Map(_, value_type), Json::Object(members)) => {
+                let entry = |(key, value): &(String, Json)| {
+                    self.budget.spend(key.len())?;
+                    Ok::<_, String>((Datum::text(key), self.read(value, value_type)?))
+                };
+                Datum::Map(Arc::new(members.iter().map(entry).collect::<Result<_, _>>()?))
+            }
+            (SqlType::Struct(fields), _) if is_branch(value, fields) => {
+                let names = fields.iter().map(|(name, _)| Arc::from(&name[..]));
+                Datum::Struct(names.zip(self.union(value, fields)?).collect())
+            }
+            (SqlType::Struct(fields), Json::Object(members)) => {
+                let field = |(name, kind): &(String, SqlType)| {
+                    self.budget.spend(name.len())?;
+                    let value = self.read(member(members, name).unwrap_or(&Json::Null), kind)?;
+                    Ok::<_, String>((Arc::from(&name[..]), value))
+                };
+                Datum::Struct(fields.iter().map(field).collect::<Result<_, _>>()?)
+            }
+            _ => {
+                self.budget.spend(value.as_str().map_or(0, str::len))?;
+                self.scalar(value, kind).ok_or_else(|| mismatch(value, kind))?
+            }
+        })
+    }
+
+    /// Returns a value for each branch of a union, which is null unless the branch holds `value`.
+    fn union(&mut self, value: &Json, fields: &[(String, SqlType)]) -> Result<Vec<Datum>, String> {
+        let branches: Vec<&SqlType> = fields.iter().map(|(_, kind)| kind).collect();
+        let mut selected = select_branches(&branches, value, &mut self.budget)?;
+        if self.scales.contains_key(&std::ptr::from_ref(value)) {
+            let decimal = branches.iter().position(|kind| matches!(kind, SqlType::Decimal(..)));
+            selected = decimal.map_or(selected, |index| vec![index]);
         }
-        (SqlType::Decimal(precision, scale), _) => number().and_then(|number| {
-            let fitted = number.fit(*precision, *scale);
-            fitted.filter(|fitted| *fitted == number).map(Datum::Decimal)
-        }),
-        (SqlType::String, _) => Some(Datum::text(text_of(value))),
-        (SqlType::Bytes, Json::String(text)) => {
-            STANDARD.decode(text).ok().map(|bytes| Datum::Bytes(bytes.into()))
+        if selected.is_empty() {
+            return Err(mismatch(value, &SqlType::Struct(fields.to_vec())));
         }
-        (SqlType::Date | SqlType::Time | SqlType::Timestamp, _) => instant(value, kind),
-        (SqlType::Array(element), Json::Array(elements)) => {
-            let elements = elements.iter().map(|value| read(value, element));
-            Some(Datum::Array(elements.collect::<Result<Arc<[_]>, _>>()?))
+        self.budget.spend_values(2 * fields.len())?;
+        let mut values = vec![Datum::Null; fields.len()];
+        for index in selected {
+            values[index] = self.read(value, branches[index])?;
         }
-        (SqlType::Map(_, value_type), Json::Object(members)) => {
-            let entry = |(key, value): &(String, Json)| {
-                Ok::<_, String>((Datum::text(key), read(value, value_type)?))
-            };
-            Some(Datum::Map(Arc::new(members.iter().map(entry).collect::<Result<_, _>>()?)))
+        Ok(values)
+    }
+
+    fn number(&self, value: &Json) -> Option<Decimal> {
+        match (value, self.scales.get(&std::ptr::from_ref(value))) {
+            (Json::String(text), Some(scale)) => {
+                let unscaled = BigInt::from_signed_bytes_be(&STANDARD.decode(text).ok()?);
+                // Parsing rejects a scale whose digits would fill the memory.
+                Decimal::parse(&format!("{unscaled}e{}", -i64::from(*scale)))
+            }
+            (Json::Number(text) | Json::String(text), _) => Decimal::parse(text.trim()),
+            _ => None,
         }
-        (SqlType::Struct(fields), Json::Object(members)) => {
-            let field = |(name, kind): &(String, SqlType)| {
-                let value =
-                    member(members, name).map_or(Ok(Datum::Null), |value| read(value, kind))?;
-                Ok::<_, String>((Arc::from(&name[..]), value))
-            };
-            Some(Datum::Struct(fields.iter().map(field).collect::<Result<_, _>>()?))
+    }
+
+    fn scalar(&self, value: &Json, kind: &SqlType) -> Option<Datum> {
+        match (kind, value) {
+            (SqlType::Boolean, Json::Boolean(value)) => Some(Datum::Boolean(*value)),
+            #[expect(clippy::cast_possible_truncation, reason = "numbers are cut as in Java")]
+            (SqlType::Integer, _) => Some(Datum::Integer(self.number(value)?.to_bigint() as i32)),
+            (SqlType::Bigint, _) => Some(Datum::Bigint(self.number(value)?.to_bigint())),
+            (SqlType::Double, _) if self.scales.contains_key(&std::ptr::from_ref(value)) => {
+                Some(Datum::Double(self.number(value)?.to_double()))
+            }
+            (SqlType::Double, Json::Number(text) | Json::String(text)) => {
+                text.trim().parse().ok().map(Datum::Double)
+            }
+            (SqlType::Decimal(precision, scale), _) => {
+                let number = self.number(value)?;
+                number
+                    .fit(*precision, *scale)
+                    .filter(|fitted| *fitted == number)
+                    .map(Datum::Decimal)
+            }
+            (SqlType::Bytes, Json::String(text)) => {
+                STANDARD.decode(text).ok().map(|bytes| Datum::Bytes(bytes.into()))
+            }
+            (SqlType::Date | SqlType::Time | SqlType::Timestamp, _) => instant(value, kind),
+            _ => None,
         }
-        _ => None,
-    };
-    converted.ok_or_else(wrong)
+    }
+}
+
+fn mismatch(value: &Json, kind: &SqlType) -> String {
+    format!("Can't convert type. value: {value:.100}, expected: {kind}")
+}
+
+impl JsonTarget for &SqlType {
+    fn shape(&self) -> JsonShape<'_, Self> {
+        match *self {
+            SqlType::Boolean => JsonShape::Boolean,
+            SqlType::Integer | SqlType::Bigint => JsonShape::Integer,
+            SqlType::Date | SqlType::Time | SqlType::Timestamp => JsonShape::Integer,
+            SqlType::Double => JsonShape::Double,
+            SqlType::Decimal(..) => JsonShape::Decimal,
+            SqlType::String => JsonShape::Text,
+            SqlType::Bytes => JsonShape::Base64,
+            SqlType::Array(element) => JsonShape::Array(&**element),
+            SqlType::Map(_, value) => JsonShape::Map(&**value),
+            SqlType::Struct(fields) if are_union_fields(fields) => {
+                JsonShape::Union(fields.iter().map(|(_, kind)| kind).collect())
+            }
+            SqlType::Struct(_) => JsonShape::Record,
+        }
+    }
+
+    fn member(&self, name: &str) -> Option<Self> {
+        let SqlType::Struct(fields) = *self else { return None };
+        let upper = name.to_uppercase();
+        let field = fields.iter().find(|(field, _)| field == name || *field == upper);
+        field.map(|(_, kind)| kind)
+    }
 }
 
 fn instant(value: &Json, kind: &SqlType) -> Option<Datum> {

@@ -2,12 +2,13 @@
 //!
 //! # Layout
 //! - [`codec`]: what a format does with a row; `json_text`, `delimited`, `plain`: formats without schemas
-//! - [`registered`]: formats with a schema registry: `avro`, `protobuf`, `json_schema`
+//! - [`registered`]: formats with a schema registry: `avro`, `protobuf`, `json_schema`; `infer`: the columns of their schemas
 //! - [`support`]: which columns a format takes
 
 pub mod avro;
 pub mod codec;
 pub mod delimited;
+mod infer;
 pub mod json_schema;
 pub mod json_text;
 mod plain;

@@ -1,7 +1,6 @@
 //! PROTOBUF, with the messages that Kafka Connect makes of columns, and PROTOBUF_NOSR.
 
 mod describe;
-mod infer;
 mod oneof;
 mod shown;
 mod values;
@@ -10,21 +9,23 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use ottla_registry::decoding::{Budget, decode_message};
 use ottla_registry::framing::{Framed, SchemaId, write_indexes};
+use ottla_registry::model::Model;
 use ottla_registry::schema::protobuf::ProtobufSchema;
+use protox::prost_reflect::MessageDescriptor;
 use protox::prost_reflect::prost::Message as _;
-use protox::prost_reflect::{DynamicMessage, MessageDescriptor};
 
 use super::codec::{Codec, Layout, framed, unframed};
+use super::infer::root_type;
 use super::registered::{content, row, writer};
 use super::{FULL_SCHEMA_NAME, Format, FormatKind};
 use crate::datum::{Datum, Row};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, refuse};
+use crate::plan::{Columns, PlanVersion};
 use crate::schemas::{self, NO_SCHEMA, RegisteredSchema, Schemas};
 use crate::types::SqlType;
 pub use describe::text;
-pub use infer::infer;
-pub use oneof::Oneofs;
 use oneof::StructNames;
 pub use shown::client_text;
 use values::{decode, encode};
@@ -33,7 +34,9 @@ type Outcome<T> = std::result::Result<T, String>;
 
 const UNKNOWN_INDEX: &str = "the message has an unknown index";
 /// Begin of the names of messages around a list or a map within another one.
-const COLLECTION: &str = "Collection";
+pub(super) const COLLECTION: &str = "Collection";
+/// The well-known message that wraps a list of JSON values.
+pub(super) const LIST_VALUE: &str = "google.protobuf.ListValue";
 
 /// Message of a name, or the first one.
 fn find(schema: &ProtobufSchema, name: Option<&str>) -> Outcome<MessageDescriptor> {
@@ -49,6 +52,25 @@ fn find(schema: &ProtobufSchema, name: Option<&str>) -> Outcome<MessageDescripto
 
 fn parse(schema: &RegisteredSchema) -> Outcome<ProtobufSchema> {
     ProtobufSchema::parse(&schema.text, &schema.dependencies).map_err(|error| error.to_string())
+}
+
+/// Returns the columns of the message with this name, or of the first message.
+pub fn infer(
+    schema: &RegisteredSchema,
+    name: Option<&str>,
+    version: PlanVersion,
+) -> Result<Columns> {
+    let parsed = parse(schema).map_err(Error::new)?;
+    let message = find(&parsed, name).map_err(Error::new)?;
+    match root_type(&Model::from_protobuf(&message, Some(&parsed)), version)? {
+        Some(SqlType::Struct(fields)) if !fields.is_empty() || message.fields().len() == 0 => {
+            Ok(fields)
+        }
+        Some(SqlType::Struct(_)) | None => {
+            refuse!("The message {} holds nothing but itself", message.full_name())
+        }
+        Some(wrapped) => Ok(vec![("value".to_owned(), wrapped)]),
+    }
 }
 
 /// Codec of PROTOBUF and PROTOBUF_NOSR.
@@ -135,8 +157,8 @@ impl Codec for ProtobufCodec {
                 (message, body)
             }
         };
-        let decoded = DynamicMessage::decode(message, body).map_err(|error| error.to_string())?;
-        row(decode(&decoded, &self.structs), &self.columns, false)
+        let value = decode(&decode_message(message, body)?, &self.structs);
+        row(value, &self.columns, false, &mut Budget::for_input(bytes.len()))
     }
 }
 
@@ -156,9 +178,7 @@ pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> Outcome<Datum> 
     let schema = schemas::find(schemas, framed.id)?;
     let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
     let message = parse(&schema)?.message_at(&indexes).ok_or("an unknown message")?;
-    DynamicMessage::decode(message, body)
-        .map(|message| decode(&message, &StructNames::default()))
-        .map_err(|error| error.to_string())
+    Ok(decode(&decode_message(message, body)?, &StructNames::default()))
 }
 
 /// Place of a message in its file: 0 for the first, else the number of indexes and the index.

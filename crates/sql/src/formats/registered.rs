@@ -1,17 +1,20 @@
 //! Formats whose schemas are in a registry: columns of a schema, schemas of columns.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use ottla_registry::framing::SchemaId;
+use ottla_registry::decoding::Budget;
+use ottla_registry::model::Model;
 use ottla_registry::schema::SchemaType;
 
 use super::codec::Layout;
-use super::protobuf::Oneofs;
+use super::infer::root_type;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, json_schema, protobuf};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::expression::cast::convert;
-use crate::schemas::{OUTAGE, RegisteredSchema, Schemas, find, missing};
+use crate::plan::PlanVersion;
+use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, SqlType, column_list};
 
 /// Name of the column of a schema that has none: the whole key, or the whole value.
@@ -25,14 +28,41 @@ pub fn infer(
     schema: &RegisteredSchema,
     is_key: bool,
     is_bare_value: bool,
-    oneofs: Oneofs,
+    version: PlanVersion,
 ) -> Result<Vec<(String, SqlType)>> {
-    let is_whole = is_key || is_bare_value;
-    match format.kind {
-        FormatKind::Avro => avro::infer(schema, is_key, is_whole),
-        FormatKind::JsonSr => json_schema::infer(schema, is_key, is_whole),
-        _ => protobuf::infer(schema, format.property(FULL_SCHEMA_NAME), oneofs),
+    let root = match format.kind {
+        FormatKind::Avro => {
+            root_type(&Model::from_avro(&avro::parse(schema).map_err(Error::new)?), version)?
+        }
+        FormatKind::JsonSr => json_schema::root_type(schema, version)?,
+        _ => return protobuf::infer(schema, format.property(FULL_SCHEMA_NAME), version),
+    };
+    match root {
+        Some(SqlType::Struct(fields)) if !is_key && !is_bare_value => Ok(fields),
+        Some(kind) => Ok(vec![(bare_name(is_key), kind)]),
+        None => refuse!("Unsupported type in the schema: {}", schema.text),
     }
+}
+
+/// Rejects fields whose names would be equal in upper case, because only one of them could be read.
+pub fn check_distinct(fields: &[(String, SqlType)]) -> Result<()> {
+    let mut names = HashMap::new();
+    for (name, kind) in fields {
+        if let Some(other) = names.insert(name.to_uppercase(), name) {
+            refuse!(
+                "The schema's fields '{other}' and '{name}' would have the same column name. Declare the columns with \
+                 their names in backticks."
+            );
+        }
+        let mut innermost = kind;
+        while let SqlType::Array(element) | SqlType::Map(_, element) = innermost {
+            innermost = element;
+        }
+        if let SqlType::Struct(fields) = innermost {
+            check_distinct(fields)?;
+        }
+    }
+    Ok(())
 }
 
 /// The type with its fields in upper case.
@@ -72,12 +102,12 @@ pub fn ensure(
         let Some(schema) = writer(format, layout.subject, schemas)? else {
             refuse!("Schema with id {id} does not exist in the Schema Registry.")
         };
-        let check_as = |oneofs| {
-            check(layout, &infer(format, &schema, is_key, layout.is_bare, oneofs)?, is_key)
+        let check_as = |version| {
+            check(layout, &infer(format, &schema, is_key, layout.is_bare, version)?, is_key)
         };
         return match is_result {
             true if schema.refusals.writes.is_some() => Err(refused(layout.subject, &schema)),
-            true => check_as(Oneofs::Flat).or_else(|_| check_as(Oneofs::Struct)),
+            true => check_as(PlanVersion::V1).or_else(|_| check_as(PlanVersion::LATEST)),
             false => Ok(()),
         };
     }
@@ -109,15 +139,6 @@ pub fn check_writer(format: &Format, subject: &str, schemas: &dyn Schemas) -> Re
     match schema.filter(|schema| schema.refusals.writes.is_some()) {
         Some(schema) => Err(refused(subject, &schema)),
         None => Ok(()),
-    }
-}
-
-/// Refuses data whose schema has rules that would have to run when they are read.
-pub(super) fn check_reader(schemas: &dyn Schemas, id: SchemaId) -> std::result::Result<(), String> {
-    match find(schemas, id) {
-        // Data that need no schema are read without it.
-        Err(error) if error == missing(id) => Ok(()),
-        found => found.map(|_| ()),
     }
 }
 
@@ -157,30 +178,35 @@ pub(crate) fn writer(
 }
 
 /// Value of a record as a column has it: names match without regard to case, numbers widen.
-pub(super) fn adapt(value: Datum, kind: &SqlType) -> std::result::Result<Datum, String> {
+fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Result<Datum, String> {
     Ok(match (value, kind) {
         (Datum::Null, _) => Datum::Null,
         (Datum::Struct(fields), SqlType::Struct(wanted)) => {
             let field = |(name, kind): &(String, SqlType)| {
+                budget.spend_values(1)?;
+                budget.spend(name.len())?;
                 let value = member(&fields, name).cloned().unwrap_or_default();
-                Ok::<_, String>((Arc::from(&name[..]), adapt(value, kind)?))
+                Ok::<_, String>((Arc::from(&name[..]), adapt(value, kind, budget)?))
             };
             Datum::Struct(wanted.iter().map(field).collect::<std::result::Result<_, _>>()?)
         }
         (Datum::Struct(fields), SqlType::Map(_, value_type)) => {
             let entry = |(name, value): &(Arc<str>, Datum)| {
-                Ok::<_, String>((Datum::text(name), adapt(value.clone(), value_type)?))
+                Ok::<_, String>((Datum::text(name), adapt(value.clone(), value_type, budget)?))
             };
             Datum::Map(Arc::new(fields.iter().map(entry).collect::<std::result::Result<_, _>>()?))
         }
         (Datum::Map(entries), SqlType::Map(key_type, value_type)) => {
             let entry = |(key, value): (&Datum, &Datum)| {
-                Ok::<_, String>((adapt(key.clone(), key_type)?, adapt(value.clone(), value_type)?))
+                Ok::<_, String>((
+                    adapt(key.clone(), key_type, budget)?,
+                    adapt(value.clone(), value_type, budget)?,
+                ))
             };
             Datum::Map(Arc::new(entries.iter().map(entry).collect::<std::result::Result<_, _>>()?))
         }
         (Datum::Array(elements), SqlType::Array(element)) => {
-            let elements = elements.iter().map(|value| adapt(value.clone(), element));
+            let elements = elements.iter().map(|value| adapt(value.clone(), element, budget));
             Datum::Array(elements.collect::<std::result::Result<_, _>>()?)
         }
         (value @ (Datum::Struct(_) | Datum::Map(_) | Datum::Array(_)), kind)
@@ -188,7 +214,14 @@ pub(super) fn adapt(value: Datum, kind: &SqlType) -> std::result::Result<Datum, 
         {
             return Err(format!("Cannot convert {value} to {kind}"));
         }
-        (value, kind) => convert(&value, kind)?,
+        (value @ Datum::String(_), SqlType::String) => value,
+        (value, kind) => {
+            let converted = convert(&value, kind)?;
+            if let Datum::String(text) = &converted {
+                budget.spend(text.len())?;
+            }
+            converted
+        }
     })
 }
 
@@ -204,14 +237,17 @@ pub(super) fn row(
     value: Datum,
     columns: &[(String, SqlType)],
     is_bare: bool,
+    budget: &mut Budget,
 ) -> std::result::Result<Vec<Datum>, String> {
     match value {
         Datum::Struct(fields) if !is_bare => columns
             .iter()
-            .map(|(name, kind)| adapt(member(&fields, name).cloned().unwrap_or_default(), kind))
+            .map(|(name, kind)| {
+                adapt(member(&fields, name).cloned().unwrap_or_default(), kind, budget)
+            })
             .collect(),
-        value if columns.len() == 1 => Ok(vec![adapt(value, &columns[0].1)?]),
-        _ => Err("the record is no object".to_owned()),
+        value if columns.len() == 1 => Ok(vec![adapt(value, &columns[0].1, budget)?]),
+        _ => Err("expected a record with fields".to_owned()),
     }
 }
 

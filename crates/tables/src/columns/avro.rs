@@ -1,44 +1,24 @@
-//! Avro's types as columns, and its data as their values.
+//! Avro data as the values of columns.
 //!
 //! # Layout
-//! - `plan`: a schema as a type and the steps that read it; `text`: values that have no column, as JSON
+//! - `text`: values that have no column, as JSON
 
-mod plan;
 mod text;
 
 use std::collections::BTreeMap;
 
 use ottla_data_files::parquet::Value;
+use ottla_registry::model::Model;
 use ottla_registry::schema::avro::binary::{InvalidData, Reader};
-use ottla_registry::schema::avro::{AvroSchema, Primitive, TypeId};
+use ottla_registry::schema::avro::{AvroSchema, Primitive};
 
-pub use self::plan::plan;
-use super::bounds::Budget;
-use super::moment::Moment;
+pub use super::plan::Step;
+use super::plan::temporal_value;
+use crate::metadata::Type;
 
-/// The way to read a value of one type.
-#[derive(Debug)]
-pub enum Step {
-    Primitive(Primitive),
-    Moment(Moment),
-    /// In bytes of this size, or else of any.
-    Decimal {
-        size: Option<u64>,
-        precision: u8,
-    },
-    Fixed(u64),
-    Enum(Vec<String>),
-    Record(Vec<Step>),
-    Array(Box<Step>),
-    Map(Box<Step>),
-    /// A union with at most one type beside null.
-    Optional(Vec<Step>),
-    /// The field of each branch but null, in a struct of `width`.
-    Union {
-        width: usize,
-        branches: Vec<Option<(usize, Step)>>,
-    },
-    Json(TypeId),
+/// Fails if the schema has too many fields.
+pub fn plan(schema: &AvroSchema) -> Result<(Type, Step), String> {
+    super::plan::plan(&Model::from_avro(schema))
 }
 
 /// Reads one value off the beginning of `bytes`, and gives the rest.
@@ -47,7 +27,7 @@ pub fn read<'a>(
     step: &Step,
     bytes: &'a [u8],
 ) -> Result<(Value, &'a [u8]), String> {
-    let mut decoder = Decoder { schema, reader: Reader::new(bytes), budget: Budget::of_row() };
+    let mut decoder = Decoder { schema, reader: Reader::new(bytes) };
     let value = decoder.value(step).map_err(|Invalid(reason)| reason)?;
     Ok((value, decoder.reader.rest()))
 }
@@ -63,15 +43,23 @@ impl<E: ToString> From<E> for Invalid {
 struct Decoder<'a, 's> {
     schema: &'s AvroSchema,
     reader: Reader<'a>,
-    budget: Budget,
 }
 
 impl Decoder<'_, '_> {
     fn value(&mut self, step: &Step) -> Result<Value, Invalid> {
-        self.budget.spend(1)?;
+        self.reader.budget().spend_values(1)?;
         Ok(match step {
-            Step::Primitive(primitive) => self.primitive(*primitive)?,
-            Step::Moment(moment) => moment.value(self.reader.number()?)?,
+            Step::Null => Value::Null,
+            Step::Boolean => self.primitive(Primitive::Boolean)?,
+            Step::Int => self.primitive(Primitive::Int)?,
+            Step::Long => self.primitive(Primitive::Long)?,
+            Step::Float => self.primitive(Primitive::Float)?,
+            Step::Double => self.primitive(Primitive::Double)?,
+            Step::String | Step::Digits => self.primitive(Primitive::String)?,
+            Step::Bytes => self.primitive(Primitive::Bytes)?,
+            Step::Date | Step::Time(_) | Step::Timestamp(_) => {
+                temporal_value(step, self.reader.number()?)?
+            }
             Step::Decimal { size, precision } => {
                 let bytes = match size {
                     Some(size) => self.reader.fixed(*size)?,
@@ -81,10 +69,15 @@ impl Decoder<'_, '_> {
                 Value::Decimal(unscaled(bytes, *precision).ok_or_else(too_long)?)
             }
             Step::Fixed(size) => Value::Bytes(self.reader.fixed(*size)?.to_vec()),
-            Step::Enum(symbols) => Value::String(self.reader.one_of(symbols)?.clone()),
-            Step::Record(steps) => {
-                Value::Struct(steps.iter().map(|step| self.value(step)).collect::<Result<_, _>>()?)
+            Step::Enum(symbols) => Value::String(self.reader.symbol(symbols)?.to_owned()),
+            Step::Record { fields, .. } => {
+                let mut values = Vec::with_capacity(fields.len());
+                for step in fields.values() {
+                    values.push(self.value(step)?);
+                }
+                Value::Struct(values)
             }
+            Step::Wrapped(step) => Value::Struct(vec![self.value(step)?]),
             Step::Array(step) => Value::List(self.items(|decoder| decoder.value(step))?),
             Step::Map(step) => {
                 let entries = self.items(|decoder| Ok((decoder.text()?, decoder.value(step)?)))?;
@@ -100,7 +93,7 @@ impl Decoder<'_, '_> {
                 let Some((place, step)) = self.reader.one_of(branches)? else {
                     return Ok(Value::Null);
                 };
-                self.budget.spend(*width)?;
+                self.reader.budget().spend_values(*width)?;
                 let mut fields = vec![Value::Null; *width];
                 fields[*place] = self.value(step)?;
                 Value::Struct(fields)

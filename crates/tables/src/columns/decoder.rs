@@ -87,7 +87,7 @@ impl Decoder {
             ParsedSchema::Protobuf(schema) => {
                 let missing = || format!("there is no message at {message:?}");
                 let message = schema.message_at(message).ok_or_else(missing)?;
-                let kind = protobuf::plan(&message)?;
+                let kind = protobuf::plan(schema, &message)?;
                 (kind.clone(), Format::Protobuf(message, kind))
             }
         };

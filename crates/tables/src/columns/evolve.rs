@@ -1,44 +1,130 @@
 //! Columns for the fields of a writer's schema: found by name, widened, or added. None is ever dropped or renamed, so a field
 //! finds the same column again after any restart, and no schema is refused for its past.
 
+use super::conversion::{Conversion, conversion_doc};
 use super::placement::Placement;
 use crate::metadata::{Field, Primitive, Type};
 
-/// Makes `columns` hold `fields`. New ones get the ids after `last_id`.
+/// The names of Iceberg's metadata columns. Spark rejects queries of a top-level column that has one of them.
+const RESERVED: [&str; 10] = [
+    "_file",
+    "_pos",
+    "_deleted",
+    "_spec_id",
+    "_partition",
+    "_row_id",
+    "_last_updated_sequence_number",
+    "_change_type",
+    "_change_ordinal",
+    "_commit_snapshot_id",
+];
+
+/// Makes the table's `columns` hold `fields`. New ones get the ids after `last_id`.
 pub fn extend(columns: &mut Vec<Field>, fields: &[Field], last_id: &mut i32) -> Placement {
+    extend_struct(columns, fields, &RESERVED, last_id)
+}
+
+/// One of the two forms in which a column can hold a field: converted to its logical type, or as it is decoded.
+struct Form {
+    kind: Type,
+    doc: Option<&'static str>,
+    /// The placement of the innermost values, if the field has a logical type.
+    innermost: Option<Placement>,
+}
+
+impl Form {
+    /// Returns the forms of a field, starting with the form of a new column.
+    fn all(field: &Field) -> Vec<Self> {
+        let decoded = Self { kind: field.kind.clone(), doc: None, innermost: None };
+        let Some(conversion) = Conversion::of(field) else { return vec![decoded] };
+        let converted = Self {
+            kind: with_innermost(&field.kind, conversion.primitive()),
+            doc: conversion.doc(),
+            innermost: Some(Placement::Converted { name: field.name.clone(), conversion }),
+        };
+        let unconverted = Placement::Unconverted { name: field.name.clone(), conversion };
+        vec![converted, Self { innermost: Some(unconverted), ..decoded }]
+    }
+
+    fn fits(&self, column: &Field) -> bool {
+        conversion_doc(column) == self.doc && fits(&column.kind, &self.kind)
+    }
+}
+
+fn extend_struct(
+    columns: &mut Vec<Field>,
+    fields: &[Field],
+    reserved: &[&str],
+    last_id: &mut i32,
+) -> Placement {
     let mut places: Vec<Option<(usize, Placement)>> = Vec::with_capacity(fields.len());
     for field in fields {
-        let is_free = |place| places.iter().flatten().all(|(taken, _)| *taken != place);
-        let place = find(columns, field, is_free).unwrap_or_else(|name| {
-            let id = next(last_id);
-            columns.push(Field { id, ..Field::optional(&name, outline(&field.kind, last_id)) });
-            columns.len() - 1
-        });
-        places.push(Some((place, widen(&mut columns[place].kind, &field.kind, last_id))));
+        let mut forms = Form::all(field);
+        let form_for = |index: usize| {
+            let is_free = places.iter().flatten().all(|(taken, _)| *taken != index);
+            forms.iter().position(|form| is_free && form.fits(&columns[index]))
+        };
+        let (index, form) = match find(columns, &field.name, reserved, form_for) {
+            Ok(found) => found,
+            Err(name) => {
+                columns.push(new_column(&name, &forms[0], last_id));
+                (columns.len() - 1, 0)
+            }
+        };
+        let Form { kind, innermost, .. } = forms.swap_remove(form);
+        places.push(Some((index, widen(&mut columns[index].kind, &kind, innermost, last_id))));
     }
     Placement::Struct { width: columns.len(), places }
 }
 
-/// The first of the columns `name`, `name__2`, `name__3` … that can hold the field, or else the first such name that is unused.
+fn new_column(name: &str, form: &Form, last_id: &mut i32) -> Field {
+    let id = next(last_id);
+    let mut column = Field { id, ..Field::optional(name, outline(&form.kind, last_id)) };
+    column.other.extend(form.doc.map(|doc| ("doc".to_owned(), doc.into())));
+    column
+}
+
+/// Finds the first of the columns `name`, `name__2`, `name__3` … for which `form_for` returns a form, and returns the indexes of
+/// both. The error is the first such name that is unused and not reserved.
 fn find(
     columns: &[Field],
-    field: &Field,
-    is_free: impl Fn(usize) -> bool,
-) -> Result<usize, String> {
-    let plain = column_name(&field.name);
-    let (mut name, mut count) = (plain.clone(), 1);
+    field_name: &str,
+    reserved: &[&str],
+    form_for: impl Fn(usize) -> Option<usize>,
+) -> Result<(usize, usize), String> {
+    let plain = column_name(field_name);
+    let mut name = plain.clone();
+    let mut count = 1;
     loop {
-        // Most engines refuse a table with two names that differ only in case.
-        let Some(place) = columns.iter().position(|column| column.name.eq_ignore_ascii_case(&name))
-        else {
-            return Err(name);
-        };
-        if columns[place].name == name && is_free(place) && fits(&columns[place].kind, &field.kind)
-        {
-            return Ok(place);
+        if let Some(index) = columns.iter().position(|column| column.name == name) {
+            if let Some(form) = form_for(index) {
+                return Ok((index, form));
+            }
+        } else {
+            // Most engines reject a table with two names that differ only in case.
+            let names = columns.iter().map(|column| column.name.as_str());
+            if !names.chain(reserved.iter().copied()).any(|taken| equal_ignoring_case(taken, &name))
+            {
+                return Err(name);
+            }
         }
         count += 1;
         name = format!("{plain}__{count}");
+    }
+}
+
+fn equal_ignoring_case(left: &str, right: &str) -> bool {
+    left.chars().flat_map(char::to_lowercase).eq(right.chars().flat_map(char::to_lowercase))
+}
+
+/// Replaces a type, or the type of the innermost values of a list or a map.
+fn with_innermost(kind: &Type, primitive: Primitive) -> Type {
+    match kind {
+        Type::List { element, .. } => Type::list(with_innermost(element, primitive)),
+        Type::Map { key, value, .. } => {
+            Type::map((**key).clone(), with_innermost(value, primitive))
+        }
+        Type::Struct { .. } | Type::Primitive(_) => primitive.into(),
     }
 }
 
@@ -65,18 +151,23 @@ fn fits(column: &Type, written: &Type) -> bool {
 }
 
 /// Changes a column that [`fits`] so that it holds all values of the writer's type.
-fn widen(column: &mut Type, written: &Type, last_id: &mut i32) -> Placement {
+fn widen(
+    column: &mut Type,
+    written: &Type,
+    innermost: Option<Placement>,
+    last_id: &mut i32,
+) -> Placement {
     use Primitive::{Decimal, Double, Float, Int, Long};
     match (column, written) {
         (Type::Struct { fields: columns }, Type::Struct { fields }) => {
-            extend(columns, fields, last_id)
+            extend_struct(columns, fields, &[], last_id)
         }
         (Type::List { element: column, .. }, Type::List { element, .. }) => {
-            let element = Box::new(widen(column, element, last_id));
+            let element = Box::new(widen(column, element, innermost, last_id));
             Placement::List { leaves: column.leaves(), element }
         }
         (Type::Map { value: column, .. }, Type::Map { value, .. }) => {
-            let value = Box::new(widen(column, value, last_id));
+            let value = Box::new(widen(column, value, innermost, last_id));
             Placement::Map { leaves: 1 + column.leaves(), value }
         }
         (Type::Primitive(column), Type::Primitive(written)) => {
@@ -86,7 +177,7 @@ fn widen(column: &mut Type, written: &Type, last_id: &mut i32) -> Placement {
                     if held >= precision => {}
                 _ => *column = written.clone(),
             }
-            Placement::Same
+            innermost.unwrap_or(Placement::Same)
         }
         _ => unreachable!("the column fits"),
     }

@@ -1,9 +1,10 @@
 //! The columns of a table while it is written, and rows in their order. Each row begins with the struct `kafka`.
 
 use ottla_data_files::parquet::Value;
+use ottla_registry::decoding::Budget;
 use serde_json::json;
 
-use super::bounds::{Budget, FIELDS_MAX};
+use super::bounds::FIELDS_MAX;
 use super::evolve;
 use super::placement::Placement;
 use crate::metadata::{Field, Primitive, Schema, Type};
@@ -120,7 +121,9 @@ impl Columns {
             _ => self.extend(layout),
         };
         let (_, placement) = layout.placed.insert((self.version, placement));
-        let budget = if layout.is_bounded { Budget::of_row() } else { Budget::unlimited() };
+        let length = record.value.map_or(0, <[u8]>::len);
+        let budget =
+            if layout.is_bounded { Budget::for_input(length) } else { Budget::unlimited() };
         values.insert(0, kafka_value(record));
         placement.as_ref().map_err(String::clone)?.row(values, budget)
     }

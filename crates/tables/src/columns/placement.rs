@@ -1,8 +1,9 @@
 //! Values of a writer's schema, or of an old file, in the order and the types of the table's columns.
 
 use ottla_data_files::parquet::Value;
+use ottla_registry::decoding::Budget;
 
-use super::bounds::Budget;
+use super::conversion::Conversion;
 
 /// The way from a value of the writer's type to one of the column's. It holds until the columns change.
 #[derive(Debug)]
@@ -10,6 +11,16 @@ pub enum Placement {
     Same,
     /// An `int` in a column of `long`, or a `float` in one of `double`.
     Widened,
+    /// A value that is converted to the type of its column. Errors have the name of the field.
+    Converted {
+        name: String,
+        conversion: Conversion,
+    },
+    /// A value of a logical type in a column of its underlying type.
+    Unconverted {
+        name: String,
+        conversion: Conversion,
+    },
     /// The place of each of the writer's fields among `width` of the table, unless it is left out.
     Struct {
         width: usize,
@@ -39,6 +50,12 @@ impl Placement {
         Ok(match (self, value) {
             (Self::Widened, Value::Int(number)) => Value::Long(number.into()),
             (Self::Widened, Value::Float(number)) => Value::Double(number.into()),
+            (Self::Converted { name, conversion }, value) => {
+                conversion.apply(value, budget).map_err(|reason| format!("{name}: {reason}"))?
+            }
+            (Self::Unconverted { name, conversion }, value) => {
+                conversion.skip(value).map_err(|reason| format!("{name}: {reason}"))?
+            }
             (Self::Struct { width, places }, Value::Struct(values)) => {
                 let mut placed = vec![Value::Null; *width];
                 for (place, value) in places.iter().zip(values) {
@@ -48,12 +65,12 @@ impl Placement {
                 Value::Struct(placed)
             }
             (Self::List { leaves, element }, Value::List(values)) => {
-                budget.spend(values.len().saturating_mul(*leaves))?;
+                budget.spend_values(values.len().saturating_mul(*leaves))?;
                 let placed = values.into_iter().map(|value| element.place(value, budget));
                 Value::List(placed.collect::<Result<_, _>>()?)
             }
             (Self::Map { leaves, value: placement }, Value::Map(entries)) => {
-                budget.spend(entries.len().saturating_mul(*leaves))?;
+                budget.spend_values(entries.len().saturating_mul(*leaves))?;
                 let entry = |(key, value)| Ok((key, placement.place(value, budget)?));
                 Value::Map(entries.into_iter().map(entry).collect::<Result<_, String>>()?)
             }

@@ -1,91 +1,24 @@
-//! Messages of Protobuf as columns, and as their values.
+//! Protobuf messages as the values of columns.
 
 use ottla_data_files::parquet::Value;
+use ottla_registry::decoding::decode_message;
+use ottla_registry::model::{Model, wrapped_field};
+use ottla_registry::schema::protobuf::ProtobufSchema;
 use prost_reflect::{
-    DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _,
-    SerializeOptions, Value as Written,
+    DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectMessage as _, SerializeOptions,
+    Value as Written,
 };
 
-use super::bounds::{Budget, DEPTH_MAX};
-use crate::metadata::{Field, Primitive, Type};
-
-const TIMESTAMP: &str = "google.protobuf.Timestamp";
-
-/// Messages that stand for JSON.
-const JSON: [&str; 3] =
-    ["google.protobuf.Struct", "google.protobuf.Value", "google.protobuf.ListValue"];
+use crate::metadata::{Primitive, Type};
 
 /// Fails if the message has too many fields.
-pub fn plan(message: &MessageDescriptor) -> Result<Type, String> {
-    Planner { around: Vec::new(), budget: Budget::of_schema() }.message(message)
+pub fn plan(schema: &ProtobufSchema, message: &MessageDescriptor) -> Result<Type, String> {
+    super::plan::plan(&Model::from_protobuf(message, Some(schema))).map(|(kind, _)| kind)
 }
 
 /// Reads a message whose type is `kind`.
 pub fn read(message: &MessageDescriptor, kind: &Type, bytes: &[u8]) -> Result<Value, String> {
-    let message = DynamicMessage::decode(message.clone(), bytes);
-    read_message(&message.map_err(|error| error.to_string())?, kind, &mut Budget::of_row())
-}
-
-struct Planner {
-    /// Messages that the present one is inside of.
-    around: Vec<MessageDescriptor>,
-    budget: Budget,
-}
-
-impl Planner {
-    fn message(&mut self, message: &MessageDescriptor) -> Result<Type, String> {
-        if message.full_name() == TIMESTAMP {
-            return Ok(Primitive::Timestamptz.into());
-        }
-        if let Some(field) = wrapped(message) {
-            return self.single(&field);
-        }
-        let is_empty = message.fields().len() == 0 && !self.around.is_empty();
-        let is_deep = self.around.contains(message) || self.around.len() >= DEPTH_MAX;
-        if is_empty || is_deep || JSON.contains(&message.full_name()) {
-            return Ok(Primitive::String.into());
-        }
-        self.budget.spend(message.fields().len())?;
-        self.around.push(message.clone());
-        let fields =
-            message.fields().map(|field| Ok(Field::optional(field.name(), self.field(&field)?)));
-        let fields = fields.collect::<Result<_, String>>()?;
-        self.around.pop();
-        Ok(Type::Struct { fields })
-    }
-
-    fn field(&mut self, field: &FieldDescriptor) -> Result<Type, String> {
-        match entry(field) {
-            Some((key, value)) => Ok(Type::map(self.single(&key)?, self.single(&value)?)),
-            None if field.is_list() => self.single(field).map(Type::list),
-            None => self.single(field),
-        }
-    }
-
-    fn single(&mut self, field: &FieldDescriptor) -> Result<Type, String> {
-        Ok(Type::Primitive(match field.kind() {
-            Kind::Message(message) => return self.message(&message),
-            Kind::Bool => Primitive::Boolean,
-            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Primitive::Int,
-            Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 | Kind::Uint32 | Kind::Fixed32 => {
-                Primitive::Long
-            }
-            Kind::Uint64 | Kind::Fixed64 => Primitive::Decimal { precision: 20, scale: 0 },
-            Kind::Float => Primitive::Float,
-            Kind::Double => Primitive::Double,
-            Kind::String | Kind::Enum(_) => Primitive::String,
-            Kind::Bytes => Primitive::Binary,
-        }))
-    }
-}
-
-/// The only field of a message such as `StringValue`.
-fn wrapped(message: &MessageDescriptor) -> Option<FieldDescriptor> {
-    let is_wrapper = message.package_name() == "google.protobuf"
-        && message.name().ends_with("Value")
-        && message.fields().len() == 1;
-    let field = is_wrapper.then(|| message.get_field_by_name("value")).flatten();
-    field.filter(|field| field.kind().as_message().is_none() && !field.is_list())
+    read_message(&decode_message(message.clone(), bytes)?, kind)
 }
 
 /// Key and value of a map.
@@ -95,23 +28,18 @@ fn entry(field: &FieldDescriptor) -> Option<(FieldDescriptor, FieldDescriptor)> 
     Some((entry.get_field(1)?, entry.get_field(2)?))
 }
 
-fn read_message(
-    message: &DynamicMessage,
-    kind: &Type,
-    budget: &mut Budget,
-) -> Result<Value, String> {
+fn read_message(message: &DynamicMessage, kind: &Type) -> Result<Value, String> {
     let descriptor = message.descriptor();
-    if let Some(field) = wrapped(&descriptor) {
-        return read_value(&message.get_field(&field), &field, kind, budget);
+    if let Some(field) = wrapped_field(&descriptor) {
+        return read_value(&message.get_field(&field), &field, kind);
     }
     match kind {
         Type::Struct { fields } => {
-            budget.spend(fields.len())?;
             let values = descriptor.fields().zip(fields).map(|(field, column)| {
                 if field.supports_presence() && !message.has_field(&field) {
                     return Ok(Value::Null);
                 }
-                read_value(&message.get_field(&field), &field, &column.kind, budget)
+                read_value(&message.get_field(&field), &field, &column.kind)
             });
             values.collect::<Result<_, _>>().map(Value::Struct)
         }
@@ -129,12 +57,7 @@ fn read_message(
     }
 }
 
-fn read_value(
-    written: &Written,
-    field: &FieldDescriptor,
-    kind: &Type,
-    budget: &mut Budget,
-) -> Result<Value, String> {
+fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result<Value, String> {
     let unplanned = || format!("field {} is not of its type", field.name());
     Ok(match written {
         Written::Bool(flag) => Value::Boolean(*flag),
@@ -152,10 +75,10 @@ fn read_value(
                 symbol.map_or_else(|| number.to_string(), |symbol| symbol.name().to_owned()),
             )
         }
-        Written::Message(message) => read_message(message, kind, budget)?,
+        Written::Message(message) => read_message(message, kind)?,
         Written::List(items) => {
             let Type::List { element, .. } = kind else { return Err(unplanned()) };
-            let items = items.iter().map(|item| read_value(item, field, element, budget));
+            let items = items.iter().map(|item| read_value(item, field, element));
             Value::List(items.collect::<Result<_, _>>()?)
         }
         Written::Map(entries) => {
@@ -166,8 +89,8 @@ fn read_value(
             let mut entries: Vec<_> = entries.iter().collect();
             entries.sort_unstable_by_key(|(name, _)| *name);
             let entries = entries.into_iter().map(|(name, item)| {
-                let name = read_value(&name.clone().into(), &of_key, key, budget)?;
-                Ok((name, read_value(item, &of_value, value, budget)?))
+                let name = read_value(&name.clone().into(), &of_key, key)?;
+                Ok((name, read_value(item, &of_value, value)?))
             });
             Value::Map(entries.collect::<Result<_, String>>()?)
         }

@@ -6,8 +6,11 @@ use prost_reflect::prost::Message as _;
 use serde_json::json;
 
 use super::bench::{Bench, longs, record, text};
+use crate::metadata::Field;
 use crate::upkeep::Limits;
 use crate::{Mode, Record, WriteMode};
+
+const TOO_LARGE: &str = "the data decodes to more than 64 MiB; split it into smaller records";
 
 fn bench() -> Bench {
     Bench::new(Mode::Schema, WriteMode::Append)
@@ -65,7 +68,7 @@ fn types_of_avro_become_columns() {
     assert_eq!(
         bench.columns(),
         "flag boolean, note string, either {int int, Point {x long}}, state string, price decimal(5, 2), day date, \
-         time time, at timestamptz, local timestamp, tags <string: [int]>, nothing string, next {n int, next string}"
+         time long, at timestamptz, local timestamp, tags <string: [int]>, nothing string, next {n int, next string}"
     );
     let row = json!({
         "flag": true, "either": {"Point": {"x": 9}}, "state": "OFF", "price": "-200", "day": 3, "time": 4000, "at": 5000,
@@ -242,7 +245,7 @@ fn bad_records_are_kept_with_their_reasons_and_add_no_other_column() {
         (&avro, b"", "schema 1: the Avro data has an invalid number"),
         (&avro, b"\x02xy", "schema 1: 2 bytes follow the Avro data"),
         (&decimal, &[2, 100], "schema 2: a decimal has more than 2 digits"),
-        (&nulls, &longs(&[1 << 40, 0]), "schema 3: the row has more than 2000000 values"),
+        (&nulls, &longs(&[1 << 40, 0]), &format!("schema 3: {TOO_LARGE}")),
         (&json, br#"{"n": "1"}"#, "schema 4: n: the value is not of its schema's type"),
         (&huge, b"", "schema 5: the schema has more than 4000 fields"),
     ];
@@ -268,4 +271,134 @@ fn deepest_columns_leave_the_metadata_readable() {
     bench.commit();
     let rest = format!("{}1{}", r#"{"a":"#.repeat(14), "}".repeat(14));
     assert_eq!(bench.values()[0].pointer(&"/a".repeat(16)), Some(&json!(rest)));
+}
+
+const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
+
+fn json_decimal(kind: &str, parameters: serde_json::Value) -> serde_json::Value {
+    json!({"type": kind, "connect.type": "bytes", "title": DECIMAL, "connect.parameters": parameters})
+}
+
+/// Sends one row with each logical type of Connect's JSON Schema converter that needs a conversion.
+fn send_logical_types(bench: &mut Bench) {
+    let bytes = json!({"type": "string", "connect.type": "bytes"});
+    let variable = json!({
+        "title": "io.debezium.data.VariableScaleDecimal", "properties": {"scale": {"type": "integer"}, "value": bytes},
+    });
+    let schema = json!({"properties": {
+        "a": json_decimal("string", json!({"scale": "2", "connect.decimal.precision": "10"})),
+        "b": json_decimal("number", json!({"scale": "2"})),
+        "c": json_decimal("string", json!({"scale": "30", "connect.decimal.precision": "65"})),
+        "d": variable,
+        "e": {"type": "array", "items": {"type": "string", "title": "io.debezium.time.ZonedTimestamp"}},
+        "f": {"type": "integer", "title": "io.debezium.time.Time"},
+        "g": bytes,
+    }});
+    let prefix = bench.register(SchemaType::Json, &schema.to_string());
+    let row = br#"{"a": "BNI=", "b": 1234567890123456.78, "c": "AQ==", "d": {"scale": 2, "value": "BNI="},
+        "e": ["1970-01-01T01:00:01+01:00"], "f": 5, "g": "aGk="}"#;
+    bench.send_parts(&[&prefix, row]);
+    bench.commit();
+}
+
+#[test]
+fn logical_types_of_connect_and_debezium_become_typed_columns() {
+    let mut bench = bench();
+    send_logical_types(&mut bench);
+    bench.restart();
+    send_logical_types(&mut bench);
+    assert_eq!(
+        bench.columns(),
+        "a decimal(10, 2), b decimal(38, 2), c string, d string, e [timestamptz], f long, g binary"
+    );
+    let row = json!({
+        "a": "1234", "b": "123456789012345678", "c": format!("0.{}1", "0".repeat(29)), "d": "12.34",
+        "e": [1_000_000], "f": 5000, "g": "hi",
+    });
+    assert_eq!(bench.values(), json!([row, row]));
+}
+
+#[test]
+fn columns_of_an_earlier_release_keep_their_types_and_values() {
+    let mut bench = bench();
+    let column = |id: i32, name: &str, kind| json!({"id": id, "name": name, "required": false, "type": kind});
+    let parts = [column(15, "scale", json!("long")), column(16, "value", json!("string"))];
+    let list =
+        json!({"type": "list", "element-id": 18, "element-required": false, "element": "string"});
+    let columns = [
+        column(11, "a", json!("string")),
+        column(12, "b", json!("double")),
+        column(13, "c", json!("string")),
+        column(14, "d", json!({"type": "struct", "fields": parts})),
+        column(17, "e", list),
+        column(19, "f", json!("time")),
+        column(20, "g", json!("string")),
+        column(21, "_deleted", json!("int")),
+    ];
+    let columns = columns.map(|column| serde_json::from_value::<Field>(column).unwrap());
+    bench.table.schemas[0].fields.extend(columns);
+    bench.table.last_column_id = 21;
+    bench.restart();
+    let before = bench.columns();
+    send_logical_types(&mut bench);
+    let reserved = bench.avro(&[("_deleted", json!("int"))]);
+    bench.send_parts(&[&reserved, &longs(&[1])]);
+    bench.commit();
+    assert_eq!(bench.columns(), before);
+    let row = json!({
+        "a": "BNI=", "b": 1_234_567_890_123_456.8, "c": "AQ==", "d": {"scale": 2, "value": "BNI="},
+        "e": ["1970-01-01T01:00:01+01:00"], "f": 5000, "g": "aGk=",
+    });
+    assert_eq!(bench.values(), json!([row, {"_deleted": 1}]));
+}
+
+#[test]
+fn new_columns_avoid_the_names_and_types_that_spark_rejects() {
+    let mut bench = bench();
+    let times = json!({"type": "array", "items": {"type": "int", "logicalType": "time-millis"}});
+    let nested = record("Nested", &[("_file", json!("int"))]);
+    let first = bench.avro(&[("_deleted", json!("int")), ("_POS", nested), ("t", times)]);
+    let second = bench.avro(&[("t", json!({"type": "array", "items": "long"}))]);
+    bench.send_parts(&[&first, &longs(&[1, 2, 1, 86_400_000, 0])]);
+    bench.send_parts(&[&second, &longs(&[1, 3, 0])]);
+    bench.commit();
+    assert_eq!(bench.columns(), "_deleted__2 int, _POS__2 {_file int}, t [long], t__2 [long]");
+    let row = json!({"_deleted__2": 1, "_POS__2": {"_file": 2}, "t": [86_400_000_000_i64]});
+    assert_eq!(bench.values(), json!([row, {"t__2": [3]}]));
+}
+
+#[test]
+fn members_of_branches_and_unnamed_members_have_columns() {
+    let mut bench = bench();
+    let schema = r#"{"properties": {"id": {"type": "integer"}}, "patternProperties": {"^x-": {"type": "string"}}, "oneOf": [
+        {"properties": {"kind": {"const": "card"}, "number": {"type": "integer"}, "at": {"properties": {"a": {"type": "number"}}}}},
+        {"properties": {"kind": {"const": "iban"}, "number": {"type": "string"}, "at": {"properties": {"b": {"type": "boolean"}}}}}]}"#;
+    let prefix = bench.register(SchemaType::Json, schema);
+    bench.send_parts(&[
+        &prefix,
+        br#"{"id": 1, "kind": "iban", "number": "AT61", "at": {"b": true}, "x-a": "y"}"#,
+    ]);
+    bench.commit();
+    assert_eq!(
+        bench.columns(),
+        "id long, kind string, number string, at {a double, b boolean}, additional_properties string"
+    );
+    let row = json!({
+        "id": 1, "kind": "iban", "number": "\"AT61\"", "at": {"b": true}, "additional_properties": r#"{"x-a":"y"}"#,
+    });
+    assert_eq!(bench.values(), json!([row]));
+}
+
+#[test]
+fn small_records_that_decode_to_very_much_are_bad_records() {
+    let mut bench = bench();
+    let long = "A".repeat(4000);
+    let symbols = json!({"type": "enum", "name": "E", "symbols": [long]});
+    let avro = bench.avro(&[("a", json!({"type": "array", "items": symbols}))]);
+    let protobuf =
+        format!(r#"syntax = "proto3"; message M {{ repeated E e = 1; }} enum E {{ {long} = 0; }}"#);
+    let protobuf = bench.register(SchemaType::Protobuf, &protobuf);
+    bench.send_parts(&[&avro, &longs(&[50_000]), &[0; 50_001]]);
+    bench.send_parts(&[&protobuf, &[0], &[8, 0].repeat(50_000)]);
+    assert_eq!(bench.writer.bad_records(), (2, Some(format!("schema 2: {TOO_LARGE}").as_str())));
 }

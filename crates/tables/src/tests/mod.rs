@@ -3,6 +3,7 @@
 mod bench;
 mod columns;
 mod commits;
+mod leaves;
 mod seeded;
 mod upkeep;
 mod upserts;

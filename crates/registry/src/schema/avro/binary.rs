@@ -1,14 +1,11 @@
 //! The parts of Avro's binary encoding that a schema puts together: numbers, texts, blocks. Data that lies about its size
 //! takes neither the stack nor the memory.
 
+use crate::decoding::{Budget, TooLarge};
 use crate::framing::{read_number, write_number};
 
 /// Values inside values that are read.
 const DEPTH_MAX: usize = 200;
-
-/// Values that take no bytes, such as nulls, beside one for each byte. Otherwise a few bytes could stand for any
-/// number of them.
-const EMPTY_VALUES_MAX: usize = 1_000_000;
 
 /// Data that its schema did not write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,6 +14,8 @@ pub enum InvalidData {
     Depth,
     #[error("the Avro data has an invalid {0}")]
     Part(&'static str),
+    #[error(transparent)]
+    TooLarge(#[from] TooLarge),
 }
 
 /// Reads data from its beginning to its end.
@@ -24,14 +23,13 @@ pub enum InvalidData {
 pub struct Reader<'a> {
     rest: &'a [u8],
     depth: usize,
-    values_left: usize,
+    budget: Budget,
 }
 
 impl<'a> Reader<'a> {
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
-        let values_left = bytes.len().saturating_add(EMPTY_VALUES_MAX);
-        Self { rest: bytes, depth: 0, values_left }
+        Self { rest: bytes, depth: 0, budget: Budget::for_input(bytes.len()) }
     }
 
     /// Bytes that are not read yet.
@@ -45,8 +43,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// There are too many of them, or too many inside each other.
     pub fn enter(&mut self) -> Result<(), InvalidData> {
-        let left = self.values_left.checked_sub(1);
-        self.values_left = left.ok_or(InvalidData::Part("number of values"))?;
+        self.budget.spend_values(1)?;
         self.depth += 1;
         if self.depth > DEPTH_MAX { Err(InvalidData::Depth) } else { Ok(()) }
     }
@@ -54,6 +51,29 @@ impl<'a> Reader<'a> {
     /// Ends a value.
     pub fn leave(&mut self) {
         self.depth -= 1;
+    }
+
+    /// Returns the budget, for what a decoder produces besides the values and the bytes that it reads.
+    pub fn budget(&mut self) -> &mut Budget {
+        &mut self.budget
+    }
+
+    /// Reads the symbol of an enum.
+    ///
+    /// # Errors
+    /// The enum has no such symbol, or the budget is exceeded.
+    pub fn symbol<'s>(&mut self, symbols: &'s [String]) -> Result<&'s str, InvalidData> {
+        let symbol = self.one_of(symbols)?;
+        self.copy(symbol)
+    }
+
+    /// Counts a name that is copied from the schema into the decoded value.
+    ///
+    /// # Errors
+    /// The budget is exceeded.
+    pub fn copy<'s>(&mut self, name: &'s str) -> Result<&'s str, InvalidData> {
+        self.budget.spend(name.len())?;
+        Ok(name)
     }
 
     /// Reads an `int` or a `long`.
@@ -92,6 +112,7 @@ impl<'a> Reader<'a> {
         let size = usize::try_from(size).ok();
         let split = size.and_then(|size| self.rest.split_at_checked(size));
         let (bytes, rest) = split.ok_or(InvalidData::Part("length"))?;
+        self.budget.spend(bytes.len())?;
         self.rest = rest;
         Ok(bytes)
     }
@@ -149,7 +170,7 @@ mod tests {
         assert_eq!(Reader::new(&[1]).sized(), Err(InvalidData::Part("length")));
         let mut reader = Reader::new(&long);
         let entered = (0..).map_while(|_| reader.enter().ok().map(|()| reader.leave())).count();
-        assert_eq!(entered, long.len() + EMPTY_VALUES_MAX);
+        assert_eq!(entered, 2 << 20);
         let mut reader = Reader::new(&long);
         assert_eq!((0..).map_while(|_| reader.enter().ok()).count(), DEPTH_MAX);
     }

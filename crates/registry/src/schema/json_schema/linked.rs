@@ -31,7 +31,7 @@ pub(super) fn link(schema: &Json, dependencies: &[Dependency]) -> Result<Vec<Jso
     }
     let mut linked = Vec::new();
     while let Some(target) = linker.targets.get(linked.len()).copied() {
-        let schema = linker.linked(target, &documents);
+        let schema = linker.linked(target, false, &documents);
         linked.push(schema);
     }
     Ok(linked)
@@ -61,11 +61,12 @@ impl<'r> Linker<'r> {
         }
     }
 
-    fn linked(&mut self, value: &'r Value, documents: &Documents<'r>) -> Json {
+    /// `has_names` is true for an object whose members are named by the schema's author, and are not keywords.
+    fn linked(&mut self, value: &'r Value, has_names: bool, documents: &Documents<'r>) -> Json {
         match (value, self.ordered.get(&address(value))) {
-            (Value::Array(values), _) => {
-                Json::Array(values.iter().map(|value| self.linked(value, documents)).collect())
-            }
+            (Value::Array(values), _) => Json::Array(
+                values.iter().map(|value| self.linked(value, false, documents)).collect(),
+            ),
             (Value::Object(values), Some(Json::Object(members))) => {
                 let member = |(name, member): (&String, &Json)| {
                     let Some(inner) = values.get(name) else {
@@ -78,9 +79,11 @@ impl<'r> Linker<'r> {
                         let number = Json::Number(self.number(target).into());
                         return (REFERENCES[0].to_owned(), number);
                     }
-                    let is_data = DATA.contains(&name.as_str());
-                    let json = if is_data { member.clone() } else { self.linked(inner, documents) };
-                    (name.clone(), json)
+                    if !has_names && DATA.contains(&name.as_str()) {
+                        return (name.clone(), member.clone());
+                    }
+                    let has_names = !has_names && name == "properties";
+                    (name.clone(), self.linked(inner, has_names, documents))
                 };
                 Json::Object(members.iter().map(member).collect())
             }

@@ -9,14 +9,27 @@ use num_bigint::BigInt;
 use ottla_java::decimal::{Decimal, Rounding};
 use ottla_registry::framing::write_number;
 use ottla_registry::json::Json as SchemaJson;
+use ottla_registry::model::{LogicalType, Meaning, TimeUnit};
 use ottla_registry::schema::avro::binary::{
     InvalidData, Reader, begin_block, write_count, write_sized,
 };
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::super::registered::member;
-use super::{is_entry, logical_type, number};
+use super::unions::{self, StructUnions};
 use crate::datum::Datum;
+
+fn meaning(schema: &AvroSchema, id: TypeId) -> Option<Meaning> {
+    LogicalType::from_avro(schema.attributes(id)).map(|logical| logical.meaning)
+}
+
+/// Returns the scale if the type is a decimal.
+fn decimal_scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
+    match meaning(schema, id)? {
+        Meaning::Decimal { scale, .. } => scale,
+        _ => None,
+    }
+}
 
 /// Whole number of a value, which may stand in a text.
 fn whole(value: &Datum) -> Option<i64> {
@@ -37,6 +50,10 @@ pub(super) fn encode(
     let wrong = || format!("Invalid value for type {}: {value}", schema.kind(id).word());
     match (schema.kind(id), value) {
         (Kind::Union(branches), _) => {
+            if let Some((index, value)) = unions::selected(schema, branches, value) {
+                write_count(index, out);
+                return encode(schema, branches[index], value, out);
+            }
             for (number, branch) in branches.iter().enumerate() {
                 let start = out.len();
                 write_count(number, out);
@@ -65,12 +82,12 @@ pub(super) fn encode(
                 _ => out.extend(number.to_le_bytes()),
             }
         }
-        (Kind::Primitive(Primitive::Bytes), _) if logical_type(schema, id) == "decimal" => {
+        (Kind::Primitive(Primitive::Bytes), _) if decimal_scale(schema, id).is_some() => {
             let decimal = match value {
                 Datum::String(text) => Decimal::parse(text.trim()),
                 other => other.as_decimal(),
             };
-            let scale = i32::try_from(number(schema, id, "scale").unwrap_or(0)).unwrap_or(0);
+            let scale = decimal_scale(schema, id).unwrap_or(0);
             let fitted = decimal.ok_or_else(wrong)?.with_scale(scale, Rounding::HalfUp);
             write_sized(&fitted.unscaled.to_signed_bytes_be(), out);
         }
@@ -92,7 +109,7 @@ pub(super) fn encode(
             elements.iter().try_for_each(|value| encode(schema, *element, value, out))?;
             out.push(0);
         }
-        (Kind::Array(entry), Datum::Map(_) | Datum::Struct(_)) if is_entry(schema, *entry) => {
+        (Kind::Array(entry), Datum::Map(_) | Datum::Struct(_)) if schema.is_map_entry(*entry) => {
             let entries = entries_of(value);
             begin_block(entries.len(), out);
             for (key, value) in entries {
@@ -159,93 +176,120 @@ fn default_value(default: &SchemaJson) -> Datum {
     }
 }
 
-fn decimal(bytes: &[u8], scale: u32) -> Datum {
-    Datum::Decimal(Decimal::new(
-        BigInt::from_signed_bytes_be(bytes),
-        i32::try_from(scale).unwrap_or(0),
-    ))
-}
-
-/// Reads a value and moves behind it.
+/// Reads a value. The `unions` become structs with a field for their branch.
 pub(super) fn decode(
     schema: &AvroSchema,
-    id: TypeId,
-    reader: &mut Reader<'_>,
-) -> std::result::Result<Datum, InvalidData> {
-    reader.enter()?;
-    let value = value_of(schema, id, reader);
-    reader.leave();
-    value
+    unions: &StructUnions,
+    data: &[u8],
+) -> Result<Datum, String> {
+    let mut decoder = Decoder { schema, unions, reader: Reader::new(data) };
+    decoder.value(schema.root()).map_err(|error| error.to_string())
 }
 
-fn value_of(
-    schema: &AvroSchema,
-    id: TypeId,
-    reader: &mut Reader<'_>,
-) -> std::result::Result<Datum, InvalidData> {
-    let bytes_of = |content: &[u8]| match logical_type(schema, id) {
-        "decimal" => decimal(content, number(schema, id, "scale").unwrap_or(0)),
-        _ => Datum::Bytes(Bytes::copy_from_slice(content)),
-    };
-    let text_of = |content: &[u8]| Datum::text(String::from_utf8_lossy(content));
-    Ok(match schema.kind(id) {
-        Kind::Primitive(Primitive::Null) => Datum::Null,
-        Kind::Primitive(Primitive::Boolean) => Datum::Boolean(reader.array()? == [1]),
-        Kind::Primitive(Primitive::Int) => {
-            let number = i32::try_from(reader.number()?).map_err(|_| InvalidData::Part("int"))?;
-            match logical_type(schema, id) {
-                "date" => Datum::Date(number),
-                "time-millis" => Datum::Time(number),
-                _ => Datum::Integer(number),
+struct Decoder<'a> {
+    schema: &'a AvroSchema,
+    unions: &'a StructUnions,
+    reader: Reader<'a>,
+}
+
+impl Decoder<'_> {
+    fn value(&mut self, id: TypeId) -> Result<Datum, InvalidData> {
+        self.reader.enter()?;
+        let value = self.content(id);
+        self.reader.leave();
+        value
+    }
+
+    fn content(&mut self, id: TypeId) -> Result<Datum, InvalidData> {
+        let schema = self.schema;
+        Ok(match schema.kind(id) {
+            Kind::Primitive(primitive) => self.primitive(id, *primitive)?,
+            Kind::Fixed(_, size) => bytes(schema, id, self.reader.fixed(*size)?),
+            Kind::Enum(_, symbols) => Datum::text(self.reader.symbol(&symbols.symbols)?),
+            Kind::Union(branches) => {
+                let branch = *self.reader.one_of(branches)?;
+                let value = self.value(branch)?;
+                if value.is_null() || !self.unions.contains(&id) {
+                    return Ok(value);
+                }
+                let name = self.reader.copy(schema.kind(branch).simple_name())?;
+                Datum::Struct(Arc::new([(Arc::from(name), value)]))
             }
-        }
-        Kind::Primitive(Primitive::Long) => match logical_type(schema, id) {
-            "timestamp-millis" => Datum::Timestamp(reader.number()?),
-            _ => Datum::Bigint(reader.number()?),
-        },
-        Kind::Primitive(Primitive::Float) => {
-            Datum::Double(f64::from(f32::from_le_bytes(reader.array()?)))
-        }
-        Kind::Primitive(Primitive::Double) => Datum::Double(f64::from_le_bytes(reader.array()?)),
-        Kind::Primitive(Primitive::Bytes) => bytes_of(reader.sized()?),
-        Kind::Primitive(Primitive::String) => text_of(reader.sized()?),
-        Kind::Fixed(_, size) => bytes_of(reader.fixed(*size)?),
-        Kind::Enum(_, symbols) => Datum::text(reader.one_of(&symbols.symbols)?),
-        Kind::Union(branches) => decode(schema, *reader.one_of(branches)?, reader)?,
-        Kind::Array(element) => {
-            let mut elements = Vec::new();
-            while let Some(count) = reader.block()? {
-                for _ in 0..count {
-                    elements.push(decode(schema, *element, reader)?);
+            Kind::Array(element) => {
+                let elements = self.items(|decoder| decoder.value(*element))?;
+                if !schema.is_map_entry(*element) {
+                    return Ok(Datum::array(elements));
+                }
+                Datum::map(elements.into_iter().filter_map(|entry| match entry {
+                    Datum::Struct(fields) => {
+                        Some((member(&fields, "key")?.clone(), member(&fields, "value")?.clone()))
+                    }
+                    _ => None,
+                }))
+            }
+            Kind::Map(value) => {
+                Datum::map(self.items(|decoder| Ok((decoder.text()?, decoder.value(*value)?)))?)
+            }
+            Kind::Record(_, record) => {
+                let mut fields = Vec::with_capacity(record.fields.len());
+                for field in &record.fields {
+                    let name = Arc::from(self.reader.copy(&field.name)?);
+                    fields.push((name, self.value(field.schema)?));
+                }
+                Datum::Struct(fields.into())
+            }
+        })
+    }
+
+    fn primitive(&mut self, id: TypeId, primitive: Primitive) -> Result<Datum, InvalidData> {
+        let reader = &mut self.reader;
+        Ok(match primitive {
+            Primitive::Null => Datum::Null,
+            Primitive::Boolean => Datum::Boolean(reader.array()? == [1]),
+            Primitive::Int => {
+                let number =
+                    i32::try_from(reader.number()?).map_err(|_| InvalidData::Part("int"))?;
+                match meaning(self.schema, id) {
+                    Some(Meaning::Date) => Datum::Date(number),
+                    Some(Meaning::Time(TimeUnit::Milliseconds)) => Datum::Time(number),
+                    _ => Datum::Integer(number),
                 }
             }
-            if !is_entry(schema, *element) {
-                return Ok(Datum::array(elements));
-            }
-            Datum::map(elements.into_iter().filter_map(|entry| match entry {
-                Datum::Struct(fields) => {
-                    Some((member(&fields, "key")?.clone(), member(&fields, "value")?.clone()))
+            Primitive::Long => match meaning(self.schema, id) {
+                Some(Meaning::Timestamp(TimeUnit::Milliseconds)) => {
+                    Datum::Timestamp(reader.number()?)
                 }
-                _ => None,
-            }))
-        }
-        Kind::Map(value) => {
-            let mut entries = Vec::new();
-            while let Some(count) = reader.block()? {
-                for _ in 0..count {
-                    let key = text_of(reader.sized()?);
-                    entries.push((key, decode(schema, *value, reader)?));
-                }
+                _ => Datum::Bigint(reader.number()?),
+            },
+            Primitive::Float => Datum::Double(f64::from(f32::from_le_bytes(reader.array()?))),
+            Primitive::Double => Datum::Double(f64::from_le_bytes(reader.array()?)),
+            Primitive::Bytes => bytes(self.schema, id, reader.sized()?),
+            Primitive::String => self.text()?,
+        })
+    }
+
+    fn text(&mut self) -> Result<Datum, InvalidData> {
+        Ok(Datum::text(String::from_utf8_lossy(self.reader.sized()?)))
+    }
+
+    /// Reads the items of an array or a map.
+    fn items<T>(
+        &mut self,
+        item: impl Fn(&mut Self) -> Result<T, InvalidData>,
+    ) -> Result<Vec<T>, InvalidData> {
+        let mut items = Vec::new();
+        while let Some(count) = self.reader.block()? {
+            for _ in 0..count {
+                items.push(item(self)?);
             }
-            Datum::map(entries)
         }
-        Kind::Record(_, record) => {
-            let mut fields = Vec::with_capacity(record.fields.len());
-            for field in &record.fields {
-                let value = decode(schema, field.schema, reader)?;
-                fields.push((Arc::from(&field.name[..]), value));
-            }
-            Datum::Struct(fields.into())
-        }
-    })
+        Ok(items)
+    }
+}
+
+fn bytes(schema: &AvroSchema, id: TypeId, content: &[u8]) -> Datum {
+    match decimal_scale(schema, id) {
+        Some(scale) => Datum::Decimal(Decimal::new(BigInt::from_signed_bytes_be(content), scale)),
+        None => Datum::Bytes(Bytes::copy_from_slice(content)),
+    }
 }

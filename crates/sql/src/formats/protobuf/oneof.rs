@@ -5,18 +5,9 @@
 
 use std::collections::HashSet;
 
-use protox::prost_reflect::{FieldDescriptor, MessageDescriptor, OneofDescriptor};
+use protox::prost_reflect::{MessageDescriptor, OneofDescriptor};
 
 use crate::types::SqlType;
-
-/// The form in which the columns of a `oneof` are inferred.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Oneofs {
-    /// One struct with a field for each member, before the message's other fields.
-    Struct,
-    /// A column for each member.
-    Flat,
-}
 
 /// Returns the `oneof`s of a message with the names of their structs, without those that stand for `optional` fields.
 pub(super) fn oneofs(
@@ -24,10 +15,6 @@ pub(super) fn oneofs(
 ) -> impl Iterator<Item = (String, OneofDescriptor)> {
     let declared = message.oneofs().enumerate().filter(|(_, oneof)| !oneof.is_synthetic());
     declared.map(|(index, oneof)| (format!("{}_{index}", oneof.name()), oneof))
-}
-
-pub(super) fn is_member(field: &FieldDescriptor) -> bool {
-    field.containing_oneof().is_some_and(|oneof| !oneof.is_synthetic())
 }
 
 /// The names of the struct columns and struct fields of a source, in upper case. A `oneof` is decoded as a struct only if its

@@ -6,17 +6,38 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use num_bigint::BigInt;
 use ottla_java::calendar::{DateTime, days};
-use ottla_java::decimal::{Decimal, Rounding};
+use ottla_java::decimal::Decimal;
+use ottla_registry::model::{LogicalType, Meaning, Vocabulary, wrapped_field};
 use protox::prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
 
 use super::super::registered::member;
-use super::Outcome;
-use super::infer::{collection, is_wrapper};
 use super::oneof::{StructNames, oneofs};
+use super::{COLLECTION, LIST_VALUE, Outcome};
 use crate::datum::Datum;
 use crate::time::DAY;
+
+/// The limit on the scale of a decimal, beyond which its digits would fill the memory.
+const SCALE_MAX: u32 = 20_000;
+
+/// Returns the meaning of a well-known message.
+fn meaning(message: &MessageDescriptor) -> Option<Meaning> {
+    let logical = LogicalType::from_message(message)?;
+    (logical.vocabulary == Vocabulary::Protobuf).then_some(logical.meaning)
+}
+
+/// Returns the field of a message that only wraps a list or a map.
+fn collection(message: &MessageDescriptor) -> Option<FieldDescriptor> {
+    let mut fields = message.fields();
+    let field = fields.next().filter(|field| field.is_list() || field.is_map())?;
+    let is_alone = fields.next().is_none() && message.name().starts_with(COLLECTION);
+    is_alone.then_some(field)
+}
+
+fn is_wrapper(message: &MessageDescriptor) -> bool {
+    wrapped_field(message).is_some() || message.full_name() == LIST_VALUE
+}
 
 /// Message of a value.
 pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> Outcome<DynamicMessage> {
@@ -28,7 +49,7 @@ pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> Outcome<Dyna
         }
         return Ok(encoded);
     }
-    if is_wrapper(message.full_name()) || !matches!(value, Datum::Struct(_)) {
+    if is_wrapper(message) || !matches!(value, Datum::Struct(_)) {
         let field = message.fields().next().ok_or_else(wrong)?;
         encoded.set_field(&field, field_value(&field, value)?);
         return Ok(encoded);
@@ -70,19 +91,19 @@ fn special(
     };
     let small = |number: i64| Value::I32(i32::try_from(number).unwrap_or_default());
     let wrong = || format!("Invalid value for message {}: {value}", message.full_name());
-    Ok(Some(match message.full_name() {
-        "google.protobuf.Timestamp" => {
+    Ok(Some(match meaning(message) {
+        Some(Meaning::Timestamp(_)) => {
             let time = whole().ok_or_else(wrong)?;
             vec![
                 ("seconds", Value::I64(time.div_euclid(1000))),
                 ("nanos", small(time.rem_euclid(1000) * 1_000_000)),
             ]
         }
-        "google.type.Date" => {
+        Some(Meaning::Date) => {
             let date = DateTime::from_ms(whole().ok_or_else(wrong)?.saturating_mul(DAY));
             vec![("year", small(date.year)), ("month", small(date.month)), ("day", small(date.day))]
         }
-        "google.type.TimeOfDay" => {
+        Some(Meaning::Time(_)) => {
             let time = whole().ok_or_else(wrong)?.rem_euclid(DAY);
             vec![
                 ("hours", small(time / 3_600_000)),
@@ -91,7 +112,7 @@ fn special(
                 ("nanos", small(time % 1000 * 1_000_000)),
             ]
         }
-        "confluent.type.Decimal" => {
+        Some(Meaning::Decimal { .. }) => {
             let number = match value {
                 Datum::String(text) => Decimal::parse(text.trim()),
                 other => other.as_decimal(),
@@ -169,6 +190,12 @@ fn kind_value(kind: &Kind, value: &Datum) -> Outcome<Value> {
         (Kind::Enum(symbols), Datum::String(text)) => {
             Value::EnumNumber(symbols.get_value_by_name(text).ok_or_else(wrong)?.number())
         }
+        // The text of a message inside itself cannot be written back.
+        (Kind::Message(message), Datum::String(_))
+            if message.fields().len() > 1 && meaning(message).is_none() =>
+        {
+            return Err(wrong());
+        }
         (Kind::Message(message), _) => Value::Message(encode(message, value)?),
         _ => return Err(wrong()),
     })
@@ -187,27 +214,31 @@ pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
     let descriptor = message.descriptor();
     let part = |name: &str| whole_field(message, name);
     let small = |number: i64| i32::try_from(number).unwrap_or_default();
-    match descriptor.full_name() {
-        "google.protobuf.Timestamp" => {
-            return Datum::Timestamp(part("seconds") * 1000 + part("nanos") / 1_000_000);
+    match meaning(&descriptor) {
+        Some(Meaning::Timestamp(_)) => {
+            let whole_ms = part("seconds").saturating_mul(1000);
+            return Datum::Timestamp(whole_ms.saturating_add(part("nanos") / 1_000_000));
         }
-        "google.type.Date" => {
+        Some(Meaning::Date) => {
             let (month, day) = (part("month").max(1), part("day").max(1));
             return Datum::Date(small(days(part("year"), month, day)));
         }
-        "google.type.TimeOfDay" => {
+        Some(Meaning::Time(_)) => {
             let seconds = (part("hours") * 60 + part("minutes")) * 60 + part("seconds");
             return Datum::Time(small(seconds * 1000 + part("nanos") / 1_000_000));
         }
-        "confluent.type.Decimal" => {
+        Some(Meaning::Decimal { .. }) => {
             let unscaled = match message.get_field_by_name("value").as_deref() {
                 Some(Value::Bytes(bytes)) => BigInt::from_signed_bytes_be(bytes),
                 _ => BigInt::default(),
             };
             let number = Decimal::new(unscaled, small(part("scale")));
-            return Datum::Decimal(number.with_scale(number.scale, Rounding::Down));
+            if number.scale.unsigned_abs() > SCALE_MAX {
+                return Datum::text(number.to_string());
+            }
+            return Datum::Decimal(number);
         }
-        name if is_wrapper(name) => {
+        _ if is_wrapper(&descriptor) => {
             return descriptor
                 .fields()
                 .next()
@@ -245,9 +276,10 @@ fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum
         Value::String(text) => Datum::text(text),
         Value::Bytes(bytes) => Datum::Bytes(bytes.clone()),
         Value::EnumNumber(number) => match field.kind() {
-            Kind::Enum(symbols) => {
-                symbols.get_value(*number).map_or(Datum::Null, |symbol| Datum::text(symbol.name()))
-            }
+            Kind::Enum(symbols) => match symbols.get_value(*number) {
+                Some(symbol) => Datum::text(symbol.name()),
+                None => Datum::text(number.to_string()),
+            },
             _ => Datum::Integer(*number),
         },
         Value::Message(message) => match collection(&message.descriptor()) {

@@ -13,7 +13,7 @@ impl Decoder<'_, '_> {
         let json = match self.schema.kind(id) {
             Kind::Primitive(primitive) => scalar(self.primitive(*primitive)?),
             Kind::Fixed(_, size) => characters(self.reader.fixed(*size)?),
-            Kind::Enum(_, symbols) => Json::Text(self.reader.one_of(&symbols.symbols)?.clone()),
+            Kind::Enum(_, symbols) => Json::from(self.reader.symbol(&symbols.symbols)?),
             Kind::Array(item) => Json::Array(self.items(|decoder| decoder.json(*item))?),
             Kind::Map(item) => {
                 let members = self.items(|decoder| Ok((decoder.text()?, decoder.json(*item)?)))?;
@@ -24,10 +24,9 @@ impl Decoder<'_, '_> {
                 self.json(branch)?
             }
             Kind::Record(_, record) => {
-                let members = record
-                    .fields
-                    .iter()
-                    .map(|field| Ok((field.name.clone(), self.json(field.schema)?)));
+                let members = record.fields.iter().map(|field| {
+                    Ok((self.reader.copy(&field.name)?.to_owned(), self.json(field.schema)?))
+                });
                 Json::Object(members.collect::<Result<_, Invalid>>()?)
             }
         };

@@ -1,0 +1,222 @@
+//! One model for the types of Avro, JSON Schema and Protobuf.
+//!
+//! A [`Model`] is a graph of types in which references are followed, combinations of JSON Schemas are merged, and logical
+//! types are recognized. SQL, Iceberg tables and Connect's converters map their own types from it. The model knows none of them.
+//!
+//! A type can contain itself, and a small model can expand to a very large tree. Code that walks a model therefore keeps track
+//! of the types that it is inside of, and limits what it produces.
+//!
+//! # Layout
+//! - `avro`, `json`, `protobuf`: the model of a schema in each format
+//! - `logical`: the table of logical types
+//! - `branches`: the branches of a union that hold a JSON value
+
+mod avro;
+mod branches;
+mod json;
+mod logical;
+mod protobuf;
+
+use ottla_java::json::Json;
+
+pub use self::branches::{JsonShape, JsonTarget, merge_branch, select_branches};
+pub use self::logical::{LogicalType, Meaning, TimeUnit, Vocabulary};
+pub use self::protobuf::{field_parameter, wrapped_field};
+use crate::schema::SchemaType;
+pub use crate::schema::avro::TypeId;
+
+/// The types of one schema. The model of an Avro schema uses the same ids as the schema.
+#[derive(Clone, Debug)]
+pub struct Model {
+    format: SchemaType,
+    types: Vec<Type>,
+    root: TypeId,
+}
+
+/// A type in a [`Model`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Type {
+    pub kind: Kind,
+    pub logical: Option<LogicalType>,
+    /// The name of an Avro type without its namespace, the full name of a Protobuf message, or the title of a JSON Schema.
+    pub name: Option<String>,
+    /// True if a JSON Schema only suggests the kind, as `minLength` suggests a string, or if it allows an object without
+    /// declaring its members. The kind then does not describe every valid value.
+    pub is_loose: bool,
+    /// The type that this one annotates or refines, if any. Recursion is recognized by comparing origins.
+    pub origin: Option<TypeId>,
+    pub annotations: Annotations,
+}
+
+/// Keywords of a JSON Schema that do not affect the type.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Annotations {
+    pub description: Option<String>,
+    pub default: Option<Json>,
+    /// The value of `connect.version`.
+    pub version: Option<i32>,
+    /// The members of `connect.parameters`.
+    pub parameters: Vec<(String, String)>,
+}
+
+/// The structure of a type.
+#[derive(Clone, Debug)]
+pub enum Kind {
+    /// Any JSON value. Tuples and arrays without a schema for their items have this kind too.
+    Any,
+    Null,
+    Boolean,
+    Int8,
+    Int16,
+    Int32,
+    Int64,
+    UInt32,
+    UInt64,
+    Float32,
+    Float64,
+    /// A JSON number whose digits are exact, as Connect writes a decimal with `decimal.format=NUMERIC`.
+    ExactNumber,
+    String,
+    /// Bytes, which are a Base64 string in JSON.
+    Bytes,
+    Fixed(u64),
+    /// One of these values. Only JSON Schema allows values other than strings.
+    Enum(Vec<Json>),
+    Array(TypeId),
+    /// A map that Connect encodes as an array of records with the fields `key` and `value`. The id is that of the record.
+    Entries(TypeId),
+    Map {
+        key: TypeId,
+        value: TypeId,
+    },
+    Record(Record),
+    /// Alternatives in the order of the schema, including null.
+    Union {
+        branches: Vec<TypeId>,
+        /// The type that a JSON Schema declares for all branches, unless it is an object.
+        common: Option<TypeId>,
+    },
+}
+
+/// A record, a message or an object.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Record {
+    pub fields: Vec<Field>,
+    /// True if a JSON Schema declares further members without naming them, as `patternProperties` does.
+    pub has_additional_members: bool,
+}
+
+/// A field of a [`Record`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Field {
+    pub name: String,
+    pub id: TypeId,
+    /// The type of the first declaration, if a JSON Schema declares the member several times. Otherwise it equals `id`.
+    pub first_declared: TypeId,
+    pub presence: Presence,
+    /// The index and the name of the Protobuf `oneof` that contains the field.
+    pub oneof: Option<(usize, String)>,
+}
+
+/// Whether a value must contain a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    Required,
+    Optional,
+    /// Only some alternatives of a JSON Schema declare the member.
+    Conditional,
+}
+
+impl Model {
+    #[must_use]
+    pub fn format(&self) -> SchemaType {
+        self.format
+    }
+
+    #[must_use]
+    pub fn root(&self) -> TypeId {
+        self.root
+    }
+
+    #[must_use]
+    pub fn get(&self, id: TypeId) -> &Type {
+        &self.types[id.index()]
+    }
+
+    #[must_use]
+    pub fn kind(&self, id: TypeId) -> &Kind {
+        &self.get(id).kind
+    }
+
+    /// Returns all types, in no particular order.
+    pub fn types(&self) -> impl Iterator<Item = &Type> {
+        self.types.iter()
+    }
+
+    /// Returns the id by which a type is recognized when it occurs inside itself.
+    #[must_use]
+    pub fn origin(&self, id: TypeId) -> TypeId {
+        self.get(id).origin.unwrap_or(id)
+    }
+
+    #[must_use]
+    pub fn is_null(&self, id: TypeId) -> bool {
+        matches!(self.kind(id), Kind::Null)
+    }
+
+    /// Returns the branches of a union other than null. Other types have no branches.
+    #[must_use]
+    pub fn branches(&self, id: TypeId) -> Vec<TypeId> {
+        let Kind::Union { branches, .. } = self.kind(id) else { return Vec::new() };
+        branches.iter().copied().filter(|branch| !self.is_null(*branch)).collect()
+    }
+
+    /// Unwraps unions of one type and null. Returns the type inside them, and whether a union on the way allows null.
+    #[must_use]
+    pub fn unwrap_nullable(&self, mut id: TypeId) -> (TypeId, bool) {
+        let mut is_nullable = false;
+        while let Kind::Union { branches, .. } = self.kind(id) {
+            is_nullable |= branches.iter().any(|branch| self.is_null(*branch));
+            let mut others = branches.iter().filter(|branch| !self.is_null(**branch));
+            match (others.next(), others.next()) {
+                (Some(only), None) => id = *only,
+                _ => break,
+            }
+        }
+        (id, is_nullable)
+    }
+}
+
+impl Type {
+    fn new(kind: Kind) -> Self {
+        Self {
+            kind,
+            logical: None,
+            name: None,
+            is_loose: false,
+            origin: None,
+            annotations: Annotations::default(),
+        }
+    }
+
+    #[must_use]
+    pub fn meaning(&self) -> Option<Meaning> {
+        self.logical.map(|logical| logical.meaning)
+    }
+}
+
+impl Kind {
+    fn union(branches: Vec<TypeId>) -> Self {
+        Self::Union { branches, common: None }
+    }
+}
+
+impl Field {
+    fn new(name: &str, id: TypeId, presence: Presence) -> Self {
+        Self { name: name.to_owned(), id, first_declared: id, presence, oneof: None }
+    }
+}

@@ -1,0 +1,159 @@
+//! The model of a Protobuf message.
+
+use std::collections::{HashMap, VecDeque};
+
+use ottla_java::json::Json;
+use protox::prost_reflect::{
+    Cardinality, FieldDescriptor, Kind as FieldKind, MapKey, MessageDescriptor,
+};
+
+use super::{Field, Kind, LogicalType, Meaning, Model, Presence, Record, Type, TypeId};
+use crate::schema::SchemaType;
+use crate::schema::protobuf::ProtobufSchema;
+
+impl Model {
+    /// Builds the model of a message. With its `schema`, options of fields are found even if they were not compiled.
+    #[must_use]
+    pub fn from_protobuf(message: &MessageDescriptor, schema: Option<&ProtobufSchema>) -> Self {
+        let mut builder =
+            Builder { schema, types: Vec::new(), named: HashMap::new(), pending: VecDeque::new() };
+        let root = builder.message(message, LogicalType::from_message(message));
+        while let Some((id, message)) = builder.pending.pop_front() {
+            builder.types[id.index()].kind = builder.record(&message);
+        }
+        Self { format: SchemaType::Protobuf, types: builder.types, root }
+    }
+}
+
+/// Returns the only field of a wrapper message such as `google.protobuf.StringValue`.
+#[must_use]
+pub fn wrapped_field(message: &MessageDescriptor) -> Option<FieldDescriptor> {
+    let is_wrapper = message.package_name() == "google.protobuf"
+        && message.name().ends_with("Value")
+        && message.fields().len() == 1;
+    let field = is_wrapper.then(|| message.get_field_by_name("value")).flatten();
+    field.filter(|field| field.kind().as_message().is_none() && !field.is_list())
+}
+
+/// Returns a parameter that Connect's converter has left in the options of a field.
+#[must_use]
+pub fn field_parameter(
+    field: &FieldDescriptor,
+    schema: Option<&ProtobufSchema>,
+    name: &str,
+) -> Option<String> {
+    let in_source = schema.and_then(|schema| {
+        let parameters = schema.field_params(field.parent_message().full_name(), field.name());
+        parameters.into_iter().find(|(known, _)| known == name).map(|(_, value)| value)
+    });
+    in_source.or_else(|| {
+        let extension = field.parent_pool().get_extension_by_name("confluent.field_meta")?;
+        let options = field.options();
+        let meta = options.get_extension(&extension);
+        let parameters = meta.as_message()?.get_field_by_name("params")?.into_owned();
+        let value = parameters.as_map()?.get(&MapKey::String(name.to_owned()))?;
+        value.as_str().map(str::to_owned)
+    })
+}
+
+struct Builder<'a> {
+    schema: Option<&'a ProtobufSchema>,
+    types: Vec<Type>,
+    /// Messages and enums by their full names.
+    named: HashMap<String, TypeId>,
+    /// Messages whose fields are not added yet.
+    pending: VecDeque<(TypeId, MessageDescriptor)>,
+}
+
+impl Builder<'_> {
+    fn add(&mut self, kind: Kind) -> TypeId {
+        self.types.push(Type::new(kind));
+        TypeId::new(self.types.len() - 1)
+    }
+
+    fn message(&mut self, message: &MessageDescriptor, logical: Option<LogicalType>) -> TypeId {
+        // The precision and the scale of a decimal differ from field to field.
+        let has_digits = logical.is_some_and(|logical| {
+            matches!(logical.meaning, Meaning::Decimal { scale: Some(_), .. })
+        });
+        if !has_digits && let Some(id) = self.named.get(message.full_name()) {
+            return *id;
+        }
+        if let Some(field) = wrapped_field(message) {
+            let branches = vec![self.add(Kind::Null), self.element(&field)];
+            return self.add(Kind::union(branches));
+        }
+        let id = self.add(Kind::Any);
+        self.types[id.index()].name = Some(message.full_name().to_owned());
+        self.types[id.index()].logical = logical;
+        self.pending.push_back((id, message.clone()));
+        if has_digits {
+            let origin = self.message(message, LogicalType::from_message(message));
+            self.types[id.index()].origin = Some(origin);
+        } else {
+            self.named.insert(message.full_name().to_owned(), id);
+        }
+        id
+    }
+
+    fn record(&mut self, message: &MessageDescriptor) -> Kind {
+        // The copies of a decimal message share the fields of the first, so that their number is finite.
+        if let Some(origin) = self.named.get(message.full_name())
+            && let Kind::Record(record) = &self.types[origin.index()].kind
+        {
+            return Kind::Record(record.clone());
+        }
+        let fields = message.fields().map(|field| self.field(&field)).collect();
+        Kind::Record(Record { fields, has_additional_members: false })
+    }
+
+    fn field(&mut self, field: &FieldDescriptor) -> Field {
+        let id = match field.kind() {
+            FieldKind::Message(entry) if field.is_map() => {
+                let key = self.element(&entry.map_entry_key_field());
+                let value = self.element(&entry.map_entry_value_field());
+                self.add(Kind::Map { key, value })
+            }
+            _ if field.is_list() => {
+                let item = self.element(field);
+                self.add(Kind::Array(item))
+            }
+            _ => self.element(field),
+        };
+        let is_optional = field.supports_presence() && field.cardinality() != Cardinality::Required;
+        let presence = if is_optional { Presence::Optional } else { Presence::Required };
+        let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic()).map(|oneof| {
+            let index = field.parent_message().oneofs().position(|other| other == oneof);
+            (index.expect("a oneof belongs to the message of its fields"), oneof.name().to_owned())
+        });
+        Field { oneof, ..Field::new(field.name(), id, presence) }
+    }
+
+    /// Returns the type of a field's value, or of each element if the field is repeated.
+    fn element(&mut self, field: &FieldDescriptor) -> TypeId {
+        let kind = match field.kind() {
+            FieldKind::Message(message) => {
+                return self.message(&message, LogicalType::from_field(field, self.schema));
+            }
+            FieldKind::Enum(symbols) => {
+                if let Some(id) = self.named.get(symbols.full_name()) {
+                    return *id;
+                }
+                let names = symbols.values().map(|symbol| Json::from(symbol.name()));
+                let id = self.add(Kind::Enum(names.collect()));
+                self.named.insert(symbols.full_name().to_owned(), id);
+                return id;
+            }
+            FieldKind::Bool => Kind::Boolean,
+            FieldKind::Int32 | FieldKind::Sint32 | FieldKind::Sfixed32 => Kind::Int32,
+            FieldKind::Int64 | FieldKind::Sint64 | FieldKind::Sfixed64 => Kind::Int64,
+            FieldKind::Uint32 | FieldKind::Fixed32 => Kind::UInt32,
+            FieldKind::Uint64 | FieldKind::Fixed64 => Kind::UInt64,
+            FieldKind::Float => Kind::Float32,
+            FieldKind::Double => Kind::Float64,
+            FieldKind::String => Kind::String,
+            FieldKind::Bytes => Kind::Bytes,
+        };
+        self.add(kind)
+    }
+}

@@ -1,0 +1,38 @@
+//! Generated schemas and values, whose leaves must all be in their rows.
+
+#[path = "../../../registry/tests/generated/mod.rs"]
+mod generated;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ottla_registry::schema::SchemaType;
+
+use self::generated::{Case, Leaf, check_leaves, unscaled_bytes};
+use super::bench::Bench;
+use crate::{Mode, WriteMode};
+
+#[test]
+fn every_leaf_of_a_generated_value_is_in_its_row() {
+    let row = |case: &Case| {
+        let mut bench = Bench::new(Mode::Schema, WriteMode::Append);
+        let prefix = bench.register(case.format, &case.schema);
+        let index: &[u8] = if case.format == SchemaType::Protobuf { &[0] } else { &[] };
+        bench.send_parts(&[&prefix, index, &case.data]);
+        bench.commit();
+        let row = bench.values().to_string();
+        assert!(!row.contains("kafka_error"), "{row}\nof\n{}", case.schema);
+        row
+    };
+    // A JSON union is a JSON string, in which bytes and decimals keep their Base64.
+    let within_json = |bytes: &[u8]| format!("\\\"{}\\\"", STANDARD.encode(bytes));
+    check_leaves(row, |leaf| match leaf {
+        Leaf::Plain(text) => vec![text.clone()],
+        Leaf::Bytes(text) => vec![text.clone(), within_json(text.as_bytes())],
+        Leaf::Decimal(unscaled) => vec![
+            format!("\"{unscaled}\""),
+            format!("\"{}.{:02}\"", unscaled / 100, unscaled % 100),
+            within_json(&unscaled_bytes(*unscaled)),
+        ],
+        Leaf::Timestamp(ms) => vec![ms.to_string()],
+    });
+}
