@@ -132,6 +132,17 @@ impl Conversion {
         }
     }
 
+    /// Returns the placeholder of an unchanged list whose converted items are numbers. It has one item for each byte, as
+    /// Debezium's placeholder in a list of integers does.
+    pub fn spell(self, placeholder: &str) -> Option<Vec<Value>> {
+        let item: fn(u8) -> Value = match self.primitive() {
+            Primitive::Timestamptz => |byte| Value::Long(byte.into()),
+            Primitive::Decimal { .. } => |byte| Value::Decimal(byte.into()),
+            _ => return None,
+        };
+        Some(placeholder.bytes().map(item).collect())
+    }
+
     /// Prepares a value for an existing column of the underlying type.
     pub fn skip(self, value: Value) -> Result<Value, String> {
         match (self, value) {
@@ -153,6 +164,20 @@ const MISMATCH: &str = "the value is not of its logical type";
 /// Returns the `doc` of a column, if a [`Conversion`] has written it.
 pub fn conversion_doc(column: &Field) -> Option<&str> {
     column.other.get("doc")?.as_str().filter(|doc| [TIME_DOC, DECIMAL_DOC].contains(doc))
+}
+
+/// Returns true if a decoded timestamp or decimal is the placeholder of an unchanged value.
+pub fn is_placeholder(value: &Value, placeholder: &str) -> bool {
+    match value {
+        Value::String(text) => {
+            let is_encoded =
+                || STANDARD.decode(text).is_ok_and(|bytes| bytes == placeholder.as_bytes());
+            text == placeholder || text.len() == placeholder.len().div_ceil(3) * 4 && is_encoded()
+        }
+        Value::Bytes(bytes) => bytes == placeholder.as_bytes(),
+        Value::Struct(parts) => parts.iter().any(|part| is_placeholder(part, placeholder)),
+        _ => false,
+    }
 }
 
 fn integer(value: &Value) -> Option<i64> {

@@ -12,6 +12,7 @@ use crate::record::{Mode, Record};
 
 pub const KAFKA: &str = "kafka";
 pub const VALUE: &str = "value";
+pub const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
 const ERROR: &str = "kafka_error";
 
 /// The columns of a table, with those that are not committed yet.
@@ -21,6 +22,8 @@ pub struct Columns {
     pub last_id: i32,
     /// Counts the changes.
     pub version: u64,
+    /// The string that change events have in place of an unchanged value.
+    pub placeholder: String,
 }
 
 /// The fields of some rows, and their places among the columns of one version.
@@ -106,7 +109,7 @@ impl Layout {
 
 impl Columns {
     pub fn new(fields: Vec<Field>, last_id: i32) -> Self {
-        Self { fields, last_id, version: 0 }
+        Self { fields, last_id, version: 0, placeholder: DEFAULT_PLACEHOLDER.to_owned() }
     }
 
     /// The row of a record whose value has these fields. Adds the columns that they need, unless there would be too many.
@@ -125,7 +128,7 @@ impl Columns {
         let budget =
             if layout.is_bounded { Budget::for_input(length) } else { Budget::unlimited() };
         values.insert(0, kafka_value(record));
-        placement.as_ref().map_err(String::clone)?.row(values, budget)
+        placement.as_ref().map_err(String::clone)?.row_with(values, budget, &self.placeholder)
     }
 
     /// The same for one of [our own](Layout::own).

@@ -3,7 +3,9 @@
 use ottla_data_files::parquet::Value;
 use ottla_registry::decoding::Budget;
 
-use super::conversion::Conversion;
+use super::conversion::{Conversion, is_placeholder};
+use super::layout::DEFAULT_PLACEHOLDER;
+use crate::metadata::Primitive;
 
 /// The way from a value of the writer's type to one of the column's. It holds until the columns change.
 #[derive(Debug)]
@@ -39,17 +41,33 @@ pub enum Placement {
 
 impl Placement {
     /// The row as its table holds it. Fails if it would be too large.
-    pub fn row(&self, values: Vec<Value>, mut budget: Budget) -> Result<Vec<Value>, String> {
-        match self.place(Value::Struct(values), &mut budget)? {
+    pub fn row(&self, values: Vec<Value>, budget: Budget) -> Result<Vec<Value>, String> {
+        self.row_with(values, budget, DEFAULT_PLACEHOLDER)
+    }
+
+    /// Places a row in which `placeholder` stands for unchanged values, and must stay recognizable.
+    pub fn row_with(
+        &self,
+        values: Vec<Value>,
+        mut budget: Budget,
+        placeholder: &str,
+    ) -> Result<Vec<Value>, String> {
+        match self.place(Value::Struct(values), &mut budget, placeholder)? {
             Value::Struct(row) => Ok(row),
             _ => unreachable!("a struct is placed as a struct"),
         }
     }
 
-    fn place(&self, value: Value, budget: &mut Budget) -> Result<Value, String> {
+    fn place(&self, value: Value, budget: &mut Budget, placeholder: &str) -> Result<Value, String> {
         Ok(match (self, value) {
             (Self::Widened, Value::Int(number)) => Value::Long(number.into()),
             (Self::Widened, Value::Float(number)) => Value::Double(number.into()),
+            (Self::Converted { conversion, .. }, value)
+                if conversion.primitive() == Primitive::String
+                    && is_placeholder(&value, placeholder) =>
+            {
+                Value::String(placeholder.to_owned())
+            }
             (Self::Converted { name, conversion }, value) => {
                 conversion.apply(value, budget).map_err(|reason| format!("{name}: {reason}"))?
             }
@@ -60,18 +78,25 @@ impl Placement {
                 let mut placed = vec![Value::Null; *width];
                 for (place, value) in places.iter().zip(values) {
                     let Some((place, placement)) = place else { continue };
-                    placed[*place] = placement.place(value, budget)?;
+                    placed[*place] = placement.place(value, budget, placeholder)?;
                 }
                 Value::Struct(placed)
             }
             (Self::List { leaves, element }, Value::List(values)) => {
+                if let (Self::Converted { conversion, .. }, [value]) = (&**element, &values[..])
+                    && is_placeholder(value, placeholder)
+                    && let Some(numbers) = conversion.spell(placeholder)
+                {
+                    return Ok(Value::List(numbers));
+                }
                 budget.spend_values(values.len().saturating_mul(*leaves))?;
-                let placed = values.into_iter().map(|value| element.place(value, budget));
+                let placed =
+                    values.into_iter().map(|value| element.place(value, budget, placeholder));
                 Value::List(placed.collect::<Result<_, _>>()?)
             }
             (Self::Map { leaves, value: placement }, Value::Map(entries)) => {
                 budget.spend_values(entries.len().saturating_mul(*leaves))?;
-                let entry = |(key, value)| Ok((key, placement.place(value, budget)?));
+                let entry = |(key, value)| Ok((key, placement.place(value, budget, placeholder)?));
                 Value::Map(entries.into_iter().map(entry).collect::<Result<_, String>>()?)
             }
             (_, value) => value,

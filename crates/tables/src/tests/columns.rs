@@ -1,5 +1,7 @@
 //! Schemas as columns, and records that fit none.
 
+mod leaves;
+
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 use prost_reflect::DynamicMessage;
 use prost_reflect::prost::Message as _;
@@ -401,4 +403,16 @@ fn small_records_that_decode_to_very_much_are_bad_records() {
     bench.send_parts(&[&avro, &longs(&[50_000]), &[0; 50_001]]);
     bench.send_parts(&[&protobuf, &[0], &[8, 0].repeat(50_000)]);
     assert_eq!(bench.writer.bad_records(), (2, Some(format!("schema 2: {TOO_LARGE}").as_str())));
+}
+
+#[test]
+fn placeholder_of_unchanged_values_survives_conversions() {
+    let mut bench = bench();
+    let placeholder = "__debezium_unavailable_value";
+    let zoned = json!({"type": "string", "connect.name": "io.debezium.time.ZonedTimestamp"});
+    let long = json!({"type": "bytes", "logicalType": "decimal", "precision": 1000});
+    let prefix = bench.avro(&[("at", json!({"type": "array", "items": zoned})), ("n", long)]);
+    bench.send_parts(&[&prefix, &longs(&[1]), &text(placeholder), &[0], &text(placeholder)]);
+    bench.commit();
+    assert_eq!(bench.values(), json!([{"at": placeholder.as_bytes(), "n": placeholder}]));
 }

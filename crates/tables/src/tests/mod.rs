@@ -3,7 +3,6 @@
 mod bench;
 mod columns;
 mod commits;
-mod leaves;
 mod seeded;
 mod upkeep;
 mod upserts;

@@ -1,6 +1,6 @@
 //! Generated schemas and values, whose leaves must all be in their rows.
 
-#[path = "../../../registry/tests/generated/mod.rs"]
+#[path = "../../../../registry/tests/generated/mod.rs"]
 mod generated;
 
 use base64::Engine as _;
@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_registry::schema::SchemaType;
 
 use self::generated::{Case, Leaf, check_leaves, unscaled_bytes};
-use super::bench::Bench;
+use crate::tests::bench::Bench;
 use crate::{Mode, WriteMode};
 
 #[test]
