@@ -1,9 +1,10 @@
 //! The columns of a table while it is written, and rows in their order. Each row begins with the struct `kafka`.
 
 use ottla_data_files::parquet::Value;
+use ottla_registry::decoding::Budget;
 use serde_json::json;
 
-use super::bounds::{Budget, FIELDS_MAX};
+use super::bounds::FIELDS_MAX;
 use super::evolve;
 use super::placement::Placement;
 use crate::metadata::{Field, Primitive, Schema, Type};
@@ -11,6 +12,7 @@ use crate::record::{Mode, Record};
 
 pub const KAFKA: &str = "kafka";
 pub const VALUE: &str = "value";
+pub const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
 const ERROR: &str = "kafka_error";
 
 /// The columns of a table, with those that are not committed yet.
@@ -20,6 +22,8 @@ pub struct Columns {
     pub last_id: i32,
     /// Counts the changes.
     pub version: u64,
+    /// The string that change events have in place of an unchanged value.
+    pub placeholder: String,
 }
 
 /// The fields of some rows, and their places among the columns of one version.
@@ -105,7 +109,7 @@ impl Layout {
 
 impl Columns {
     pub fn new(fields: Vec<Field>, last_id: i32) -> Self {
-        Self { fields, last_id, version: 0 }
+        Self { fields, last_id, version: 0, placeholder: DEFAULT_PLACEHOLDER.to_owned() }
     }
 
     /// The row of a record whose value has these fields. Adds the columns that they need, unless there would be too many.
@@ -120,9 +124,11 @@ impl Columns {
             _ => self.extend(layout),
         };
         let (_, placement) = layout.placed.insert((self.version, placement));
-        let budget = if layout.is_bounded { Budget::of_row() } else { Budget::unlimited() };
+        let length = record.value.map_or(0, <[u8]>::len);
+        let budget =
+            if layout.is_bounded { Budget::for_input(length) } else { Budget::unlimited() };
         values.insert(0, kafka_value(record));
-        placement.as_ref().map_err(String::clone)?.row(values, budget)
+        placement.as_ref().map_err(String::clone)?.row_with(values, budget, &self.placeholder)
     }
 
     /// The same for one of [our own](Layout::own).
