@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::files::Files;
 use crate::manifest::DataFile;
 use crate::metadata::{Field, Primitive, Type};
+use crate::partitioning::Partition;
 
 /// The end of the names of data files that were written here.
 pub const OWN_SUFFIX: &str = "-ottla.parquet";
@@ -20,14 +21,15 @@ pub const OWN_SUFFIX: &str = "-ottla.parquet";
 /// A file in memory that takes rows.
 pub struct OpenFile {
     location: String,
+    partition: Partition,
     writer: Writer,
 }
 
 impl OpenFile {
-    pub fn new(location: String, fields: &[Field]) -> Result<Self, Error> {
+    pub fn new(location: String, fields: &[Field], partition: Partition) -> Result<Self, Error> {
         let schema = parquet::Schema { name: "table".to_owned(), fields: stored_fields(fields)? };
         let options = Options { codec: Codec::Zstd, ..Options::default() };
-        Ok(Self { location, writer: Writer::new(schema, &options).map_err(unwritable)? })
+        Ok(Self { location, partition, writer: Writer::new(schema, &options).map_err(unwritable)? })
     }
 
     pub fn push(&mut self, row: &[Value]) -> Result<(), Error> {
@@ -46,7 +48,8 @@ impl OpenFile {
         }
         let (bytes, summary) = self.writer.finish().map_err(unwritable)?;
         files.write(&self.location, bytes.into()).await?;
-        Ok(Some(statistics::describe(self.location, &summary)))
+        let file = statistics::describe(self.location, &summary);
+        Ok(Some(DataFile { partition: self.partition, ..file }))
     }
 }
 
@@ -62,13 +65,31 @@ pub fn read(
     fields: &[Field],
     mut take: impl FnMut(Vec<Value>) -> Result<(), Error>,
 ) -> Result<(), Error> {
+    rows(location, bytes, fields)?.try_for_each(|row| take(row?))
+}
+
+/// The same rows as an iterator.
+pub fn rows(location: &str, bytes: Bytes, fields: &[Field]) -> Result<Rows, Error> {
     let reader = Reader::new(bytes).map_err(|error| Error::invalid(location, error))?;
     let placement = by_id(&reader.schema().fields, fields);
-    for row in reader {
-        let row = row.map_err(|error| Error::invalid(location, error))?;
-        take(placement.row(row, Budget::unlimited()).expect("there is no bound"))?;
+    Ok(Rows { location: location.to_owned(), reader, placement })
+}
+
+pub struct Rows {
+    location: String,
+    reader: Reader,
+    placement: Placement,
+}
+
+impl Iterator for Rows {
+    type Item = Result<Vec<Value>, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let row = self.reader.next()?.map_err(|error| Error::invalid(&self.location, error));
+        Some(
+            row.map(|row| self.placement.row(row, Budget::unlimited()).expect("there is no bound")),
+        )
     }
-    Ok(())
 }
 
 fn by_id(stored: &[parquet::Field], fields: &[Field]) -> Placement {

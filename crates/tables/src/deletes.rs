@@ -9,11 +9,20 @@ use crate::error::Error;
 use crate::files::{Files, Names};
 use crate::manifest::{DATA, DataFile, POSITION_DELETES};
 use crate::metadata::{Field, Primitive};
+use crate::partitioning::Partition;
 use crate::snapshot::Live;
 
-/// Positions in ascending order, by the location of their data file.
+/// Deleted rows, by the location of their data file.
 #[derive(Debug, Default)]
-pub struct Deletes(BTreeMap<String, Vec<i64>>);
+pub struct Deletes(BTreeMap<String, Deleted>);
+
+#[derive(Debug)]
+struct Deleted {
+    /// The partition of the data file.
+    partition: Partition,
+    /// In ascending order.
+    positions: Vec<i64>,
+}
 
 fn fields() -> [Field; 2] {
     let field = |id, name, kind| Field { id, required: true, ..Field::optional(name, kind) };
@@ -39,21 +48,22 @@ impl Deletes {
             })?;
         }
         // Other programs leave the deletes of the files that they have merged.
-        let data = live.iter().filter(|live| live.file.content == DATA);
-        let kept = data.filter_map(|live| deletes.remove_entry(&live.file.location));
-        let mut deletes: BTreeMap<_, _> = kept.collect();
-        for positions in deletes.values_mut() {
+        let mut kept = Self::default();
+        for Live { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
+            let mut positions = deletes.remove(&file.location).unwrap_or_default();
             positions.sort_unstable();
             positions.dedup();
+            kept.add(file, positions.into_iter());
         }
-        Ok(Self(deletes))
+        Ok(kept)
     }
 
     /// Sets the positions of a file, which are in ascending order.
     pub fn add(&mut self, file: &DataFile, positions: impl Iterator<Item = i64>) {
         let positions: Vec<_> = positions.collect();
         if !positions.is_empty() {
-            self.0.insert(file.location.clone(), positions);
+            let deleted = Deleted { partition: file.partition.clone(), positions };
+            self.0.insert(file.location.clone(), deleted);
         }
     }
 
@@ -61,32 +71,47 @@ impl Deletes {
         self.0.remove(location);
     }
 
+    /// Keeps only the deletes of some partitions.
+    pub fn retain(&mut self, is_kept: impl Fn(&Partition) -> bool) {
+        self.0.retain(|_, deleted| is_kept(&deleted.partition));
+    }
+
     pub fn of(&self, location: &str) -> &[i64] {
-        self.0.get(location).map(Vec::as_slice).unwrap_or_default()
+        self.0.get(location).map(|deleted| deleted.positions.as_slice()).unwrap_or_default()
     }
 
     pub fn count(&self) -> usize {
-        self.0.values().map(Vec::len).sum()
+        self.0.values().map(|deleted| deleted.positions.len()).sum()
     }
 
-    /// Writes them as one file, unless there are none.
+    /// Writes one file for each partition that has deleted rows.
     pub async fn write(
         &self,
         files: &dyn Files,
         names: &mut Names,
-    ) -> Result<Option<DataFile>, Error> {
-        let mut open = OpenFile::new(names.location("data", "-deletes.parquet"), &fields())?;
-        for (location, positions) in &self.0 {
-            for position in positions {
-                open.push(&[Value::String(location.clone()), Value::Long(*position)])?;
-            }
+    ) -> Result<Vec<DataFile>, Error> {
+        let mut by_partition = BTreeMap::<&Partition, Vec<(&String, &[i64])>>::new();
+        for (location, deleted) in &self.0 {
+            let of_file = (location, deleted.positions.as_slice());
+            by_partition.entry(&deleted.partition).or_default().push(of_file);
         }
-        let Some(mut file) = open.write(files).await? else { return Ok(None) };
-        // Readers choose the deletes of a data file by these bounds, so they are not cut short.
-        let [path, _] = fields().map(|field| i64::from(field.id));
-        let bound = |(location, _): (&String, _)| (path, location.clone().into_bytes());
-        file.lower_bounds.extend(self.0.first_key_value().map(bound));
-        file.upper_bounds.extend(self.0.last_key_value().map(bound));
-        Ok(Some(DataFile { content: POSITION_DELETES, ..file }))
+        let mut written = Vec::new();
+        for (partition, deletes) in by_partition {
+            let location = names.location("data", "-deletes.parquet");
+            let mut open = OpenFile::new(location, &fields(), partition.clone())?;
+            for (location, positions) in &deletes {
+                for position in *positions {
+                    open.push(&[Value::String((*location).clone()), Value::Long(*position)])?;
+                }
+            }
+            let Some(mut file) = open.write(files).await? else { continue };
+            // Readers choose the deletes of a data file by these bounds, so they are not truncated.
+            let [path, _] = fields().map(|field| i64::from(field.id));
+            let bound = |(location, _): &(&String, &[i64])| (path, location.as_bytes().to_vec());
+            file.lower_bounds.extend(deletes.first().map(bound));
+            file.upper_bounds.extend(deletes.last().map(bound));
+            written.push(DataFile { content: POSITION_DELETES, ..file });
+        }
+        Ok(written)
     }
 }

@@ -10,6 +10,8 @@
 //! - [`metadata`]: a table's JSON, and commits as the REST catalog has them
 //! - `manifest`: manifests and their lists; `snapshot`: the next snapshot of a table
 //! - `data_file`: rows in Parquet; `deletes`: rows that are deleted by their position
+//! - `partitioning`: partition specs, and the partition of a row
+//! - `memory`: the bound that all writers of a node share
 //! - `files`: the door to the store, and names of new files
 
 mod columns;
@@ -18,7 +20,9 @@ mod deletes;
 mod error;
 mod files;
 mod manifest;
+mod memory;
 pub mod metadata;
+mod partitioning;
 mod progress;
 mod record;
 mod snapshot;
@@ -29,7 +33,9 @@ mod writer;
 
 pub use error::Error;
 pub use files::Files;
+pub use memory::MemoryPool;
 pub use metadata::{Applied, Commit, Refusal, TableMetadata};
-pub use progress::Progress;
+pub use partitioning::PartitionBy;
+pub use progress::{History, Incidents, LastRecord, PartitionHistory, Progress};
 pub use record::{Mode, Record, Source, WriteMode};
-pub use writer::Writer;
+pub use writer::{Writer, WriterOptions};

@@ -1,7 +1,7 @@
 //! Manifests, which name the files of a table, and the list of a snapshot's manifests. Both are files of Avro.
 //!
 //! # Layout
-//! - `read`: files of any writer, by the names of their fields; `write`: files for a table without partitions
+//! - `read`: files of any writer, by the names of their fields; `write`: files whose partition spec has at most one field
 
 mod read;
 mod write;
@@ -11,9 +11,12 @@ use std::collections::BTreeMap;
 pub use read::{read_entries, read_list};
 pub use write::{list_bytes, manifest_bytes};
 
+use crate::partitioning::Partition;
+
 /// Values of `content` in an entry. A manifest of either kind of deletes has [`POSITION_DELETES`].
 pub const DATA: i64 = 0;
 pub const POSITION_DELETES: i64 = 1;
+pub const EQUALITY_DELETES: i64 = 2;
 
 /// A manifest, as its list has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +31,7 @@ pub struct Manifest {
     /// Counts for each [`Status`], in the order added, existing, deleted.
     pub files: [i64; 3],
     pub rows: [i64; 3],
-    /// Only other programs write manifests with partitions.
+    /// One for each field of the partition spec.
     pub partitions: Vec<PartitionSummary>,
 }
 
@@ -63,6 +66,8 @@ pub struct DataFile {
     pub content: i64,
     pub location: String,
     pub format: String,
+    /// The value is meaningless if the spec is not one of [`Spec::all_of`](crate::partitioning::Spec::all_of).
+    pub partition: Partition,
     pub rows: i64,
     pub bytes: i64,
     pub column_sizes: BTreeMap<i64, i64>,

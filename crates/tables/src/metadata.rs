@@ -26,6 +26,9 @@ pub(crate) const MAIN: &str = "main";
 /// Earlier metadata files that a table names and keeps, unless its property of this name says otherwise.
 const METADATA_LOG_MAX: (&str, usize) = ("write.metadata.previous-versions-max", 100);
 
+const DEFAULT_SPEC_ID: &str = "default-spec-id";
+const LAST_PARTITION_ID: &str = "last-partition-id";
+
 pub type Properties = BTreeMap<String, String>;
 
 /// Members of an object that have no meaning here.
@@ -196,12 +199,22 @@ impl TableMetadata {
         std::iter::successors(first, move |child| left.remove(&child.parent_snapshot_id?))
     }
 
+    /// The partition spec that other programs write with, and that engines show.
+    pub(crate) fn default_spec_id(&self) -> i64 {
+        self.other.get(DEFAULT_SPEC_ID).and_then(Value::as_i64).unwrap_or_default()
+    }
+
+    /// The highest ID of a partition field. The first field gets 1000.
+    pub(crate) fn last_partition_id(&self) -> i32 {
+        self.other.get(LAST_PARTITION_ID).and_then(Value::as_i64).unwrap_or(999) as i32
+    }
+
     /// The value of a property, if it is set and valid.
     pub(crate) fn property<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
         self.properties.get(name)?.parse().ok()
     }
 
-    /// The current schema, and the id of the partition spec that files are written with.
+    /// The current schema, and the ID of the partition spec without fields.
     pub(crate) fn writable(&self) -> Result<(&Schema, i32), Error> {
         let unsupported = |reason: &str| Error::Unsupported(reason.to_owned());
         if self.format_version != 2 {

@@ -1,22 +1,83 @@
-//! The offsets that a table holds. They are committed with the rows, so no crash can part the two.
+//! The offsets that a table holds. They are committed with the rows, so no crash can separate the two.
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
 use crate::metadata::{Properties, TableMetadata};
 
 const TOPIC_ID: &str = "ottla.topic-id";
 const OFFSETS: &str = "ottla.next-offsets";
 const BATCH: &str = "ottla.batch";
+/// Only a table property: every metadata file repeats the summaries of all snapshots.
+const HISTORY: &str = "ottla.history";
 
 /// The part of a topic that is in a table.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub struct Progress {
-    /// Differs from the topic's if that was deleted and made anew.
+    /// Differs from the topic's ID if the topic was deleted and recreated.
     pub topic_id: String,
     /// The first offset that the table does not have, by partition.
     pub next_offsets: BTreeMap<i32, i64>,
-    /// Name of the last rows, by which their writer knows that a commit without an answer was taken.
+    /// Name of the last rows, by which their writer knows that a commit without a response was accepted.
     pub(crate) batch: String,
+    #[serde(default)]
+    pub history: History,
+}
+
+/// The events on the way to the next offsets. It is empty for a table that was rolled back, or written by an older version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct History {
+    /// Time of the first commit for this topic.
+    pub since_ms: i64,
+    pub partitions: BTreeMap<i32, PartitionHistory>,
+}
+
+/// The history of one partition of the topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct PartitionHistory {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_record: Option<LastRecord>,
+    /// Records that could not be converted to complete rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bad_records: Option<Incidents>,
+    /// Places at which the table differs from the partition, because the log has lost records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gaps: Option<Incidents>,
+}
+
+/// The last record that was read from a partition. If the log still has it, the log has not been truncated before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct LastRecord {
+    pub offset: i64,
+    /// Negative if it is unknown.
+    pub leader_epoch: i32,
+    pub timestamp_ms: i64,
+    /// The offset after the last record of an earlier leader epoch, or else the first offset that was read.
+    pub epoch_start: i64,
+}
+
+/// A number of events of one kind, and the most recent one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Incidents {
+    pub count: u64,
+    /// A description without the content of any record: it appears in metrics and in `ottla status`.
+    pub last: String,
+    /// Time of the commit that recorded the last event; `None` before that commit.
+    pub last_ms: Option<i64>,
+}
+
+/// The value of [`HISTORY`]. An older version commits without updating it, so it names the batch that it belongs to.
+#[derive(Serialize, Deserialize)]
+struct StoredHistory {
+    batch: String,
+    history: History,
 }
 
 impl Progress {
@@ -25,7 +86,36 @@ impl Progress {
     #[must_use]
     pub fn of(table: &TableMetadata) -> Option<Self> {
         let summaries = table.ancestors().map(|snapshot| &snapshot.summary);
-        summaries.chain([&table.properties]).find_map(Self::read)
+        let mut progress = summaries.chain([&table.properties]).find_map(Self::read)?;
+        progress.history = progress.read_history(&table.properties).unwrap_or_default();
+        Some(progress)
+    }
+
+    /// The key of the object in which a writer publishes a copy of the progress. Brokers read it to know which records
+    /// retention and compaction have to keep, whichever catalog has the table.
+    #[must_use]
+    pub fn published_key(topic: &str) -> String {
+        format!("iceberg/progress/{topic}.json")
+    }
+
+    /// The content of the published copy.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("all keys are strings or numbers")
+    }
+
+    /// Reads the published copy at `location`.
+    ///
+    /// # Errors
+    /// The bytes are not valid.
+    pub fn parse(location: &str, bytes: &[u8]) -> Result<Self, Error> {
+        serde_json::from_slice(bytes).map_err(|error| Error::invalid(location, error))
+    }
+
+    /// The last record that was read from a partition, if it is known.
+    #[must_use]
+    pub fn last_record(&self, partition: i32) -> Option<LastRecord> {
+        self.history.partitions.get(&partition)?.last_record
     }
 
     fn read(properties: &Properties) -> Option<Self> {
@@ -33,15 +123,59 @@ impl Progress {
             topic_id: properties.get(TOPIC_ID)?.clone(),
             next_offsets: serde_json::from_str(properties.get(OFFSETS)?).ok()?,
             batch: properties.get(BATCH)?.clone(),
+            history: History::default(),
         })
     }
 
-    pub(crate) fn properties(&self) -> Properties {
+    fn read_history(&self, properties: &Properties) -> Option<History> {
+        let stored: StoredHistory = serde_json::from_str(properties.get(HISTORY)?).ok()?;
+        (stored.batch == self.batch).then_some(stored.history)
+    }
+
+    /// The entries of a snapshot's summary.
+    pub(crate) fn summary(&self) -> Properties {
         let offsets = serde_json::to_string(&self.next_offsets).expect("numbers are JSON");
         Properties::from([
             (TOPIC_ID.to_owned(), self.topic_id.clone()),
             (OFFSETS.to_owned(), offsets),
             (BATCH.to_owned(), self.batch.clone()),
         ])
+    }
+
+    /// The entries of the table's properties.
+    pub(crate) fn properties(&self) -> Properties {
+        let stored = StoredHistory { batch: self.batch.clone(), history: self.history.clone() };
+        let mut properties = self.summary();
+        properties.insert(HISTORY.to_owned(), serde_json::json!(stored).to_string());
+        properties
+    }
+}
+
+impl History {
+    /// The value of `since_ms` before the first commit.
+    pub(crate) const NOT_STARTED: i64 = i64::MAX;
+
+    pub(crate) fn partition(&mut self, partition: i32) -> &mut PartitionHistory {
+        self.partitions.entry(partition).or_default()
+    }
+
+    /// Gives the time of a commit to the events that it records.
+    pub(crate) fn stamp(&mut self, now_ms: i64) {
+        if self.since_ms == Self::NOT_STARTED {
+            self.since_ms = now_ms;
+        }
+        for partition in self.partitions.values_mut() {
+            for incidents in partition.bad_records.iter_mut().chain(&mut partition.gaps) {
+                incidents.last_ms.get_or_insert(now_ms);
+            }
+        }
+    }
+}
+
+impl Incidents {
+    pub(crate) fn add(&mut self, description: String) {
+        self.count += 1;
+        self.last = description;
+        self.last_ms = None;
     }
 }

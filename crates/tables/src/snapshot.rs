@@ -1,12 +1,22 @@
 //! The next snapshot of a table: the manifests of the current one, changed and written, and the commit that makes it current.
+//!
+//! # Layout
+//! - `summary`: the figures in a snapshot's summary
 
+mod summary;
+
+use std::collections::{BTreeMap, HashSet};
+
+use self::summary::Totals;
 use crate::error::Error;
 use crate::files::{Files, Names};
-use crate::manifest::{self, DATA, DataFile, Entry, Manifest, POSITION_DELETES, Status};
-use crate::metadata::{
-    Commit, MAIN, Other, Properties, Reference, Requirement, Schema, Snapshot, TableMetadata,
-    Update,
+use crate::manifest::{
+    self, DATA, DataFile, Entry, Manifest, POSITION_DELETES, PartitionSummary, Status,
 };
+use crate::metadata::{
+    Commit, MAIN, Other, Reference, Requirement, Schema, Snapshot, TableMetadata, Update,
+};
+use crate::partitioning::{PartitionField, PartitionValue, Spec};
 use crate::progress::Progress;
 
 /// A snapshot that is being made.
@@ -14,21 +24,25 @@ pub struct Draft<'a> {
     files: &'a dyn Files,
     table: &'a TableMetadata,
     schema: &'a Schema,
-    /// The partition spec without fields. Manifests of others are never written again.
-    pub spec_id: i64,
+    /// The partition specs that are understood here. Manifests of other specs are never rewritten.
+    pub specs: Vec<Spec>,
     names: &'a mut Names,
     snapshot_id: i64,
     sequence_number: i64,
     pub manifests: Vec<Manifest>,
+    /// The files that were added, less those that were removed.
+    change: Totals,
 }
 
 /// A file of the current snapshot.
+#[derive(Clone)]
 pub struct Live {
     pub file: DataFile,
     pub sequence_number: i64,
     /// Location of its manifest.
     pub manifest: String,
-    pub is_partitioned: bool,
+    /// True if another program has written it with a partition spec that is not understood here.
+    pub is_foreign: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -39,15 +53,28 @@ impl<'a> Draft<'a> {
         schema: &'a Schema,
         names: &'a mut Names,
     ) -> Result<Self, Error> {
-        let spec_id = table.writable()?.1.into();
+        let specs = Spec::all_of(table, schema);
         let mut manifests = match table.current_snapshot() {
             Some(current) => manifest::read_list(files, current).await?,
             None => Vec::new(),
         };
         manifests.retain(|manifest| manifest.live_files() > 0);
-        let (snapshot_id, sequence_number) =
-            (names.snapshot_id(), table.last_sequence_number.saturating_add(1));
-        Ok(Self { files, table, schema, spec_id, names, snapshot_id, sequence_number, manifests })
+        let snapshot_id = names.snapshot_id();
+        Ok(Self {
+            files,
+            table,
+            schema,
+            specs,
+            names,
+            snapshot_id,
+            sequence_number: table.last_sequence_number.saturating_add(1),
+            manifests,
+            change: Totals::default(),
+        })
+    }
+
+    pub fn spec(&self, id: i64) -> Option<&Spec> {
+        self.specs.iter().find(|spec| spec.id == id)
     }
 
     /// All files, without their statistics.
@@ -55,19 +82,20 @@ impl<'a> Draft<'a> {
         let mut live = Vec::new();
         for manifest in &self.manifests {
             for entry in manifest::read_entries(self.files, manifest).await? {
-                let DataFile { content, location, format, rows, bytes, .. } = entry.file;
+                let DataFile { content, location, format, partition, rows, bytes, .. } = entry.file;
                 live.push(Live {
                     file: DataFile {
                         content,
                         location,
                         format,
+                        partition,
                         rows,
                         bytes,
                         ..DataFile::default()
                     },
                     sequence_number: entry.sequence_number,
                     manifest: manifest.location.clone(),
-                    is_partitioned: manifest.spec_id != self.spec_id,
+                    is_foreign: self.spec(manifest.spec_id).is_none(),
                 });
             }
         }
@@ -80,6 +108,7 @@ impl<'a> Draft<'a> {
 
     /// Adds files of one content.
     pub async fn add(&mut self, files: &[DataFile]) -> Result<(), Error> {
+        files.iter().for_each(|file| self.change.add(file));
         let entries = files.iter().map(|file| Entry {
             status: Status::Added,
             snapshot_id: self.snapshot_id,
@@ -88,34 +117,49 @@ impl<'a> Draft<'a> {
             file: file.clone(),
         });
         let entries: Vec<_> = entries.collect();
-        self.write_manifest(&entries).await
+        self.write_manifests(entries).await
     }
 
     /// Removes files of one content.
     pub async fn remove(&mut self, files: &[&Live]) -> Result<(), Error> {
+        files.iter().for_each(|live| self.change.subtract(&live.file));
         let manifests: Vec<_> = files.iter().map(|live| live.manifest.clone()).collect();
         self.rewrite(&manifests, files).await
     }
 
-    /// Writes the manifests at these locations, which have one content, as one.
+    /// Writes the manifests at these locations, which have one content, as one for each partition spec.
     pub async fn rewrite(&mut self, locations: &[String], removed: &[&Live]) -> Result<(), Error> {
         let is_chosen = |manifest: &mut Manifest| locations.contains(&manifest.location);
         let chosen: Vec<_> = self.manifests.extract_if(.., is_chosen).collect();
         let mut entries = Vec::new();
         for manifest in &chosen {
-            assert_eq!(manifest.spec_id, self.spec_id, "values of partitions would be lost");
             entries.extend(manifest::read_entries(self.files, manifest).await?);
         }
+        let removed: HashSet<_> = removed.iter().map(|live| &live.file.location).collect();
         for entry in &mut entries {
             entry.status = Status::Existing;
-            if removed.iter().any(|live| live.file.location == entry.file.location) {
+            if removed.contains(&entry.file.location) {
                 (entry.status, entry.snapshot_id) = (Status::Deleted, self.snapshot_id);
             }
         }
-        self.write_manifest(&entries).await
+        self.write_manifests(entries).await
     }
 
-    async fn write_manifest(&mut self, entries: &[Entry]) -> Result<(), Error> {
+    async fn write_manifests(&mut self, entries: Vec<Entry>) -> Result<(), Error> {
+        let mut by_spec = BTreeMap::<i64, Vec<Entry>>::new();
+        for entry in entries {
+            by_spec.entry(entry.file.partition.spec_id).or_default().push(entry);
+        }
+        for (id, entries) in by_spec {
+            let unknown =
+                || Error::Unsupported(format!("its partition spec {id} is not supported"));
+            let spec = self.spec(id).ok_or_else(unknown)?.clone();
+            self.write_manifest(&spec, &entries).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_manifest(&mut self, spec: &Spec, entries: &[Entry]) -> Result<(), Error> {
         let Some(first) = entries.first() else { return Ok(()) };
         let with = |status| entries.iter().filter(move |entry| entry.status == status);
         let live = with(Status::Added).chain(with(Status::Existing));
@@ -123,16 +167,17 @@ impl<'a> Draft<'a> {
         let statuses = [Status::Added, Status::Existing, Status::Deleted];
         let mut manifest = Manifest {
             location: self.names.location("metadata", "-manifest.avro"),
-            spec_id: self.spec_id,
+            spec_id: spec.id,
             content: if first.file.content == DATA { DATA } else { POSITION_DELETES },
             sequence_number: self.sequence_number,
             min_sequence_number: oldest.unwrap_or(self.sequence_number),
             snapshot_id: self.snapshot_id,
             files: statuses.map(|status| with(status).count() as i64),
             rows: statuses.map(|status| with(status).map(|entry| entry.file.rows).sum()),
+            partitions: spec.field.iter().map(|field| partition_summary(field, entries)).collect(),
             ..Manifest::default()
         };
-        let bytes = manifest::manifest_bytes(&manifest, self.schema, entries);
+        let bytes = manifest::manifest_bytes(&manifest, self.schema, spec, entries);
         manifest.bytes = bytes.len() as i64;
         self.files.write(&manifest.location, bytes.into()).await?;
         self.manifests.insert(0, manifest);
@@ -146,9 +191,10 @@ impl<'a> Draft<'a> {
         progress: Option<&Progress>,
         now_ms: i64,
     ) -> Result<Commit, Error> {
-        let mut summary = self.counts();
+        let mut summary = summary::counts(&self.manifests, self.snapshot_id);
+        summary.extend(self.totals().await?.to_summary());
         summary.insert("operation".to_owned(), operation.to_owned());
-        summary.extend(progress.map(Progress::properties).unwrap_or_default());
+        summary.extend(progress.map(Progress::summary).unwrap_or_default());
         let (table, snapshot_id) = (self.table, self.snapshot_id);
         let parent_snapshot_id = table.current_snapshot().map(|parent| parent.snapshot_id);
         let snapshot = Snapshot {
@@ -178,28 +224,26 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// The figures of a summary, by which engines plan and people see what has happened.
-    fn counts(&self) -> Properties {
-        let sum = |content: i64, is_change: bool, count: fn(&Manifest) -> i64| {
-            let counts = |manifest: &&Manifest| {
-                manifest.content == content
-                    && (!is_change || manifest.snapshot_id == self.snapshot_id)
-            };
-            self.manifests.iter().filter(counts).map(count).fold(0, i64::saturating_add)
-        };
-        let counts = [
-            ("added-data-files", sum(DATA, true, |manifest| manifest.files[0])),
-            ("added-records", sum(DATA, true, |manifest| manifest.rows[0])),
-            ("deleted-data-files", sum(DATA, true, |manifest| manifest.files[2])),
-            ("deleted-records", sum(DATA, true, |manifest| manifest.rows[2])),
-            ("added-delete-files", sum(POSITION_DELETES, true, |manifest| manifest.files[0])),
-            ("removed-delete-files", sum(POSITION_DELETES, true, |manifest| manifest.files[2])),
-            ("total-data-files", sum(DATA, false, Manifest::live_files)),
-            ("total-records", sum(DATA, false, Manifest::live_rows)),
-            ("total-delete-files", sum(POSITION_DELETES, false, Manifest::live_files)),
-        ];
-        let told =
-            counts.into_iter().filter(|(name, count)| *count > 0 || name.starts_with("total"));
-        told.map(|(name, count)| (name.to_owned(), count.to_string())).collect()
+    /// Continues the totals of the current snapshot, or counts all files if that snapshot has none.
+    async fn totals(&self) -> Result<Totals, Error> {
+        let parent = self.table.current_snapshot();
+        if let Some(totals) = parent.and_then(|parent| Totals::from_summary(&parent.summary)) {
+            return Ok(totals.plus(self.change));
+        }
+        let mut totals = Totals::default();
+        self.live().await?.iter().for_each(|live| totals.add(&live.file));
+        Ok(totals)
+    }
+}
+
+/// The range of partition values in a manifest, by which readers skip it.
+fn partition_summary(field: &PartitionField, entries: &[Entry]) -> PartitionSummary {
+    let values = || entries.iter().map(|entry| &entry.file.partition.value);
+    let present = || values().filter(|value| **value != PartitionValue::Null);
+    PartitionSummary {
+        contains_null: values().any(|value| *value == PartitionValue::Null),
+        contains_nan: Some(false),
+        lower_bound: present().min().and_then(|value| value.to_bound(&field.kind)),
+        upper_bound: present().max().and_then(|value| value.to_bound(&field.kind)),
     }
 }

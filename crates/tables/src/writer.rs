@@ -14,9 +14,14 @@
 //! ```
 //!
 //! # Layout
+//! - `pending`: the files of the rows that wait for a commit
 //! - `keys`: the rows that upserts replace
+//! - `unchanged`: values that a change event leaves out, filled from the previous row; `placeholder`: their marks
 
 mod keys;
+mod pending;
+mod placeholder;
+mod unchanged;
 
 use std::sync::Arc;
 
@@ -25,50 +30,79 @@ use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
 
 use self::keys::Keys;
+use self::pending::Pending;
+use self::placeholder::Placeholder;
+use self::unchanged::Unchanged;
 use crate::columns::{Columns, Outcome, Rows};
-use crate::data_file::{OWN_SUFFIX, OpenFile};
 use crate::error::Error;
-use crate::files::{Files, Names};
-use crate::manifest::DataFile;
+use crate::files::{Files, Names, digest};
+use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
-use crate::progress::Progress;
+use crate::partitioning::{PartitionBy, Spec, Specs};
+use crate::progress::{History, LastRecord, Progress};
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::Draft;
 
-/// Size at which a data file leaves the memory. Upkeep makes larger ones, one table at a time.
-const FILE_BYTES_MAX: usize = 32 << 20;
-
-/// Data files, and changes of keys, that make a commit due.
-const PENDING_FILES_MAX: usize = 32;
+/// Changes of keys that make a commit due.
 const PENDING_CHANGES_MAX: usize = 1_000_000;
+
+/// The settings of a writer that do not decide its columns.
+#[derive(Clone, Debug)]
+pub struct WriterOptions {
+    /// `ottla.iceberg.partition.by`.
+    pub partition_by: Option<PartitionBy>,
+    /// `ottla.iceberg.unavailable.value.placeholder`, unless it is Debezium's default.
+    pub placeholder: Option<String>,
+    /// Memory for the rows that wait for a commit.
+    pub row_memory: MemoryPool,
+    /// Memory for the keys of committed rows.
+    pub key_memory: MemoryPool,
+}
+
+impl Default for WriterOptions {
+    fn default() -> Self {
+        Self {
+            partition_by: None,
+            placeholder: None,
+            row_memory: MemoryPool::new(256 << 20),
+            key_memory: MemoryPool::new(256 << 20),
+        }
+    }
+}
 
 /// Writes one topic into one table.
 pub struct Writer {
     files: Arc<dyn Files>,
     names: Names,
     rows: Rows,
-    /// Unless records are only appended.
-    keys: Option<Keys>,
+    /// `None` if records are only appended.
+    upserts: Option<Upserts>,
     base: Base,
-    /// With the pending records.
+    /// Includes the pending records.
     progress: Progress,
     has_pending: bool,
-    /// A commit of the pending records has been given out.
+    /// A commit of the pending records has been returned.
     is_committing: bool,
-    /// With the version of its columns.
-    open: Option<(u64, OpenFile)>,
-    /// Written, and not committed.
-    pending: Vec<DataFile>,
-    bad_records: (u64, Option<String>),
+    pending: Pending,
+    memory: Reservation,
+    bad_records: u64,
+    last_bad_reason: Option<String>,
+}
+
+/// The state that only upserts need.
+struct Upserts {
+    keys: Keys,
+    unchanged: Unchanged,
 }
 
 /// The state of the table that pending records build on. Snapshots of upkeep and of other programs do not change it.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 struct Base {
     uuid: String,
     progress: Option<Progress>,
     schema_id: i32,
     last_column_id: i32,
+    specs: Specs,
 }
 
 impl Base {
@@ -78,6 +112,7 @@ impl Base {
             progress: Progress::of(table),
             schema_id: table.current_schema_id,
             last_column_id: table.last_column_id,
+            specs: Specs::of(table),
         }
     }
 }
@@ -94,26 +129,59 @@ impl Writer {
         source: Source,
         seed: u128,
     ) -> Result<Self, Error> {
+        Self::open_with(files, table, source, WriterOptions::default(), seed)
+    }
+
+    /// As [`Writer::open`], with options.
+    ///
+    /// # Errors
+    /// As [`Writer::open`].
+    pub fn open_with(
+        files: Arc<dyn Files>,
+        table: &TableMetadata,
+        source: Source,
+        options: WriterOptions,
+        seed: u128,
+    ) -> Result<Self, Error> {
         if (source.mode, source.write_mode) == (Mode::Raw, WriteMode::Debezium) {
             let reason = "ottla.iceberg.write.mode=debezium needs ottla.iceberg.mode=schema";
             return Err(Error::Unsupported(reason.to_owned()));
         }
-        let columns = Columns::new(table.writable()?.0.fields.clone(), table.last_column_id);
+        let (schema, unpartitioned_id) = table.writable()?;
+        let columns = Columns::new(schema.fields.clone(), table.last_column_id);
         let base = Base::of(table);
         let progress = base.progress.clone().filter(|found| found.topic_id == source.topic_id);
+        let progress = progress.unwrap_or_else(|| Progress {
+            topic_id: source.topic_id.clone(),
+            history: History { since_ms: History::NOT_STARTED, ..History::default() },
+            ..Progress::default()
+        });
+        let placeholder =
+            (source.mode == Mode::Schema).then(|| Placeholder::new(options.placeholder.as_deref()));
+        let upserts = (source.write_mode != WriteMode::Append).then(|| Upserts {
+            keys: Keys::new(&options.key_memory),
+            unchanged: Unchanged::new(placeholder),
+        });
         Ok(Self {
             files,
             names: Names::new(&table.location, seed),
             rows: Rows::new(columns, &source),
-            keys: (source.write_mode != WriteMode::Append).then(Keys::default),
+            upserts,
+            pending: Pending::new(unpartitioned_id.into(), options.partition_by, Specs::of(table)),
             base,
-            progress: Progress { topic_id: source.topic_id, ..progress.unwrap_or_default() },
+            progress,
             has_pending: false,
             is_committing: false,
-            open: None,
-            pending: Vec::new(),
-            bad_records: (0, None),
+            memory: options.row_memory.join(),
+            bad_records: 0,
+            last_bad_reason: None,
         })
+    }
+
+    /// The part of the topic that the table has, together with the pending records.
+    #[must_use]
+    pub fn progress(&self) -> &Progress {
+        &self.progress
     }
 
     /// The offset to read next; `None` for the partition's beginning.
@@ -122,9 +190,37 @@ impl Writer {
         self.progress.next_offsets.get(&partition).copied()
     }
 
-    /// Takes records from this offset on again, after a partition has lost its end. The rows of the lost records stay.
+    /// Accepts records from this offset on again, after the partition was truncated. The rows of the lost records stay.
     pub fn rewind(&mut self, partition: i32, offset: i64) {
         self.progress.next_offsets.insert(partition, offset);
+        self.progress.history.partition(partition).last_record = None;
+        self.has_pending = true;
+    }
+
+    /// Moves forward over offsets that have no record for the table, such as transaction markers.
+    pub fn skip_to(&mut self, partition: i32, offset: i64) {
+        if offset > self.next_offset(partition).unwrap_or(0) {
+            self.progress.next_offsets.insert(partition, offset);
+            self.has_pending = true;
+        }
+    }
+
+    /// Remembers the record that was just appended, so that a later writer can detect a truncation.
+    pub fn note_last_record(&mut self, record: &Record<'_>, leader_epoch: i32) {
+        let last = &mut self.progress.history.partition(record.partition).last_record;
+        let epoch_start = match *last {
+            Some(previous) if previous.leader_epoch == leader_epoch => previous.epoch_start,
+            Some(previous) => previous.offset + 1,
+            None => record.offset,
+        };
+        let Record { offset, timestamp_ms, .. } = *record;
+        *last = Some(LastRecord { offset, leader_epoch, timestamp_ms, epoch_start });
+    }
+
+    /// Records with the next commit that the table differs from a partition.
+    pub fn note_gap(&mut self, partition: i32, description: String) {
+        self.progress.history.partition(partition).gaps.get_or_insert_default().add(description);
+        self.has_pending = true;
     }
 
     /// The schema that has to be [learned](Self::learn) before this record is appended.
@@ -153,13 +249,20 @@ impl Writer {
             return Ok(());
         }
         match self.rows.outcome(record) {
-            Outcome::Row(row) => self.push(&row, record.key).await?,
+            Outcome::Row(row) => self.push(&row, record).await?,
             Outcome::Bad(row, reason) => {
-                self.bad_records = (self.bad_records.0 + 1, Some(reason));
-                self.push(&row, record.key).await?;
+                let problem = "cannot be decoded; see the column kafka_error";
+                self.note_bad_record(record.partition, record.offset, problem, reason);
+                self.push(&row, record).await?;
             }
-            Outcome::Deletion => self.keys.iter_mut().for_each(|keys| keys.delete(record.key)),
+            Outcome::Deletion => {
+                if let (Some(upserts), Some(key)) = (&mut self.upserts, record.key.map(digest)) {
+                    upserts.unchanged.delete(key, record, &upserts.keys);
+                    upserts.keys.delete(key);
+                }
+            }
         }
+        self.limit_memory().await?;
         self.progress.next_offsets.insert(record.partition, record.offset.saturating_add(1));
         self.has_pending = true;
         Ok(())
@@ -174,14 +277,20 @@ impl Writer {
     /// True if it is time to commit whatever the interval says, so that memory stays bounded.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.pending.len() >= PENDING_FILES_MAX
-            || self.keys.as_ref().is_some_and(|keys| keys.changes() >= PENDING_CHANGES_MAX)
+        let changes = self.upserts.as_ref().map_or(0, |upserts| upserts.keys.changes());
+        self.pending.is_full() || changes >= PENDING_CHANGES_MAX || self.memory.is_exceeded()
     }
 
-    /// Number of records that this writer has kept as bad ones, and the reason of the last.
+    /// Number of records that this writer could not convert to complete rows, and the reason for the last one.
     #[must_use]
     pub fn bad_records(&self) -> (u64, Option<&str>) {
-        (self.bad_records.0, self.bad_records.1.as_deref())
+        (self.bad_records, self.last_bad_reason.as_deref())
+    }
+
+    /// The reason why the most recent rows are not partitioned as the options ask.
+    #[must_use]
+    pub fn partitioning_error(&self) -> Option<&str> {
+        self.pending.partitioning_error()
     }
 
     /// Writes the files of a commit that adds the pending records to `table`, which is the newest that the caller knows. `None`
@@ -206,62 +315,124 @@ impl Writer {
             return Err(Error::Overtaken("it has other offsets"));
         }
         if found != self.base {
-            return Err(Error::Overtaken("it has other columns"));
+            return Err(Error::Overtaken("it has other columns or partition specs"));
         }
         if !self.is_committing {
-            self.close_file().await?;
-            (self.is_committing, self.progress.batch) = (true, self.names.unique());
+            self.fill_unchanged_values(table).await?;
+            self.pending.close_all(&*self.files).await?;
+            self.limit_memory().await?;
+            self.is_committing = true;
+            self.progress.batch = self.names.unique();
+            self.progress.history.stamp(now_ms);
         }
         self.plan(table, now_ms).await.map(Some)
     }
 
-    async fn push(&mut self, row: &[Value], key: Option<&[u8]>) -> Result<(), Error> {
-        let version = self.rows.columns.version;
-        let is_done =
-            |(own, open): &(u64, OpenFile)| *own != version || open.bytes() >= FILE_BYTES_MAX;
-        if self.open.as_ref().is_some_and(is_done) {
-            self.close_file().await?;
-        }
-        let (_, open) = match &mut self.open {
-            Some(open) => open,
-            closed => {
-                let location = self.names.location("data", OWN_SUFFIX);
-                closed.insert((version, OpenFile::new(location, &self.rows.columns.fields)?))
+    async fn push(&mut self, row: &[Value], record: &Record<'_>) -> Result<(), Error> {
+        let position =
+            self.pending.push(&*self.files, &mut self.names, &self.rows.columns, row).await?;
+        if let Some(Upserts { keys, unchanged }) = &mut self.upserts {
+            let key = record.key.map(digest);
+            if let Some(key) = key {
+                unchanged.put(key, position, record, row, &self.rows.columns.fields, keys);
             }
-        };
-        self.keys.iter_mut().for_each(|keys| keys.put(key));
-        open.push(row)
+            keys.put(key, position);
+        }
+        Ok(())
     }
 
-    async fn close_file(&mut self) -> Result<(), Error> {
-        if let Some((_, open)) = self.open.take() {
-            self.pending.extend(open.write(&*self.files).await?);
+    /// Writes open files, largest first, while this writer holds more memory than it may.
+    async fn limit_memory(&mut self) -> Result<(), Error> {
+        loop {
+            let of_upserts = self
+                .upserts
+                .as_ref()
+                .map_or(0, |upserts| upserts.keys.pending_bytes() + upserts.unchanged.bytes());
+            self.memory.resize(self.pending.open_bytes() + of_upserts);
+            // Smaller files would not help if the keys are the larger part: only a commit releases those.
+            let has_large_files = self.pending.open_bytes() > of_upserts;
+            if !self.memory.is_exceeded() || !has_large_files {
+                return Ok(());
+            }
+            self.pending.close_largest(&*self.files).await?;
+        }
+    }
+
+    fn note_bad_record(&mut self, partition: i32, offset: i64, problem: &str, reason: String) {
+        let incidents = &mut self.progress.history.partition(partition).bad_records;
+        incidents.get_or_insert_default().add(format!("the record at offset {offset} {problem}"));
+        self.bad_records += 1;
+        self.last_bad_reason = Some(reason);
+    }
+
+    /// Replaces each pending row that has placeholders by a row with the values of its predecessor.
+    async fn fill_unchanged_values(&mut self, table: &TableMetadata) -> Result<(), Error> {
+        let Some(upserts) = self.upserts.as_mut().filter(|upserts| upserts.unchanged.has_rows())
+        else {
+            return Ok(());
+        };
+        let files = Arc::clone(&self.files);
+        let columns = self.rows.columns.fields.clone();
+        self.pending.close_all(&*files).await?;
+        let live = Draft::begin(&*files, table, table.writable()?.0, &mut self.names).await?;
+        let live = live.live().await?;
+        let pending = self.pending.files();
+        let mut filling =
+            upserts.unchanged.begin(&*files, &columns, pending, &live, &mut upserts.keys).await?;
+        while let Some(filled) = filling.next(&*files, &columns).await? {
+            if !filled.missing.is_empty() {
+                let reason = format!(
+                    "the change leaves out the unchanged columns {}, and the table has no earlier value, so they are \
+                     null; hint: take a new snapshot, or set REPLICA IDENTITY FULL in PostgreSQL",
+                    filled.missing.join(", ")
+                );
+                let problem = "leaves out unchanged values that the table does not have";
+                self.note_bad_record(filled.partition, filled.offset, problem, reason);
+            }
+            let position = self
+                .pending
+                .push(&*files, &mut self.names, &self.rows.columns, &filled.row)
+                .await?;
+            if let Some(upserts) = &mut self.upserts {
+                upserts.keys.put(Some(filled.key), position);
+            }
+            self.limit_memory().await?;
         }
         Ok(())
     }
 
     async fn plan(&mut self, table: &TableMetadata, now_ms: i64) -> Result<Commit, Error> {
-        let (files, columns, current) = (&*self.files, &self.rows.columns, table.writable()?.0);
+        let files = &*self.files;
+        let columns = &self.rows.columns;
+        let current = table.writable()?.0;
         let is_changed = columns.fields != current.fields;
         let schema_id = if is_changed { table.next_schema_id() } else { current.schema_id };
         let schema =
             Schema { schema_id, fields: columns.fields.clone(), other: current.other.clone() };
         let mut draft = Draft::begin(files, table, &schema, &mut self.names).await?;
-        let mut deletes = None;
-        if let Some(keys) = &mut self.keys {
+        let spec = self.pending.spec(columns).cloned();
+        draft.specs.extend(spec.clone());
+        let added = self.pending.files();
+        let mut deletes = Vec::new();
+        if let Some(upserts) = self.upserts.as_mut().filter(|upserts| upserts.keys.changes() > 0) {
             let live = draft.live().await?;
-            let replaced = keys.replaced(files, &schema.fields, &live, &self.pending).await?;
+            let replaced = upserts.keys.replaced(files, &schema.fields, &live, &added).await?;
             deletes = replaced.write(files, draft.names()).await?;
         }
-        draft.add(&self.pending).await?;
-        draft.add(deletes.as_slice()).await?;
-        let operation = match (&deletes, self.pending.is_empty()) {
-            (None, _) => "append",
-            (Some(_), true) => "delete",
-            (Some(_), false) => "overwrite",
+        draft.add(&added).await?;
+        draft.add(&deletes).await?;
+        let operation = if deletes.is_empty() {
+            "append"
+        } else if added.is_empty() {
+            "delete"
+        } else {
+            "overwrite"
         };
         let mut commit = draft.finish(operation, Some(&self.progress), now_ms).await?;
         commit.updates.push(Update::SetProperties { updates: self.progress.properties() });
+        if let Some(spec) = spec {
+            set_default_spec(&mut commit, table, &spec);
+        }
         if is_changed {
             commit.requirements.extend([
                 Requirement::CurrentSchema { current_schema_id: table.current_schema_id },
@@ -276,9 +447,30 @@ impl Writer {
     fn committed(&mut self, table: &TableMetadata) -> Result<(), Error> {
         self.rows.columns.replace(table.writable()?.0.fields.clone(), table.last_column_id);
         self.rows.forget_missing();
-        let pending = std::mem::take(&mut self.pending);
-        self.keys.iter_mut().for_each(|keys| keys.committed(&pending));
-        (self.base, self.has_pending, self.is_committing) = (Base::of(table), false, false);
+        if let Some(upserts) = &mut self.upserts {
+            upserts.keys.committed(&self.pending.files());
+            upserts.unchanged.clear();
+        }
+        self.pending.committed(Specs::of(table));
+        self.memory.resize(0);
+        self.base = Base::of(table);
+        self.has_pending = false;
+        self.is_committing = false;
         Ok(())
+    }
+}
+
+/// Begins a commit with the updates that make `spec` the table's default, and add it if it is new.
+fn set_default_spec(commit: &mut Commit, table: &TableMetadata, spec: &Spec) {
+    let default_spec_id = table.default_spec_id();
+    if spec.id == default_spec_id {
+        return;
+    }
+    commit.requirements.push(Requirement::DefaultSpec { default_spec_id });
+    commit.updates.insert(0, Update::SetDefaultSpec { spec_id: spec.id });
+    if !table.partition_specs.iter().any(|known| i64::from(known.spec_id) == spec.id) {
+        let last_assigned_partition_id = table.last_partition_id();
+        commit.requirements.push(Requirement::LastPartitionId { last_assigned_partition_id });
+        commit.updates.insert(0, Update::AddSpec { spec: spec.to_metadata() });
     }
 }

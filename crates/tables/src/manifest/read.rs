@@ -11,6 +11,7 @@ use crate::columns::avro;
 use crate::error::Error;
 use crate::files::Files;
 use crate::metadata::{Snapshot, Type};
+use crate::partitioning::{Partition, PartitionValue};
 
 /// Some writers put a whole manifest into one block.
 const BLOCK_BYTES_MAX: usize = 256 << 20;
@@ -95,6 +96,10 @@ fn entry(record: Typed<'_>, manifest: &Manifest) -> Option<Entry> {
             content: file.number("content").unwrap_or_default(),
             location: file.text("file_path")?,
             format: file.text("file_format")?,
+            partition: Partition {
+                spec_id: manifest.spec_id,
+                value: file.field("partition").and_then(partition_value).unwrap_or_default(),
+            },
             rows: file.number("record_count")?,
             bytes: file.number("file_size_in_bytes")?,
             column_sizes: counts("column_sizes"),
@@ -106,6 +111,11 @@ fn entry(record: Typed<'_>, manifest: &Manifest) -> Option<Entry> {
             equality_ids: file.items("equality_ids").filter_map(Typed::as_number).collect(),
         },
     })
+}
+
+fn partition_value(partition: Typed<'_>) -> Option<PartitionValue> {
+    let Value::Struct(values) = partition.1 else { return None };
+    PartitionValue::from_value(values.first()?)
 }
 
 /// A value with its type, which has the names of its fields.

@@ -9,19 +9,26 @@ use serde_json::{Value, json};
 
 use super::{DATA, Entry, Manifest, PartitionSummary};
 use crate::files::digest;
-use crate::metadata::{Schema, Snapshot};
+use crate::metadata::{Primitive, Schema, Snapshot};
+use crate::partitioning::{PartitionField, PartitionValue, Spec};
 
-/// A manifest of files without partitions, in a table with this schema.
-pub fn manifest_bytes(manifest: &Manifest, schema: &Schema, entries: &[Entry]) -> Vec<u8> {
+/// A manifest of files with this partition spec, in a table with this schema.
+pub fn manifest_bytes(
+    manifest: &Manifest,
+    schema: &Schema,
+    spec: &Spec,
+    entries: &[Entry],
+) -> Vec<u8> {
     let content = if manifest.content == DATA { "data" } else { "deletes" };
     let metadata = [
         ("schema", json!(schema).to_string()),
         ("schema-id", schema.schema_id.to_string()),
-        ("partition-spec", "[]".to_owned()),
+        ("partition-spec", json!(spec.to_metadata().fields).to_string()),
         ("partition-spec-id", manifest.spec_id.to_string()),
         ("content", content.to_owned()),
     ];
-    container(&manifest.location, &entry_schema(), &metadata, entries, write_entry)
+    let write = |entry: &Entry, out: &mut Vec<u8>| write_entry(entry, spec, out);
+    container(&manifest.location, &entry_schema(spec), &metadata, entries, write)
 }
 
 pub fn list_bytes(snapshot: &Snapshot, manifests: &[Manifest]) -> Vec<u8> {
@@ -38,7 +45,7 @@ fn container<T>(
     schema: &Value,
     metadata: &[(&str, String)],
     records: &[T],
-    write: fn(&T, &mut Vec<u8>),
+    write: impl Fn(&T, &mut Vec<u8>),
 ) -> Vec<u8> {
     let metadata = metadata.iter().map(|(key, value)| (*key, value.as_str()));
     let metadata: Vec<_> = metadata.chain([("format-version", "2")]).collect();
@@ -97,12 +104,13 @@ fn write_summary(summary: &PartitionSummary, out: &mut Vec<u8>) {
     write_optional(summary.upper_bound.as_deref(), out, write_sized);
 }
 
-fn entry_schema() -> Value {
+fn entry_schema(spec: &Spec) -> Value {
+    let partition: Vec<_> = spec.field.iter().map(partition_field).collect();
     let file = [
         required(134, "content", "int"),
         required(100, "file_path", "string"),
         required(101, "file_format", "string"),
-        required(102, "partition", record("r102", &[])),
+        required(102, "partition", record("r102", &partition)),
         required(103, "record_count", "long"),
         required(104, "file_size_in_bytes", "long"),
         optional(108, "column_sizes", map(117, "long")),
@@ -123,7 +131,41 @@ fn entry_schema() -> Value {
     record("manifest_entry", &fields)
 }
 
-fn write_entry(entry: &Entry, out: &mut Vec<u8>) {
+fn partition_field(field: &PartitionField) -> Value {
+    let kind = match &field.kind {
+        Primitive::Date => json!({"type": "int", "logicalType": "date"}),
+        other => other.to_string().into(),
+    };
+    optional(field.id, &avro_name(&field.name), kind)
+}
+
+/// Escapes the characters that Avro does not allow in names, as Iceberg's libraries do.
+fn avro_name(name: &str) -> String {
+    let mut escaped = String::new();
+    if name.starts_with(|first: char| first.is_ascii_digit()) {
+        escaped.push('_');
+    }
+    for character in name.chars() {
+        if character.is_ascii_alphanumeric() || character == '_' {
+            escaped.push(character);
+        } else {
+            escaped.push_str(&format!("_x{:X}", u32::from(character)));
+        }
+    }
+    escaped
+}
+
+fn write_partition_value(value: &PartitionValue, out: &mut Vec<u8>) {
+    write_number((*value != PartitionValue::Null).into(), out);
+    match value {
+        PartitionValue::Null => {}
+        PartitionValue::Boolean(flag) => out.push((*flag).into()),
+        PartitionValue::Integer(number) => write_number(*number, out),
+        PartitionValue::String(text) => write_sized(text.as_bytes(), out),
+    }
+}
+
+fn write_entry(entry: &Entry, spec: &Spec, out: &mut Vec<u8>) {
     write_number(entry.status as i64, out);
     for number in [entry.snapshot_id, entry.sequence_number, entry.file_sequence_number] {
         write_optional(Some(number), out, write_number);
@@ -132,6 +174,9 @@ fn write_entry(entry: &Entry, out: &mut Vec<u8>) {
     write_number(file.content, out);
     write_sized(file.location.as_bytes(), out);
     write_sized(file.format.as_bytes(), out);
+    if spec.field.is_some() {
+        write_partition_value(&file.partition.value, out);
+    }
     write_number(file.rows, out);
     write_number(file.bytes, out);
     for counts in [&file.column_sizes, &file.value_counts, &file.null_counts, &file.nan_counts] {

@@ -1,8 +1,9 @@
 //! The table that a commit makes: the work of a catalog.
 
 use super::{
-    Commit, MAIN, METADATA_LOG_MAX, MetadataLogEntry, Reference, Requirement, Schema, Snapshot,
-    SnapshotLogEntry, TableMetadata, Update,
+    Commit, DEFAULT_SPEC_ID, LAST_PARTITION_ID, MAIN, METADATA_LOG_MAX, MetadataLogEntry,
+    PartitionSpec, Reference, Requirement, Schema, Snapshot, SnapshotLogEntry, TableMetadata,
+    Update,
 };
 
 /// The next version of a table.
@@ -68,6 +69,12 @@ impl TableMetadata {
             Requirement::CurrentSchema { current_schema_id } => {
                 (*current_schema_id == self.current_schema_id, "the current schema")
             }
+            Requirement::LastPartitionId { last_assigned_partition_id } => {
+                (*last_assigned_partition_id == self.last_partition_id(), "the last partition id")
+            }
+            Requirement::DefaultSpec { default_spec_id } => {
+                (*default_spec_id == self.default_spec_id(), "the default partition spec")
+            }
         };
         if is_met { Ok(()) } else { Err(Refusal::Conflict(format!("{subject} has changed"))) }
     }
@@ -88,6 +95,13 @@ impl TableMetadata {
                     return Err(Refusal::Invalid(format!("there is no schema {schema_id}")));
                 }
             }
+            Update::AddSpec { spec } => self.add_spec(spec)?,
+            Update::SetDefaultSpec { spec_id } => {
+                if !self.partition_specs.iter().any(|spec| i64::from(spec.spec_id) == *spec_id) {
+                    return Err(Refusal::Invalid(format!("there is no partition spec {spec_id}")));
+                }
+                self.other.insert(DEFAULT_SPEC_ID.to_owned(), (*spec_id).into());
+            }
             Update::AddSnapshot { snapshot } => self.add_snapshot(snapshot)?,
             Update::SetSnapshotRef { ref_name, reference } => self.refer(ref_name, reference)?,
             Update::RemoveSnapshotRef { ref_name } => {
@@ -105,6 +119,18 @@ impl TableMetadata {
 
     pub(crate) fn next_schema_id(&self) -> i32 {
         self.schemas.iter().map(|schema| schema.schema_id.saturating_add(1)).max().unwrap_or(0)
+    }
+
+    fn add_spec(&mut self, spec: &PartitionSpec) -> Result<(), Refusal> {
+        let id = spec.spec_id;
+        if self.partition_specs.iter().any(|known| known.spec_id == id) {
+            return Err(Refusal::Invalid(format!("there is a partition spec {id} already")));
+        }
+        let field_ids = spec.fields.iter().filter_map(|field| field["field-id"].as_i64());
+        let highest = field_ids.fold(self.last_partition_id().into(), i64::max);
+        self.other.insert(LAST_PARTITION_ID.to_owned(), highest.into());
+        self.partition_specs.push(spec.clone());
+        Ok(())
     }
 
     fn add_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Properties, Reference, Schema, Snapshot};
+use super::{PartitionSpec, Properties, Reference, Schema, Snapshot};
 
 /// Updates that a catalog makes all at once, if the table meets the requirements. Read and written with `serde`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -28,6 +28,10 @@ pub enum Requirement {
     LastFieldId { last_assigned_field_id: i32 },
     #[serde(rename = "assert-current-schema-id")]
     CurrentSchema { current_schema_id: i32 },
+    #[serde(rename = "assert-last-assigned-partition-id")]
+    LastPartitionId { last_assigned_partition_id: i32 },
+    #[serde(rename = "assert-default-spec-id")]
+    DefaultSpec { default_spec_id: i64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -43,6 +47,12 @@ pub enum Update {
     /// -1 is the schema that this commit has added.
     SetCurrentSchema {
         schema_id: i32,
+    },
+    AddSpec {
+        spec: PartitionSpec,
+    },
+    SetDefaultSpec {
+        spec_id: i64,
     },
     AddSnapshot {
         snapshot: Snapshot,

@@ -14,13 +14,14 @@ use serde_json::{Value as Json, json};
 
 use crate::deletes::Deletes;
 use crate::files::Names;
-use crate::manifest::DATA;
+use crate::manifest::{DATA, DataFile};
 use crate::metadata::{Field, Type};
+use crate::partitioning::Spec;
 use crate::snapshot::{Draft, Live};
 use crate::upkeep::{self, Limits};
 use crate::{
-    Commit, Error, Files, Mode, Record, Refusal, Source, TableMetadata, WriteMode, Writer,
-    data_file,
+    Commit, Error, Files, MemoryPool, Mode, PartitionBy, Record, Refusal, Source, TableMetadata,
+    WriteMode, Writer, WriterOptions, data_file,
 };
 
 pub const LOCATION: &str = "memory://bucket/table";
@@ -62,6 +63,8 @@ pub struct Bench {
     pub store: Arc<Store>,
     pub table: TableMetadata,
     pub source: Source,
+    /// They apply from the next restart on.
+    pub options: WriterOptions,
     pub writer: Writer,
     pub now_ms: i64,
     /// Their ids count from 1.
@@ -75,8 +78,27 @@ impl Bench {
         let (store, now_ms) = (Arc::<Store>::default(), 1_700_000_000_000);
         let table = TableMetadata::new(LOCATION, mode, 1, now_ms);
         let source = Source { topic_id: "first".to_owned(), mode, write_mode };
-        let writer = Writer::open(store.clone(), &table, source.clone(), 0).unwrap();
-        Self { store, table, source, writer, now_ms, schemas: Vec::new(), version: 0, seeds: 0 }
+        // The keys of only 40 rows fit, so that files are read again.
+        let options =
+            WriterOptions { key_memory: MemoryPool::new(40 * 16), ..WriterOptions::default() };
+        let writer =
+            Writer::open_with(store.clone(), &table, source.clone(), options.clone(), 0).unwrap();
+        Self {
+            store,
+            table,
+            source,
+            options,
+            writer,
+            now_ms,
+            schemas: Vec::new(),
+            version: 0,
+            seeds: 0,
+        }
+    }
+
+    pub fn partition_by(&mut self, setting: &str) {
+        self.options.partition_by = PartitionBy::parse(setting);
+        self.restart();
     }
 
     pub fn seed(&mut self) -> u128 {
@@ -86,8 +108,14 @@ impl Bench {
 
     pub fn restart(&mut self) {
         let seed = self.seed();
-        self.writer =
-            Writer::open(self.store.clone(), &self.table, self.source.clone(), seed).unwrap();
+        self.writer = Writer::open_with(
+            self.store.clone(),
+            &self.table,
+            self.source.clone(),
+            self.options.clone(),
+            seed,
+        )
+        .unwrap();
     }
 
     /// Gives the bytes in front of the schema's values.
@@ -213,12 +241,21 @@ fn live(store: &Store, table: &TableMetadata) -> Vec<Live> {
 /// The rows of the current snapshot by partition and offset, without their nulls. Bytes are texts.
 pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
     let (fields, live) = (&table.current_schema().unwrap().fields, live(store, table));
-    let deletes = run(Deletes::read(store, &live)).unwrap();
+    let specs = Spec::all_of(table, table.current_schema().unwrap());
+    check_totals(table, &live);
     let mut rows = Vec::new();
     for Live { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
+        // As in Iceberg's readers, only the deletes of a file's own partition apply to it.
+        let is_related = |other: &&Live| other.file.partition == file.partition;
+        let related: Vec<_> = live.iter().filter(is_related).cloned().collect();
+        let deletes = run(Deletes::read(store, &related)).unwrap();
+        let spec = specs.iter().find(|spec| spec.id == file.partition.spec_id).unwrap();
         let (bytes, mut positions) = (run(store.read(&file.location)).unwrap(), 0..);
         assert_eq!(bytes.len() as i64, file.bytes);
         let read = data_file::read(&file.location, bytes, fields, |row| {
+            if spec.field.is_some() {
+                assert_eq!(spec.partition_of(&row).as_ref(), Some(&file.partition));
+            }
             if !deletes.of(&file.location).contains(&positions.next().unwrap()) {
                 rows.push(object(fields, row));
             }
@@ -228,6 +265,18 @@ pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
     }
     rows.sort_by_key(|row| (row["kafka"]["partition"].as_i64(), row["kafka"]["offset"].as_i64()));
     rows
+}
+
+/// Compares the totals in the summary of the current snapshot with its files.
+fn check_totals(table: &TableMetadata, live: &[Live]) {
+    let Some(snapshot) = table.current_snapshot() else { return };
+    let sum = |value: fn(&DataFile) -> i64| {
+        live.iter().map(|live| value(&live.file)).sum::<i64>().to_string()
+    };
+    assert_eq!(snapshot.summary["total-files-size"], sum(|file| file.bytes));
+    let deletes = sum(|file| if file.content == DATA { 0 } else { file.rows });
+    assert_eq!(snapshot.summary["total-position-deletes"], deletes);
+    assert_eq!(snapshot.summary["total-equality-deletes"], "0");
 }
 
 fn object(fields: &[Field], values: Vec<Value>) -> Json {

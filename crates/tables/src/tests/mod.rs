@@ -3,6 +3,10 @@
 mod bench;
 mod columns;
 mod commits;
+mod memory;
+mod partitions;
+mod progress;
 mod seeded;
+mod unchanged;
 mod upkeep;
 mod upserts;

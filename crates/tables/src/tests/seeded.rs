@@ -1,4 +1,4 @@
-//! A topic with changing schemas and bad records, written through crashes, lost and late commits and upkeep.
+//! A topic with changing schemas, changing partition specs and bad records, written through crashes, lost and late commits and upkeep.
 
 use ottla_registry::schema::SchemaType;
 use ottla_sim::{Dice, Seed, seeds};
@@ -115,6 +115,11 @@ impl Trial {
     }
 
     fn step(&mut self) {
+        if self.dice.one_in(6) {
+            let settings =
+                ["none", "day", "identity(kafka.partition)", "identity(n)", "identity(note)"];
+            self.bench.partition_by(settings[self.dice.below(settings.len() as u64) as usize]);
+        }
         *self.bench.store.writes_left.lock().unwrap() =
             self.dice.one_in(5).then(|| self.dice.below(4));
         if self.write().is_err() {

@@ -1,27 +1,31 @@
 //! Fewer and larger files, without the rows that are deleted.
 //!
-//! Files are merged with those of about their size, so a row is written a few times in all, not once for each commit. Files of
-//! other programs are left alone: they may have what is not read here.
+//! Files are merged with those of their partition and of about their size, so a row is written a few times in all, not
+//! once for each commit. Files of other programs are left alone: they may have what is not read here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Limits;
 use crate::data_file::{self, OWN_SUFFIX, OpenFile};
 use crate::deletes::Deletes;
 use crate::error::Error;
 use crate::files::{Files, Names};
-use crate::manifest::{DATA, POSITION_DELETES};
-use crate::metadata::{Commit, TableMetadata};
+use crate::manifest::{DATA, DataFile, POSITION_DELETES};
+use crate::metadata::{Commit, Field, TableMetadata};
+use crate::partitioning::Partition;
 use crate::progress::Progress;
 use crate::snapshot::{Draft, Live};
 
-/// Files that one commit merges.
+/// Files that are merged into one.
 const GROUP_FILES_MAX: usize = 256;
+
+/// Number of merged files after which a commit takes no further partition.
+const COMMIT_FILES_MAX: usize = 2048;
 
 /// Deleted rows of a table, which writers and readers hold in memory. Beyond it, the file with the most is written again.
 const DELETES_MAX: usize = 2_000_000;
 
-/// Merges one group of small files, and drops deleted rows. Call again while it gives a commit.
+/// Merges at most one group of small files in each partition, and drops deleted rows. Call again while it gives a commit.
 ///
 /// # Errors
 /// A file cannot be read or written.
@@ -35,53 +39,108 @@ pub async fn merge_files(
     let (mut names, schema) = (Names::new(&table.location, seed), table.writable()?.0);
     let mut draft = Draft::begin(files, table, schema, &mut names).await?;
     let live = draft.live().await?;
-    let (data, delete_files): (Vec<&Live>, Vec<_>) =
+    let (data, mut delete_files): (Vec<&Live>, Vec<_>) =
         live.iter().partition(|live| live.file.content == DATA);
     // Rows that another program has deleted in another way would come back.
     let is_plain = |live: &&Live| {
         live.file.content == POSITION_DELETES
             && live.file.format.eq_ignore_ascii_case("parquet")
-            && !live.is_partitioned
+            && !live.is_foreign
     };
     if !delete_files.iter().all(is_plain) {
         return Ok(None);
     }
     let mut deletes = Deletes::read(files, &live).await?;
-    let group = choose(data, &deletes, limits);
-    if group.is_empty() && delete_files.len() < limits.files_per_merge.max(2) {
+    let groups = choose_groups(data, &deletes, limits);
+    let mut changed: BTreeSet<&Partition> = groups.keys().copied().collect();
+    let crowded = by_partition(delete_files.iter().copied()).into_iter();
+    let crowded = crowded.filter(|(_, files)| files.len() >= limits.files_per_merge.max(2));
+    changed.extend(crowded.map(|(partition, _)| partition));
+    if changed.is_empty() {
         return Ok(None);
     }
 
-    let mut merged = OpenFile::new(draft.names().location("data", OWN_SUFFIX), &schema.fields)?;
-    for Live { file, .. } in group.iter().copied() {
-        let (deleted, mut position) = (deletes.of(&file.location), 0);
-        data_file::read(
-            &file.location,
-            files.read(&file.location).await?,
-            &schema.fields,
-            |row| {
-                let is_deleted = deleted.binary_search(&position).is_ok();
-                position += 1;
-                if is_deleted { Ok(()) } else { merged.push(&row) }
-            },
-        )?;
-        if position != file.rows {
-            return Err(Error::invalid(&file.location, "its manifest counts other rows"));
-        }
-        deletes.remove(&file.location);
+    let mut merged = Vec::new();
+    for (partition, group) in &groups {
+        let location = draft.names().location("data", OWN_SUFFIX);
+        let open = OpenFile::new(location, &schema.fields, (*partition).clone())?;
+        merged.extend(merge(files, group, &schema.fields, &deletes, open).await?);
     }
-    draft.remove(&group).await?;
-    draft.add(merged.write(files).await?.as_slice()).await?;
+    let replaced: Vec<&Live> = groups.into_values().flatten().collect();
+    replaced.iter().for_each(|live| deletes.remove(&live.file.location));
+    draft.remove(&replaced).await?;
+    draft.add(&merged).await?;
+
+    delete_files.retain(|live| changed.contains(&live.file.partition));
+    deletes.retain(|partition| changed.contains(partition));
     draft.remove(&delete_files).await?;
     let left = deletes.write(files, draft.names()).await?;
-    draft.add(left.as_slice()).await?;
+    draft.add(&left).await?;
     draft.finish("replace", Progress::of(table).as_ref(), now_ms).await.map(Some)
 }
 
-/// The files to write as one, oldest first.
-fn choose<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits) -> Vec<&'a Live> {
-    data.retain(|live| live.file.location.ends_with(OWN_SUFFIX) && !live.is_partitioned);
+/// Writes the rows of a group that are not deleted into one file.
+async fn merge(
+    files: &dyn Files,
+    group: &[&Live],
+    columns: &[Field],
+    deletes: &Deletes,
+    mut merged: OpenFile,
+) -> Result<Option<DataFile>, Error> {
+    for Live { file, .. } in group.iter().copied() {
+        let deleted = deletes.of(&file.location);
+        let mut position = 0;
+        data_file::read(&file.location, files.read(&file.location).await?, columns, |row| {
+            let is_deleted = deleted.binary_search(&position).is_ok();
+            position += 1;
+            if is_deleted { Ok(()) } else { merged.push(&row) }
+        })?;
+        if position != file.rows {
+            return Err(Error::invalid(&file.location, "its manifest counts other rows"));
+        }
+    }
+    merged.write(files).await
+}
+
+type Groups<'a> = BTreeMap<&'a Partition, Vec<&'a Live>>;
+
+fn by_partition<'a>(files: impl IntoIterator<Item = &'a Live>) -> Groups<'a> {
+    let mut groups = Groups::new();
+    for live in files {
+        groups.entry(&live.file.partition).or_default().push(live);
+    }
+    groups
+}
+
+/// The groups that one commit merges. Each becomes one file.
+fn choose_groups<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits) -> Groups<'a> {
+    data.retain(|live| live.file.location.ends_with(OWN_SUFFIX) && !live.is_foreign);
     data.sort_by_key(|live| live.sequence_number);
+    let mut groups = Groups::new();
+    let mut total_bytes = 0;
+    let mut total_files = 0;
+    for (partition, files) in by_partition(data.iter().copied()) {
+        let group = choose(&files, deletes, limits);
+        if group.is_empty() {
+            continue;
+        }
+        total_bytes += group.iter().map(|live| bytes(live)).sum::<u64>();
+        total_files += group.len();
+        groups.insert(partition, group);
+        if total_bytes >= limits.file_bytes || total_files >= COMMIT_FILES_MAX {
+            break;
+        }
+    }
+    if groups.is_empty() && deletes.count() > DELETES_MAX {
+        let deleted = |live: &&Live| deletes.of(&live.file.location).len();
+        let most = data.into_iter().max_by_key(deleted);
+        return by_partition(most.filter(|live| deleted(live) > 0));
+    }
+    groups
+}
+
+/// The files of one partition to write as one, oldest first.
+fn choose<'a>(data: &[&'a Live], deletes: &Deletes, limits: &Limits) -> Vec<&'a Live> {
     let deleted = |live: &Live| deletes.of(&live.file.location).len();
     let count_min = limits.files_per_merge.max(2);
 
@@ -99,12 +158,7 @@ fn choose<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits) -> Ve
         return fitting(tier, limits);
     }
     let is_hollow = |live: &&Live| deleted(live) > 0 && deleted(live) as i64 >= live.file.rows / 3;
-    let hollow: Vec<_> = data.iter().copied().filter(is_hollow).collect();
-    if hollow.is_empty() && deletes.count() > DELETES_MAX {
-        let most = data.into_iter().max_by_key(|live| deleted(live));
-        return Vec::from_iter(most.filter(|live| deleted(live) > 0));
-    }
-    fitting(hollow, limits)
+    fitting(data.iter().copied().filter(is_hollow).collect(), limits)
 }
 
 /// The first files that make one together, and at least one.

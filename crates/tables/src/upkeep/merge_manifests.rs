@@ -24,8 +24,9 @@ pub async fn merge_manifests(
 ) -> Result<Option<Commit>, Error> {
     let mut names = Names::new(&table.location, seed);
     let mut draft = Draft::begin(files, table, table.writable()?.0, &mut names).await?;
-    let is_small =
-        |manifest: &&Manifest| manifest.spec_id == draft.spec_id && manifest.bytes < MANIFEST_BYTES;
+    let is_small = |manifest: &&Manifest| {
+        draft.spec(manifest.spec_id).is_some() && manifest.bytes < MANIFEST_BYTES
+    };
     let small: Vec<_> = draft.manifests.iter().filter(is_small).cloned().collect();
     if small.len() <= limits.manifests_max {
         return Ok(None);

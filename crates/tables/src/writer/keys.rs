@@ -7,46 +7,76 @@ use std::collections::{HashMap, HashSet};
 
 use ottla_data_files::parquet::Value;
 
+use super::pending::RowPosition;
 use crate::columns::KAFKA;
 use crate::data_file;
 use crate::deletes::Deletes;
 use crate::error::Error;
 use crate::files::{Files, digest};
 use crate::manifest::{DATA, DataFile};
+use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Field, Type};
 use crate::snapshot::Live;
 
-/// Rows whose keys are remembered, at 16 bytes each. The files beyond are read again for each commit.
-const INDEX_ROWS_MAX: usize = if cfg!(test) { 40 } else { 8_000_000 };
+/// Memory for one key in the index.
+const KEY_BYTES: usize = size_of::<u128>();
+
+/// Memory for one pending change, with the spare capacity of its containers.
+const CHANGE_BYTES: usize = 128;
 
 /// Stands for a row without a key, which nothing replaces.
 const NO_KEY: u128 = 0;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Keys {
-    /// Digests of keys, by the location of their data file.
+    /// Digests of keys, by the location of their data file. Files that do not fit are read again for each commit.
     index: HashMap<String, Vec<u128>>,
-    /// Keys of the rows that wait for a commit, through all of their files.
-    pending: Vec<u128>,
-    /// Keys that have changed since the last commit, with the place of their row in `pending` unless it is deleted.
-    changed: HashMap<u128, Option<usize>>,
+    memory: Reservation,
+    /// Keys of the rows that wait for a commit, for each pending file.
+    pending: Vec<Vec<u128>>,
+    pending_rows: usize,
+    /// Keys that have changed since the last commit, with the position of their row unless it is deleted.
+    changed: HashMap<u128, Option<RowPosition>>,
 }
 
 impl Keys {
-    /// Notes the next row.
-    pub fn put(&mut self, key: Option<&[u8]>) {
-        let digest = key.map(digest);
-        self.changed.extend(digest.map(|digest| (digest, Some(self.pending.len()))));
-        self.pending.push(digest.unwrap_or(NO_KEY));
+    pub fn new(memory: &MemoryPool) -> Self {
+        Self {
+            index: HashMap::new(),
+            memory: memory.join(),
+            pending: Vec::new(),
+            pending_rows: 0,
+            changed: HashMap::new(),
+        }
     }
 
-    pub fn delete(&mut self, key: Option<&[u8]>) {
-        self.changed.extend(key.map(|key| (digest(key), None)));
+    /// Notes the next row of a pending file.
+    pub fn put(&mut self, key: Option<u128>, position: RowPosition) {
+        self.changed.extend(key.map(|key| (key, Some(position))));
+        if self.pending.len() <= position.file {
+            self.pending.resize_with(position.file + 1, Vec::new);
+        }
+        self.pending[position.file].push(key.unwrap_or(NO_KEY));
+        self.pending_rows += 1;
+    }
+
+    pub fn delete(&mut self, key: u128) {
+        self.changed.insert(key, None);
+    }
+
+    /// The pending change of a key: the position of its row, or `Some(None)` if the key is deleted.
+    pub fn change_of(&self, key: u128) -> Option<Option<RowPosition>> {
+        self.changed.get(&key).copied()
     }
 
     /// Number of the changes that wait.
     pub fn changes(&self) -> usize {
-        self.pending.len().max(self.changed.len())
+        self.pending_rows.max(self.changed.len())
+    }
+
+    /// Memory for the changes that wait.
+    pub fn pending_bytes(&self) -> usize {
+        self.changes() * CHANGE_BYTES
     }
 
     /// The rows to delete from a table's `live` files, and from the `pending` ones that have the rows noted here.
@@ -57,50 +87,74 @@ impl Keys {
         live: &[Live],
         pending: &[DataFile],
     ) -> Result<Deletes, Error> {
-        let locations: HashSet<_> = live.iter().map(|live| &live.file.location).collect();
-        self.index.retain(|location, _| locations.contains(location));
-        let deleted = Deletes::read(files, live).await?;
+        let changed = self.changed.keys().copied().collect();
         let mut replaced = Deletes::default();
-        for Live { file, is_partitioned, .. } in
-            live.iter().filter(|live| live.file.content == DATA)
-        {
-            if *is_partitioned {
-                let reason = "upserts need files without partitions, and another program has written some with";
-                return Err(Error::Unsupported(reason.to_owned()));
-            }
-            let keys = match self.index.remove(&file.location) {
-                Some(keys) => keys,
-                None => read_keys(files, &file.location, columns).await?,
-            };
-            let deleted = deleted.of(&file.location);
-            let changed = (0..).zip(&keys).filter(|(_, key)| self.changed.contains_key(*key));
-            let positions = changed.map(|(position, _)| position);
-            replaced
-                .add(file, positions.filter(|position| deleted.binary_search(position).is_err()));
-            self.remember(file, keys);
+        for (file, rows) in self.find(files, columns, live, &changed).await? {
+            replaced.add(file, rows.into_iter().map(|(position, _)| position));
         }
-        let mut rows = self.pending.iter().enumerate();
-        for file in pending {
-            let is_replaced = |(_, (place, key)): &(i64, (usize, &u128))| {
-                self.changed.get(*key).is_some_and(|last| *last != Some(*place))
+        for (index, (file, keys)) in pending.iter().zip(&self.pending).enumerate() {
+            let is_replaced = |(row, key): &(i64, &u128)| {
+                let own = RowPosition { file: index, row: *row };
+                self.changed.get(*key).is_some_and(|last| *last != Some(own))
             };
-            let own = (0..file.rows).zip(rows.by_ref());
-            replaced.add(file, own.filter(is_replaced).map(|(position, _)| position));
+            replaced.add(file, (0..).zip(keys).filter(is_replaced).map(|(row, _)| row));
         }
         Ok(replaced)
     }
 
-    /// Takes in that the table has the pending files now.
-    pub fn committed(&mut self, pending: &[DataFile]) {
-        let mut keys = std::mem::take(&mut self.pending).into_iter();
-        for file in pending {
-            self.remember(file, keys.by_ref().take(file.rows as usize).collect());
+    /// Finds the committed rows that have one of the `wanted` keys and are not deleted. Returns their positions and keys, for
+    /// each file that has any.
+    pub async fn find<'a>(
+        &mut self,
+        files: &dyn Files,
+        columns: &[Field],
+        live: &'a [Live],
+        wanted: &HashSet<u128>,
+    ) -> Result<Vec<(&'a DataFile, Vec<(i64, u128)>)>, Error> {
+        let locations: HashSet<_> = live.iter().map(|live| &live.file.location).collect();
+        self.index.retain(|location, _| locations.contains(location));
+        self.memory.resize(self.index.values().map(Vec::len).sum::<usize>() * KEY_BYTES);
+        let deletes = Deletes::read(files, live).await?;
+        let mut found = Vec::new();
+        for Live { file, is_foreign, .. } in live.iter().filter(|live| live.file.content == DATA) {
+            if *is_foreign {
+                let reason = "another program has written files with a partition spec that upserts do not support";
+                return Err(Error::Unsupported(reason.to_owned()));
+            }
+            let deleted = deletes.of(&file.location);
+            let matching = |keys: &[u128]| -> Vec<(i64, u128)> {
+                let is_match = |(position, key): &(i64, u128)| {
+                    wanted.contains(key) && deleted.binary_search(position).is_err()
+                };
+                (0..).zip(keys.iter().copied()).filter(is_match).collect()
+            };
+            let rows = match self.index.get(&file.location) {
+                Some(keys) => matching(keys),
+                None => {
+                    let keys = read_keys(files, &file.location, columns).await?;
+                    let rows = matching(&keys);
+                    self.remember(file, keys);
+                    rows
+                }
+            };
+            if !rows.is_empty() {
+                found.push((file, rows));
+            }
         }
+        Ok(found)
+    }
+
+    /// Notes that the table has the pending files now.
+    pub fn committed(&mut self, pending: &[DataFile]) {
+        for (file, keys) in pending.iter().zip(std::mem::take(&mut self.pending)) {
+            self.remember(file, keys);
+        }
+        self.pending_rows = 0;
         self.changed = HashMap::new();
     }
 
     fn remember(&mut self, file: &DataFile, mut keys: Vec<u128>) {
-        if self.index.values().map(Vec::len).sum::<usize>() + keys.len() <= INDEX_ROWS_MAX {
+        if self.memory.try_grow(keys.len() * KEY_BYTES) {
             keys.shrink_to_fit();
             self.index.insert(file.location.clone(), keys);
         }

@@ -1,0 +1,82 @@
+//! A bound on the memory of all writers of a node.
+//!
+//! Half of a pool is divided equally among its users, so that every table makes progress. The other half goes to the users
+//! that ask first, so that one busy table among many idle ones still writes large files.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// A number of bytes that several writers share. Clones share their state.
+#[derive(Clone, Debug)]
+pub struct MemoryPool(Arc<Usage>);
+
+#[derive(Debug)]
+struct Usage {
+    limit: usize,
+    used: AtomicUsize,
+    users: AtomicUsize,
+}
+
+impl MemoryPool {
+    #[must_use]
+    pub fn new(limit_bytes: usize) -> Self {
+        let usage =
+            Usage { limit: limit_bytes, used: AtomicUsize::new(0), users: AtomicUsize::new(0) };
+        Self(Arc::new(usage))
+    }
+
+    /// Bytes that all users hold now.
+    #[must_use]
+    pub fn used_bytes(&self) -> usize {
+        self.0.used.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn join(&self) -> Reservation {
+        self.0.users.fetch_add(1, Ordering::Relaxed);
+        Reservation { usage: Arc::clone(&self.0), bytes: 0 }
+    }
+}
+
+/// The bytes that one user holds. They return to the pool when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    usage: Arc<Usage>,
+    bytes: usize,
+}
+
+impl Reservation {
+    /// Records the bytes that the user holds now.
+    pub fn resize(&mut self, bytes: usize) {
+        if bytes >= self.bytes {
+            self.usage.used.fetch_add(bytes - self.bytes, Ordering::Relaxed);
+        } else {
+            self.usage.used.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+        }
+        self.bytes = bytes;
+    }
+
+    /// True if the user has to release memory.
+    pub fn is_exceeded(&self) -> bool {
+        let half = self.usage.limit / 2;
+        let share = half / self.usage.users.load(Ordering::Relaxed).max(1);
+        self.bytes > share && self.usage.used.load(Ordering::Relaxed) > half
+    }
+
+    /// Reserves more bytes for a cache, unless the pool is full.
+    pub fn try_grow(&mut self, bytes: usize) -> bool {
+        let grow = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= self.usage.limit);
+        let has_room =
+            self.usage.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok();
+        if has_room {
+            self.bytes += bytes;
+        }
+        has_room
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.resize(0);
+        self.usage.users.fetch_sub(1, Ordering::Relaxed);
+    }
+}

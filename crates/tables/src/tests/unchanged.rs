@@ -1,0 +1,149 @@
+//! Values that change events leave out.
+
+use std::collections::BTreeMap;
+
+use ottla_registry::schema::SchemaType;
+use ottla_sim::{Dice, Seed, seeds};
+use serde_json::{Value as Json, json};
+
+use super::bench::Bench;
+use crate::upkeep::Limits;
+use crate::{Mode, Record, WriteMode};
+
+const UNAVAILABLE: &str = "__debezium_unavailable_value";
+
+struct Changes {
+    bench: Bench,
+    prefix: Vec<u8>,
+}
+
+impl Changes {
+    fn new() -> Self {
+        let mut changes =
+            Self { bench: Bench::new(Mode::Schema, WriteMode::Debezium), prefix: Vec::new() };
+        changes.set_columns(&["a", "b"]);
+        changes
+    }
+
+    fn set_columns(&mut self, names: &[&str]) {
+        let mut columns = json!({"id": {"type": "integer"}});
+        names.iter().for_each(|name| columns[*name] = json!({"type": "string"}));
+        let after = json!({"type": ["object", "null"], "properties": columns});
+        let schema =
+            json!({"type": "object", "properties": {"op": {"type": "string"}, "after": after}});
+        self.prefix = self.bench.register(SchemaType::Json, &schema.to_string());
+    }
+
+    /// Sends a change, which is a deletion if `after` is null.
+    fn send(&mut self, id: u64, after: &Json, header: Option<(&str, &str)>) {
+        let operation = if after.is_null() { "d" } else { "u" };
+        let envelope = json!({"op": operation, "after": after}).to_string();
+        let value = [&self.prefix, envelope.as_bytes()].concat();
+        let key = id.to_string();
+        let record = Record {
+            offset: self.bench.writer.next_offset(0).unwrap_or_default(),
+            key: Some(key.as_bytes()),
+            value: Some(&value),
+            headers: Vec::from_iter(
+                header.map(|(key, value)| (key.as_bytes(), Some(value.as_bytes()))),
+            ),
+            ..Record::default()
+        };
+        self.bench.append(&record).unwrap();
+    }
+
+    fn commit(&mut self) -> Json {
+        self.bench.commit();
+        self.bench.values()
+    }
+}
+
+#[test]
+fn table_equals_the_database_when_updates_leave_values_out() {
+    for seed in seeds(4) {
+        let _seed = Seed(seed);
+        let dice = Dice::new(seed);
+        let mut changes = Changes::new();
+        changes.bench.partition_by(if dice.one_in(2) { "identity(a)" } else { "none" });
+        let mut database = BTreeMap::<u64, Json>::new();
+        for step in 0..120 {
+            if step == 60 {
+                changes.set_columns(&["a", "added", "b"]);
+            }
+            let id = dice.below(5);
+            if dice.one_in(8) {
+                database.remove(&id);
+                changes.send(id, &Json::Null, None);
+            } else {
+                let row = database.entry(id).or_insert_with(|| json!({"id": id}));
+                let mut event = row.clone();
+                for column in ["a", "b"] {
+                    if row[column].is_null() || dice.one_in(3) {
+                        row[column] = json!(format!("{column}{}", dice.below(4)));
+                        event[column] = row[column].clone();
+                    } else {
+                        event[column] = json!(UNAVAILABLE);
+                    }
+                }
+                changes.send(id, &event, None);
+            }
+            if dice.one_in(7) {
+                let mut rows = changes.commit().as_array().unwrap().clone();
+                rows.sort_by_key(|row| row["id"].as_u64());
+                assert_eq!(rows, database.values().cloned().collect::<Vec<_>>());
+                assert_eq!(changes.bench.writer.bad_records(), (0, None));
+                if dice.one_in(3) {
+                    changes.bench.merge(&Limits::default());
+                    changes.bench.restart();
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn value_without_a_previous_row_is_null_and_reported() {
+    let mut changes = Changes::new();
+    changes.send(1, &json!({"id": 1, "a": "old", "b": "old"}), None);
+    changes.commit();
+    changes.send(1, &Json::Null, None);
+    changes.send(1, &json!({"id": 1, "a": UNAVAILABLE, "b": "new"}), None);
+    assert_eq!(changes.commit(), json!([{"id": 1, "b": "new"}]));
+    let (count, reason) = changes.bench.writer.bad_records();
+    assert_eq!(count, 1);
+    assert!(reason.unwrap().contains("REPLICA IDENTITY FULL"), "{reason:?}");
+}
+
+#[test]
+fn value_follows_an_update_of_the_primary_key_in_either_order() {
+    for is_creation_first in [false, true] {
+        let mut changes = Changes::new();
+        changes.send(1, &json!({"id": 1, "a": "large", "b": "old"}), None);
+        changes.commit();
+        let mut events = [
+            (1, Json::Null, ("__debezium.newkey", r#"{"id":2}"#)),
+            (
+                2,
+                json!({"id": 2, "a": UNAVAILABLE, "b": "new"}),
+                ("__debezium.oldkey", r#"{"id":1}"#),
+            ),
+        ];
+        if is_creation_first {
+            events.reverse();
+        }
+        for (id, after, header) in events {
+            changes.send(id, &after, Some(header));
+        }
+        assert_eq!(changes.commit(), json!([{"id": 2, "a": "large", "b": "new"}]));
+    }
+}
+
+#[test]
+fn configured_placeholder_replaces_the_default() {
+    let mut changes = Changes::new();
+    changes.bench.options.placeholder = Some("same".to_owned());
+    changes.bench.restart();
+    changes.send(1, &json!({"id": 1, "a": "large", "b": "old"}), None);
+    changes.send(1, &json!({"id": 1, "a": "same", "b": UNAVAILABLE}), None);
+    assert_eq!(changes.commit(), json!([{"id": 1, "a": "large", "b": UNAVAILABLE}]));
+}
