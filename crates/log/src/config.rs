@@ -52,6 +52,9 @@ pub struct LogConfig {
     pub durability: Durability,
     /// `producer.id.expiration.ms` (broker): a producer silent for so long is forgotten.
     pub producer_id_expiration_ms: i64,
+    /// `ottla.iceberg.hold.max.ms`: how long retention and compaction wait for the topic's table. -1 waits without a limit,
+    /// and a topic without a table has 0.
+    pub table_hold_ms: i64,
 }
 
 impl LogConfig {
@@ -98,6 +101,7 @@ impl Default for LogConfig {
             timestamp_after_max_ms: HOUR_MS,
             durability: Durability::Os,
             producer_id_expiration_ms: 24 * HOUR_MS,
+            table_hold_ms: 0,
         }
     }
 }

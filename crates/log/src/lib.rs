@@ -43,8 +43,8 @@ pub use error::{AppendError, Error, ReadError, Result};
 pub use log::{
     AbortedTransaction, Appended, ClosedSegment, DOUBT_FILE, FileSlice, FlushedTo, Isolation,
     LeaderAppend, Log, LogRead, Offsets, OpenLog, PendingFlush, ProducersAt, ReadOptions,
-    RecoveryWatch, RemotePart, SegmentIndexes, SegmentSummary, SliceBatch, SliceBatches, Tiering,
-    TimestampOffset, UnopenedLog,
+    RecoveryWatch, RemotePart, SegmentIndexes, SegmentSummary, SliceBatch, SliceBatches, TableHold,
+    TablePosition, Tiering, TimestampOffset, UnopenedLog,
 };
 pub use names::TopicPartition;
 pub use ottla_journal::{Commit, Committed, Journal, JournalSize, JournalStats, LogKey, Replay};

@@ -13,6 +13,7 @@ use crate::authentication::{ListenerAuthentication, LoginCounts};
 use crate::http::{HealthSource, Metrics};
 use crate::network::NodeLimits;
 use crate::quorum::{QuorumHandle, metrics};
+use crate::table_progress::TableReports;
 
 /// The parts of the node that metrics and health come from.
 #[derive(Clone)]
@@ -28,6 +29,7 @@ pub(crate) struct NodeHealth {
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub ready: Arc<AtomicBool>,
     pub jobs: JobMonitor,
+    pub tables: TableReports,
 }
 
 impl HealthSource for NodeHealth {
@@ -68,6 +70,7 @@ impl NodeHealth {
         self.quorum.write_metrics(metrics)?;
         self.limits.write_metrics(metrics)?;
         LoginCounts::write(metrics, &self.listeners)?;
+        self.tables.write_metrics(metrics)?;
         self.write_failures(metrics)?;
         self.write_refusals(metrics)
     }

@@ -11,6 +11,7 @@
 //! - `directories`: failed log directories, and reports about directories to the controller
 //! - `known_topics`: names of topics, for the services beside the broker
 //! - `remote_storage`: the place of the object store; tiered storage from its start to its stop
+//! - `table_progress`: the offsets of Iceberg tables, for retention, compaction and the metrics
 //! - `waits`, `starting_logs`: a start that takes long, or ends early
 //! - `scheduler`: periodic work: retention, flushes, checkpoints
 //! - [`http`]: metrics and health checks; `otlp`: metrics of clients, forwarded to a collector
@@ -38,6 +39,7 @@ mod running_controller;
 mod scheduler;
 mod starting_logs;
 pub mod storage;
+mod table_progress;
 mod waits;
 
 pub use error::StartError;

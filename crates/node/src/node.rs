@@ -34,6 +34,7 @@ use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
 use crate::starting_logs::UntouchedStorage;
 use crate::storage::Storage;
+use crate::table_progress::{TableProgress, TableReports};
 use crate::waits::announced;
 
 /// Time for the metadata log to close, in which another controller may take over.
@@ -95,6 +96,7 @@ pub struct Node {
     controller: Option<RunningController>,
     metadata: MetadataSource,
     bucket: Option<Bucket>,
+    table_progress: Option<TableProgress>,
     jobs: JobMonitor,
     http_server: Option<MetricsServer>,
     ready: Arc<AtomicBool>,
@@ -227,6 +229,12 @@ impl Node {
         };
         let ready = Arc::new(AtomicBool::new(true));
         let serving = broker.as_ref().map(RunningBroker::broker);
+        let tables = TableReports::default();
+        let table_progress = serving.map(|broker| {
+            let quorum = Arc::clone(&metadata.quorum);
+            let store = bucket.as_ref().and_then(|bucket| bucket.table_store(&config));
+            TableProgress::start(node, quorum, Arc::clone(&broker.replicas), store, tables.clone())
+        });
         let health = NodeHealth {
             node_id,
             is_controller: membership.is_controller,
@@ -237,6 +245,7 @@ impl Node {
             listeners: authentication.listeners(),
             ready: Arc::clone(&ready),
             jobs: environment.jobs.clone(),
+            tables,
         };
         let http_server = http_bound.map(|bound| MetricsServer::serve(bound, Arc::new(health)));
         Ok(Some(Self {
@@ -251,6 +260,7 @@ impl Node {
             controller,
             metadata,
             bucket,
+            table_progress,
             jobs: environment.jobs.clone(),
             http_server,
             ready,
@@ -296,6 +306,7 @@ impl Node {
 
     async fn end(self) {
         self.ready.store(false, Ordering::Release);
+        drop(self.table_progress);
         let stopping = match self.broker {
             Some(broker) => Some(broker.stop_serving().await),
             None => None,

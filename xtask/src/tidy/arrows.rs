@@ -109,6 +109,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-client",
             "http-server",
             "supervision",
+            "tables",
         ],
     ),
     ("client-core", &["wire", "java", "settings", "world", "connection", "security", "tls"]),

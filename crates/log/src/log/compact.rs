@@ -18,8 +18,7 @@ impl Log {
         if !self.config.cleanup_policy.compact || self.is_offline() || self.segments.len() < 2 {
             return Ok(None);
         }
-        let bound = self.first_uncleanable(now_ms)?;
-        let first_dirty = self.first_dirty(cleaned_to, bound);
+        let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
         let mut need = CompactionNeed {
             dirty_bytes: 0,
             total_bytes: 0,
@@ -46,7 +45,10 @@ impl Log {
         if !need.is_some_and(|need| need.is_enough()) {
             return Ok(None);
         }
-        let bound = self.first_uncleanable(now_ms)?;
+        let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
+        if let Some((_, end_offset)) = self.whole_segments(bound).last() {
+            self.warn_if_table_is_overtaken("compaction", end_offset);
+        }
         // Includes transactions whose marker comes later: the index of the marker's segment has them.
         let mut aborted = Vec::new();
         for segment in self.segments.values() {
@@ -59,12 +61,19 @@ impl Log {
             descriptors: Arc::clone(&self.home.descriptors),
             config: Arc::clone(&self.config),
             sources: self.sources(bound)?,
-            first_dirty: self.first_dirty(cleaned_to, bound),
+            first_dirty,
             high_watermark: self.high_watermark,
             aborted,
             last_batches: self.producers.last_batches(self.recovery_point.min(self.high_watermark)),
             truncations: self.truncations,
         }))
+    }
+
+    /// The first offset that is not compacted, and the first one that must not be. The second is lower if a new table has
+    /// yet to read records that were compacted before.
+    fn cleanable_range(&self, cleaned_to: Option<i64>, now_ms: i64) -> Result<(i64, i64)> {
+        let bound = self.first_uncleanable(now_ms)?;
+        Ok((self.first_dirty(cleaned_to, bound), bound.min(self.first_held(0, now_ms)?)))
     }
 
     fn first_dirty(&self, cleaned_to: Option<i64>, bound: i64) -> i64 {

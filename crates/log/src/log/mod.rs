@@ -8,6 +8,7 @@
 //! - `offsets`: high watermark, last stable offset, log start, epochs, timestamps
 //! - `roll`: new segments; `retention`: old ones; `truncate`: the end cut off
 //! - `compact`: selection for the cleaner; `identity`: `partition.metadata`
+//! - `table_hold`: records that retention and compaction keep for the topic's Iceberg table
 //! - `condition`: online, out of room or offline; `full_disk`: recovery from a full disk
 //! - `durability`: flushes, the journal, and records that a failed sync may have lost
 //! - `history`: producers and epochs for a log that is built from another's batches
@@ -29,6 +30,7 @@ mod retention;
 mod roll;
 mod slice_batches;
 mod state;
+mod table_hold;
 #[cfg(test)]
 mod tests;
 mod tiering;
@@ -42,6 +44,7 @@ pub use open::{OpenLog, RecoveryWatch, UnopenedLog};
 pub use read::{AbortedTransaction, FileSlice, Isolation, LogRead, ReadOptions};
 pub use slice_batches::{SliceBatch, SliceBatches};
 pub use state::Log;
+pub use table_hold::{TableHold, TablePosition};
 pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, Tiering};
 
 pub(crate) use identity::{topic_id_in, topic_id_written_ms};

@@ -62,6 +62,10 @@ impl Log {
 
     fn delete_for(&mut self, reason: Reason, now_ms: i64) -> Result<usize> {
         let mut deletable = self.deletable(reason)?;
+        if !deletable.is_empty() {
+            let first_held = self.first_held_from_retention(reason, now_ms)?;
+            deletable.retain(|base_offset| *base_offset < first_held);
+        }
         if deletable.is_empty() {
             return Ok(0);
         }
@@ -80,6 +84,7 @@ impl Log {
         let Some(last) = deletable.last().copied() else { return Ok(0) };
         let next = self.segments.range(last + 1..).next().map(|(base_offset, _)| *base_offset);
         let new_start = next.expect("a segment was left or made after the deletable ones");
+        self.warn_if_table_is_overtaken("retention", new_start);
         self.move_log_start(new_start)?;
         if self.remote.tiering.is_some() {
             // A crash must not leave the log without a segment.

@@ -10,6 +10,7 @@ use super::condition::Condition;
 use super::durability::{Doubt, Journaling, Unsynced};
 use super::recent::RecentBatches;
 use super::retention::Retired;
+use super::table_hold::TablePosition;
 use super::tiering::Remote;
 use crate::append::AppendPolicy;
 use crate::config::LogConfig;
@@ -39,6 +40,7 @@ pub struct Log {
     /// The local log start. A tiered log may start before it.
     pub(super) log_start: i64,
     pub(super) remote: Remote,
+    pub(super) table_position: TablePosition,
     pub(super) high_watermark: i64,
     pub(super) log_end: i64,
     /// End of the records: before the log end where a truncation left a gap.
@@ -83,6 +85,10 @@ impl Log {
     /// Replaces the settings.
     pub fn update_config(&mut self, config: Arc<LogConfig>) {
         self.producers.set_expiration(config.producer_id_expiration_ms);
+        if config.table_hold_ms == 0 {
+            // The table may be dropped before it is turned on again.
+            self.table_position = TablePosition::default();
+        }
         self.config = config;
     }
 

@@ -35,6 +35,29 @@ pub fn told_of(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> 
     })
 }
 
+/// True if a topic with these values of its own is written to an Iceberg table.
+#[must_use]
+pub fn has_table(own: &Values) -> bool {
+    own.get("ottla.iceberg.mode").is_some_and(|mode| mode.trim() != "off")
+}
+
+fn check_partition_by(_: &str, value: &ottla_settings::Value) -> Result<(), String> {
+    let ottla_settings::Value::Text(text) = value else { return Ok(()) };
+    let is_valid = match text.trim().split_once('(') {
+        None => ["none", "hour", "day"].contains(&text.trim()),
+        Some((transform, rest)) => {
+            ["hour", "day", "identity"].contains(&transform)
+                && rest.strip_suffix(')').is_some_and(|column| !column.trim().is_empty())
+                && !rest.contains('(')
+        }
+    };
+    if is_valid {
+        return Ok(());
+    }
+    Err("String must be one of: none, hour, day, hour(COLUMN), day(COLUMN), identity(COLUMN)"
+        .to_owned())
+}
+
 impl Unit {
     /// The value in the topic key's unit. Negative values mean "no limit" and stay as they are.
     #[must_use]
@@ -311,12 +334,45 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "How old a record may be before the topic's table shows it.",
     ),
     topic(
+        "ottla.iceberg.hold.max.ms",
+        Kind::Long,
+        "259200000",
+        Rule::AtLeast(-1),
+        &[],
+        "How long retention and compaction wait for records that the topic's table does not have yet; -1 waits without a limit, 0 does not wait.",
+    ),
+    topic(
         "ottla.iceberg.mode",
         Kind::String,
         "off",
         Rule::OneOf(&["off", "raw", "schema"]),
         &[],
         "Whether the topic is an Iceberg table too: raw, with values as bytes; schema, with their fields as columns.",
+    ),
+    topic(
+        "ottla.iceberg.partition.by",
+        Kind::String,
+        "none",
+        Rule::Own(check_partition_by),
+        &[],
+        "How new files of the topic's table are partitioned: none; hour or day, of the record's timestamp; hour(COLUMN), day(COLUMN) or identity(COLUMN).",
+    ),
+    TopicKey {
+        key: Key::new(
+            "ottla.iceberg.snapshot.retention.ms",
+            Kind::Long,
+            "How long a snapshot of the topic's table can be queried after it was replaced; when not set, for an hour and at most 500 snapshots.",
+        )
+        .rule(Rule::AtLeast(0)),
+        synonyms: &[],
+    },
+    topic(
+        "ottla.iceberg.unavailable.value.placeholder",
+        Kind::String,
+        "__debezium_unavailable_value",
+        Rule::NonEmpty,
+        &[],
+        "The connector's unavailable.value.placeholder; in upserts, a column with this value keeps the value of the previous row.",
     ),
     topic(
         "ottla.iceberg.write.mode",

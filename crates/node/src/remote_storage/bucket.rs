@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_object_store::ObjectStore;
 
 use super::identity::{Guarded, IdentityCheck};
 use super::images::{Images, NewPartitions};
-use super::store::segment_store;
+use super::store::{segment_store, store_settings};
 use super::tiering::Tiering;
 use crate::error::StartError;
 use crate::fatal_error::NodeStopper;
@@ -59,6 +60,12 @@ impl Bucket {
     /// The store for remote segments, snapshots and journals; `None` if the node has none of these.
     pub(crate) fn log_store(&self) -> Option<Arc<dyn ObjectStore>> {
         self.logs.as_ref().map(|(store, _)| Arc::clone(store))
+    }
+
+    /// The store of Iceberg tables, whose keys do not have the name prefix of segments.
+    pub(crate) fn table_store(&self, config: &ServerConfig) -> Option<Arc<dyn ObjectStore>> {
+        // The same settings have opened this bucket.
+        Some(self.guard(store_settings(config).ok()??.open().ok()?))
     }
 
     /// Wraps another store in the same bucket, so that its requests fail unless the bucket is this cluster's.

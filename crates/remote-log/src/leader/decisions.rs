@@ -1,7 +1,8 @@
 //! Pure. The time to copy a segment, and the log start that retention leaves.
-use ottla_log::{LogConfig, Tiering};
+use ottla_log::{LogConfig, TableHold, Tiering};
 
 use crate::lineage::Piece;
+use crate::metadata::SegmentIndex;
 
 /// True when a closed, stable segment of this age, with so many bytes behind it, has waited for its copy lag (KIP-1241).
 pub(super) fn is_due(tiering: &Tiering, config: &LogConfig, age_ms: i64, newer_bytes: u64) -> bool {
@@ -13,11 +14,14 @@ pub(super) fn is_due(tiering: &Tiering, config: &LogConfig, age_ms: i64, newer_b
         || u64::try_from(lag_bytes).is_ok_and(|lag_bytes| newer_bytes >= lag_bytes)
 }
 
-/// The end of the oldest pieces that `retention.ms` and `retention.bytes` do not keep. `local_bytes` follow the last piece.
+/// The end of the oldest pieces that `retention.ms` and `retention.bytes` do not keep, and that do not wait for the
+/// topic's table. `local_bytes` follow the last piece.
 pub(super) fn retained_from(
+    index: &SegmentIndex,
     pieces: &[Piece],
     local_bytes: u64,
     config: &LogConfig,
+    hold: Option<TableHold>,
     now_ms: i64,
 ) -> Option<i64> {
     if !config.cleanup_policy.delete {
@@ -27,8 +31,15 @@ pub(super) fn retained_from(
     let expired = pieces.iter().take_while(|piece| {
         bytes -= bytes_of(piece);
         let age_ms = now_ms.saturating_sub(piece.segment.max_timestamp_ms);
-        (config.retention_ms >= 0 && age_ms > config.retention_ms)
-            || u64::try_from(config.retention_bytes).is_ok_and(|kept| bytes >= kept)
+        let is_held = |delay_ms: i64| {
+            hold.is_some_and(|hold| {
+                let copied_ms = index.started_ms(&piece.segment).unwrap_or(now_ms);
+                hold.keeps(piece.offsets.end, copied_ms.saturating_add(delay_ms), now_ms)
+            })
+        };
+        let is_too_old = config.retention_ms >= 0 && age_ms > config.retention_ms;
+        let is_excess = u64::try_from(config.retention_bytes).is_ok_and(|kept| bytes >= kept);
+        (is_too_old && !is_held(config.retention_ms)) || (is_excess && !is_held(0))
     });
     expired.last().map(|piece| piece.offsets.end)
 }

@@ -126,9 +126,14 @@ impl Leader {
         let pieces: Vec<Piece> =
             self.with_index(|index| lineage.pieces(index, lineage.log_start).collect());
         if let Some(last) = pieces.last() {
-            let local_bytes = with_tiered(log, |log| Ok(log.bytes_from(last.offsets.end)?))?;
-            if let Some(start) = retained_from(&pieces, local_bytes, &config, self.storage.now_ms())
-            {
+            let (local_bytes, hold) =
+                with_tiered(log, |log| Ok((log.bytes_from(last.offsets.end)?, log.table_hold())))?;
+            let now_ms = self.storage.now_ms();
+            let start = self.with_index(|index| {
+                retained_from(index, &pieces, local_bytes, &config, hold, now_ms)
+            });
+            if let Some(start) = start {
+                log.with_log(|log| log.warn_if_table_is_overtaken("retention", start));
                 raise_log_start(log, start)?;
             }
         }

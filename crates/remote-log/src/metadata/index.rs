@@ -106,6 +106,11 @@ impl SegmentIndex {
         around.filter(move |segment| segment.end_offset >= offset)
     }
 
+    /// Time at which the copy of a listed segment began.
+    pub(crate) fn started_ms(&self, segment: &RemoteSegment) -> Option<i64> {
+        self.entries.get(&(segment.start_offset, segment.id)).map(|entry| entry.started_ms)
+    }
+
     /// The finished segments that start after `offset`, by start offset.
     pub(crate) fn finished_after(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         self.entries.range((offset.saturating_add(1), Uuid::ZERO)..).filter_map(finished)

@@ -2,7 +2,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ottla_log::{AppendOrigin, Isolation, LogConfig, Tiering};
+use ottla_log::{AppendOrigin, Isolation, LogConfig, TablePosition, Tiering};
 use ottla_object_store::{Faults, ObjectStore};
 use ottla_remote_log::{Change, Error, Event, Leader, SegmentState, Writer};
 use ottla_wire::records::{BatchOptions, BatchViews};
@@ -77,6 +77,18 @@ async fn size_retention_counts_records_once_that_are_remote_and_local() {
     assert_eq!(round(&node, &mut leader).await, (4, 4));
     let status = leader.status(&node.handle()).unwrap();
     assert_eq!((status.remote_bytes, status.copy_lag_segments), (800, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn remote_retention_waits_for_the_table_and_local_retention_does_not() {
+    let config = LogConfig { retention_bytes: 0, table_hold_ms: 60_000, ..config(400) };
+    let tiering = Tiering { local_retention_bytes: 2 * BATCH_BYTES, ..Tiering::default() };
+    let (node, mut leader) = leader_with(&World::new(1), config, tiering);
+    assert_eq!(round(&node, &mut leader).await, (0, 12));
+    node.log(|log| log.set_table_position(TablePosition { next_offset: 7, last_record: None }));
+    assert_eq!(round(&node, &mut leader).await, (4, 12));
+    pass(Duration::from_secs(60)).await;
+    assert_eq!(round(&node, &mut leader).await, (12, 12));
 }
 
 #[tokio::test(start_paused = true)]

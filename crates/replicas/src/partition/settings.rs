@@ -153,6 +153,7 @@ impl InForce<'_> {
                 _ => Durability::Os,
             },
             producer_id_expiration_ms: self.producer_id_expiration_ms(),
+            table_hold_ms: self.table_hold_ms(),
         };
         TopicSettings { log: Arc::new(log), min_insync_replicas: self.int("min.insync.replicas") }
     }
@@ -197,6 +198,11 @@ impl InForce<'_> {
 
     fn fraction(&self, name: &str) -> f64 {
         self.parsed(name)
+    }
+
+    fn table_hold_ms(&self) -> i64 {
+        let has_table = self.own.is_some_and(topic::has_table);
+        if has_table { self.number("ottla.iceberg.hold.max.ms") } else { 0 }
     }
 
     fn segment_bytes(&self) -> i32 {
@@ -265,6 +271,13 @@ mod tests {
     }
 
     #[test]
+    fn only_a_topic_with_a_table_waits_for_it() {
+        let limit = ("ottla.iceberg.hold.max.ms", "7");
+        assert_eq!(settings(&[limit, ("ottla.iceberg.mode", "off")], &[]).log.table_hold_ms, 0);
+        assert_eq!(settings(&[limit, ("ottla.iceberg.mode", "raw")], &[]).log.table_hold_ms, 7);
+    }
+
+    #[test]
     fn topic_and_broker_values_configure_tiering() {
         let own = values(&[
             ("remote.storage.enable", "TRUE"),
@@ -318,7 +331,7 @@ mod tests {
 
     /// Levels that need a codec (see above), and keys of the controller, of several nodes, of share groups, of tiering
     /// and of tables.
-    const ELSEWHERE: [&str; 19] = [
+    const ELSEWHERE: [&str; 23] = [
         "compression.gzip.level",
         "compression.lz4.level",
         "compression.zstd.level",
@@ -329,7 +342,11 @@ mod tests {
         "local.retention.ms",
         "ottla.diskless.enable",
         "ottla.iceberg.commit.interval.ms",
+        "ottla.iceberg.hold.max.ms",
         "ottla.iceberg.mode",
+        "ottla.iceberg.partition.by",
+        "ottla.iceberg.snapshot.retention.ms",
+        "ottla.iceberg.unavailable.value.placeholder",
         "ottla.iceberg.write.mode",
         "ottla.remote.snapshot.enable",
         "remote.copy.lag.bytes",

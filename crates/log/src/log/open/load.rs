@@ -9,6 +9,7 @@ use super::recover::Recovery;
 use super::{OpenLog, RecoveryWatch, UnopenedLog};
 use crate::epochs::LeaderEpochs;
 use crate::error::{Error, Result};
+use crate::log::TablePosition;
 use crate::log::condition::Condition;
 use crate::log::durability::{Unsynced, raise_doubt};
 use crate::log::recent::RecentBatches;
@@ -55,6 +56,7 @@ impl UnopenedLog {
             epochs,
             log_start: options.log_start_offset.max(0),
             remote: Remote::default(),
+            table_position: TablePosition::default(),
             high_watermark: 0,
             log_end: 0,
             records_end: 0,

@@ -11,6 +11,7 @@ mod recovery;
 mod retention;
 mod room;
 mod simulated;
+mod table_hold;
 mod tiering;
 mod transactions;
 

@@ -56,7 +56,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The address of a server that is compatible with S3, such as http://127.0.0.1:9000; else AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon's.",
+        "The address of a compatible server, an emulator or a private endpoint, such as http://127.0.0.1:9000; for S3 else AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon's.",
     ),
     key(
         "ottla.remote.storage.id",
@@ -104,7 +104,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where tiered segments, diskless records, snapshots and tables go, as s3://bucket/prefix or file:///folder; the same on every node of a cluster.",
+        "Where tiered segments, diskless records, snapshots and tables go, as s3://bucket/prefix, gs://bucket/prefix, abfss://container@account.dfs.core.windows.net/prefix or file:///folder; the same on every node of a cluster.",
     ),
     key(
         "remote.fetch.max.wait.ms",

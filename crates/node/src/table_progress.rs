@@ -1,0 +1,221 @@
+//! Follows the progress of Iceberg tables for the replicas of this broker.
+//!
+//! A table's writer may run on any node, or on none. After each commit it publishes the table's offsets in the bucket. Every
+//! broker reads them there and passes them to its logs, whose retention and compaction wait for the table. A copy that is
+//! missing or out of date only makes a log keep more. The leader of a partition also reports the table's state.
+//!
+//! # Layout
+//! - `report`: lag, bad records and gaps, as metrics and as failing jobs
+
+mod report;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use ottla_log::TablePosition;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::tiering::STORE_URL;
+use ottla_metadata::config::topic;
+use ottla_metadata::image::ResourceType;
+use ottla_object_store::{ObjectStore, StoreError};
+use ottla_replicas::{Partition, ReplicaManager};
+use ottla_supervision::{Job, JobKind};
+use ottla_tables::Progress;
+use ottla_world::Clock;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::report::TableReports;
+use self::report::{Observation, Reporter};
+use crate::node::{NodeContext, millis};
+use crate::quorum::QuorumHandle;
+
+/// Interval at which the topics are checked, and the shortest one between two reads of a table's progress.
+const TICK: Duration = Duration::from_secs(1);
+
+/// Longest interval between two reads of a table's progress, and the time limit of one read.
+const READ_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
+/// Reads that run at the same time.
+const READS_MAX: usize = 16;
+
+/// The subject is the topic.
+const READ: JobKind = JobKind {
+    name: "iceberg-progress",
+    summary: "The progress of Iceberg tables cannot be read",
+    hint: "Retention and compaction of these topics wait for up to ottla.iceberg.hold.max.ms, so their logs grow. Check \
+           ottla.remote.storage.url and the bucket.",
+    grace: Duration::from_mins(1),
+};
+
+/// The background task. It ends when this value is dropped.
+pub(crate) struct TableProgress(JoinHandle<()>);
+
+struct Follower {
+    quorum: Arc<QuorumHandle>,
+    replicas: Arc<ReplicaManager>,
+    store: Option<Arc<dyn ObjectStore>>,
+    clock: Arc<dyn Clock>,
+    job: Job,
+    reporter: Reporter,
+    /// By the name of each topic that has a table, and replicas on this broker.
+    tables: BTreeMap<String, Table>,
+}
+
+#[derive(Default)]
+struct Table {
+    /// On the monotonic clock.
+    next_read: Duration,
+    /// The copy that was read last; `None` before the first successful read.
+    progress: Option<Progress>,
+}
+
+impl TableProgress {
+    /// Starts the task. `store` is `None` on a node without a bucket.
+    pub(crate) fn start(
+        node: NodeContext<'_>,
+        quorum: Arc<QuorumHandle>,
+        replicas: Arc<ReplicaManager>,
+        store: Option<Arc<dyn ObjectStore>>,
+        reports: TableReports,
+    ) -> Self {
+        let jobs = &node.environment.jobs;
+        let follower = Follower {
+            quorum,
+            replicas,
+            store,
+            clock: Arc::clone(&node.environment.clock),
+            job: jobs.job(&READ),
+            reporter: Reporter::new(jobs, reports),
+            tables: BTreeMap::new(),
+        };
+        Self(tokio::spawn(follower.run()))
+    }
+}
+
+impl Drop for TableProgress {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Follower {
+    async fn run(mut self) {
+        let mut image = self.quorum.image();
+        let mut intervals = commit_intervals(&image);
+        loop {
+            let newest = self.quorum.image();
+            if !Arc::ptr_eq(&image, &newest) {
+                image = newest;
+                intervals = commit_intervals(&image);
+            }
+            if !intervals.is_empty() || !self.tables.is_empty() {
+                self.round(&intervals).await;
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    async fn round(&mut self, intervals: &BTreeMap<String, Duration>) {
+        let mut hosted = BTreeMap::<String, Vec<Arc<Partition>>>::new();
+        for partition in self.replicas.all() {
+            if intervals.contains_key(&**partition.topic()) {
+                hosted.entry(partition.topic().to_string()).or_default().push(partition);
+            }
+        }
+        self.tables.retain(|topic, _| hosted.contains_key(topic));
+        self.job.retain(|topic| hosted.contains_key(topic));
+
+        let now = self.clock.monotonic();
+        let mut reads = Vec::new();
+        for topic in hosted.keys() {
+            let table = self.tables.entry(topic.clone()).or_default();
+            if table.next_read <= now {
+                table.next_read = now + intervals[topic].min(READ_INTERVAL_MAX);
+                reads.push(read(self.store.clone(), topic.clone()));
+            }
+        }
+        let outcomes: Vec<_> =
+            futures_util::stream::iter(reads).buffer_unordered(READS_MAX).collect().await;
+        for (topic, outcome) in outcomes {
+            self.job.report(&topic, &outcome);
+            match outcome {
+                Ok(progress) => self.tables.entry(topic).or_default().progress = Some(progress),
+                Err(error) => {
+                    tracing::debug!(topic, error, "cannot read the progress of an Iceberg table")
+                }
+            }
+        }
+
+        // Also without a new copy: a replica that was created or moved in the meantime has no position.
+        let mut observations = Vec::new();
+        for (topic, partitions) in &hosted {
+            let progress = self.tables[topic].progress.as_ref();
+            let of_topic =
+                partitions.iter().filter_map(|one| apply(one, progress, intervals[topic]));
+            observations.extend(of_topic);
+        }
+        self.reporter.report(&observations, self.clock.monotonic(), self.clock.now_ms());
+    }
+}
+
+/// The commit interval of each topic that has a table.
+fn commit_intervals(image: &MetadataImage) -> BTreeMap<String, Duration> {
+    let interval = topic::find("ottla.iceberg.commit.interval.ms").expect("a topic setting");
+    let default = interval.key.default.and_then(|default| default.parse::<i64>().ok());
+    let topics = image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
+    let tables =
+        topics.filter(|(_, values)| topic::has_table(values)).filter_map(|(of, values)| {
+            let own = values.get(interval.key.name).and_then(|own| own.trim().parse().ok());
+            Some((of.name.to_string(), millis(own.or(default)?)))
+        });
+    tables.collect()
+}
+
+/// Reads the published progress of a table. A table that has published none has no records.
+async fn read(
+    store: Option<Arc<dyn ObjectStore>>,
+    topic: String,
+) -> (String, Result<Progress, String>) {
+    let Some(store) = store else { return (topic, Err(format!("{STORE_URL} is not set"))) };
+    let key = Progress::published_key(&topic);
+    let outcome = match timeout(READ_INTERVAL_MAX, store.get(&key)).await {
+        Ok(Ok(bytes)) => {
+            Progress::parse(&store.url(&key), &bytes).map_err(|error| error.to_string())
+        }
+        Ok(Err(StoreError::NotFound { .. })) => Ok(Progress::default()),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err(format!("the request for {key} has timed out")),
+    };
+    (topic, outcome)
+}
+
+/// Gives a replica the position of its table. Returns the state of the table if this broker leads the partition.
+fn apply<'a>(
+    partition: &'a Partition,
+    progress: Option<&'a Progress>,
+    commit_interval: Duration,
+) -> Option<Observation<'a>> {
+    let index = partition.index();
+    // The offsets of a deleted topic with the same name say nothing about this topic.
+    let own = progress.filter(|progress| progress.topic_id == partition.topic_id().to_string());
+    let position = own.map(|progress| TablePosition {
+        next_offset: progress.next_offsets.get(&index).copied().unwrap_or(0),
+        last_record: progress.last_record(index).map(|last| (last.offset, last.leader_epoch)),
+    });
+    let table_offset = partition.with_log(|log| {
+        log.set_table_position(position.unwrap_or_default());
+        log.table_offset()
+    })?;
+    let usage = partition.usage().filter(|usage| usage.is_leader && progress.is_some())?;
+    Some(Observation {
+        topic: partition.topic(),
+        partition: index,
+        table_offset,
+        end_offset: usage.offsets.last_stable,
+        commit_interval,
+        history: own.and_then(|progress| progress.history.partitions.get(&index)),
+    })
+}
