@@ -7,17 +7,21 @@ use ottla_cluster_view::Properties;
 use ottla_http_server::{Address, Https, StartError, tls_settings};
 use ottla_object_store::{Secret, StoreSettings};
 use ottla_registry_client::RegistryClientConfig;
-use ottla_settings::{Key, Kind, Notice, Values, review};
+use ottla_settings::{Key, Kind, Notice, Rule, Values, review};
 use ottla_tls::ClientTls;
 
 use crate::catalog::NAMESPACE;
 
 const URI: &str = "iceberg.catalog.uri";
 const CREDENTIAL: &str = "iceberg.catalog.credential";
+const MEMORY: &str = "iceberg.memory.max.bytes";
 
 /// The keys of its own. Those of another catalog are named as in Iceberg's sink for Kafka Connect.
 const KEYS: &[Key] = &[
     Key::new("iceberg.s3.endpoint", Kind::String, "Endpoint that readers of tables are told."),
+    Key::new(MEMORY, Kind::Long, "Memory of all table writers of the node.")
+        .or("1073741824")
+        .rule(Rule::AtLeast(16 << 20)),
     Key::new(URI, Kind::String, "REST catalog that keeps the tables in place of the node's own."),
     Key::new("iceberg.catalog.warehouse", Kind::String, "Warehouse in that catalog."),
     Key::new("iceberg.catalog.namespace", Kind::String, "Namespace there.").or(NAMESPACE),
@@ -39,6 +43,7 @@ pub struct TablesConfig {
     pub(crate) client: ClientConfig,
     pub(crate) registry: Option<RegistryClientConfig>,
     pub(crate) foreign: Option<ForeignConfig>,
+    pub(crate) memory_bytes: usize,
 }
 
 /// A REST catalog of others.
@@ -101,7 +106,8 @@ impl TablesConfig {
             let idle = own.keys().filter(|key| key.starts_with("iceberg.catalog.") && *key != URI);
             warnings.extend(idle.map(|key| format!("{key} has no effect without {URI}")));
         }
-        Ok((Self { store, client: client.config, registry, foreign }, warnings))
+        let memory_bytes = Values::read(values, KEYS).number(MEMORY).unwrap_or(usize::MAX);
+        Ok((Self { store, client: client.config, registry, foreign, memory_bytes }, warnings))
     }
 }
 

@@ -18,7 +18,7 @@ const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 pub(crate) const COMMIT: JobKind = JobKind {
     name: "iceberg-commit",
     summary: "Records cannot be committed to Iceberg tables",
-    hint: "The tables lag, and will lack records that retention deletes in the meantime. Check the bucket, the catalog \
+    hint: "The tables lag, and will lack records once ottla.iceberg.hold.max.ms has passed. Check the bucket, the catalog \
            and the schema registry.",
     grace: JobKind::GRACE,
 };
@@ -31,6 +31,14 @@ pub(crate) const UPKEEP: JobKind = JobKind {
     hint: "Small files and old snapshots accumulate, so queries slow down and storage grows. Check the permissions on \
            the bucket and the catalog.",
     grace: Duration::from_mins(11),
+};
+
+/// Partitioning rows as the topic's setting asks. The subject is the topic.
+pub(crate) const PARTITIONING: JobKind = JobKind {
+    name: "iceberg-partitioning",
+    summary: "Iceberg tables cannot be partitioned as configured",
+    hint: "Their rows are written without partitions. Correct ottla.iceberg.partition.by.",
+    grace: Duration::ZERO,
 };
 
 /// A fault. None is final: the step is tried again.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_client::Uuid;
-use ottla_tables::{Mode, Source, WriteMode};
+use ottla_tables::{Mode, PartitionBy, Source, WriteMode};
 
 /// Time between two looks at the settings of topics.
 pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,6 +26,9 @@ pub struct TableTopic {
     pub(crate) source: Source,
     pub(crate) partitions: i32,
     pub(crate) commit_interval: Duration,
+    pub(crate) partition_by: Option<PartitionBy>,
+    pub(crate) placeholder: Option<String>,
+    pub(crate) snapshot_retention_ms: Option<i64>,
 }
 
 impl TableTopic {
@@ -54,6 +57,17 @@ impl TableTopic {
             source: Source { topic_id: id.to_string(), mode, write_mode },
             partitions,
             commit_interval: interval.min(COMMIT_INTERVAL_MAX),
+            partition_by: setting("ottla.iceberg.partition.by").and_then(PartitionBy::parse),
+            placeholder: setting("ottla.iceberg.unavailable.value.placeholder").map(str::to_owned),
+            snapshot_retention_ms: setting("ottla.iceberg.snapshot.retention.ms")
+                .and_then(|ms| ms.parse().ok()),
         })
+    }
+
+    /// True if a writer that was opened for this topic can continue with the settings of `other`.
+    pub(crate) fn has_same_writer(&self, other: &Self) -> bool {
+        self.source == other.source
+            && self.partition_by == other.partition_by
+            && self.placeholder == other.placeholder
     }
 }

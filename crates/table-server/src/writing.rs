@@ -4,16 +4,20 @@
 //!
 //! # Layout
 //! - `election`: the node that writes each table
-//! - `task`: reads a topic into its table, and says when to commit; `reader`: its records; `schemas`: their schemas
+//! - `tasks`: starts and ends the task of each table
+//! - `task`: reads a topic into its table; `schedule`: when it commits; `reader`: its records; `schemas`: their schemas
+//! - `memory`: the bound on the memory of all tasks
 //! - `table`: commits and upkeep of one table
 
 mod election;
+pub(crate) mod memory;
 mod reader;
+mod schedule;
 mod schemas;
 pub(crate) mod table;
 mod task;
+mod tasks;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,22 +26,22 @@ use ottla_http_server::StartError;
 use ottla_object_store::ObjectStore;
 use ottla_registry_client::RegistryClient;
 use ottla_supervision::JobMonitor;
-use ottla_supervision::panics::Scope;
-use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use self::election::{Election, Member};
+use self::memory::Memory;
+use self::tasks::Tasks;
 use crate::catalog::{BucketCatalog, Catalog, ForeignCatalog};
 use crate::config::{TablesConfig, invalid};
 use crate::error::COMMIT;
-use crate::topics::{LOOKUP_INTERVAL, TableTopic, Wanted};
+use crate::topics::{LOOKUP_INTERVAL, Wanted};
 
-/// Tables of a node that merge files at the same time. Each holds a group of files in memory.
-const MERGES_MAX: usize = 2;
 /// Time for leaving the group when the node stops.
-const STOP_PATIENCE: Duration = Duration::from_secs(1);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for the last commits of deleted topics when the node stops.
+const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The writers of a node.
 pub struct TableServer {
@@ -51,7 +55,7 @@ struct Shared {
     store: Arc<dyn ObjectStore>,
     catalog: Arc<dyn Catalog>,
     registry: Option<RegistryClient>,
-    merges: Semaphore,
+    memory: Arc<Memory>,
     jobs: JobMonitor,
 }
 
@@ -75,9 +79,9 @@ impl TableServer {
         };
         let registry = config.registry.map(RegistryClient::new).transpose().map_err(invalid)?;
         let member = Member { node_id, has_registry: registry.is_some() };
-        let merges = Semaphore::new(MERGES_MAX);
+        let memory = Arc::new(Memory::new(config.memory_bytes));
         let shared =
-            Arc::new(Shared { client: config.client, store, catalog, registry, merges, jobs });
+            Arc::new(Shared { client: config.client, store, catalog, registry, memory, jobs });
         let (stop, stopped) = oneshot::channel();
         let supervisor = tokio::spawn(supervise(shared, member, Box::new(wanted), stopped));
         Ok(Self { stop, supervisor })
@@ -86,8 +90,8 @@ impl TableServer {
     /// Ends the tasks where they are. Rows that wait for a commit are read again by the next writer.
     pub async fn stop(self) {
         drop(self.stop);
-        // A node that cannot leave the group is missed a little later.
-        let _ = timeout(STOP_PATIENCE, self.supervisor).await;
+        // It only fails if the task panicked, after which there is nothing to stop.
+        let _ = self.supervisor.await;
     }
 }
 
@@ -97,83 +101,31 @@ async fn supervise(
     wanted: Box<dyn Fn() -> Wanted + Send>,
     mut stopped: oneshot::Receiver<()>,
 ) {
-    let (mut tasks, mut election) = (Tasks::default(), None);
+    let mut tasks = Tasks::new(Arc::clone(&shared));
+    let mut election = None;
+    let mut is_stopping = false;
     loop {
         let Wanted { mut topics, has_other_brokers } = wanted();
         if has_other_brokers && !topics.is_empty() {
             let join = || Election::join(&shared.client, member, shared.jobs.job(&COMMIT));
             let election = election.get_or_insert_with(join);
-            topics.retain(|topic| election.is_won(topic));
+            for topic in topics.extract_if(.., |topic| !election.is_won(topic)) {
+                tasks.hand_over(&topic);
+            }
         }
-        tasks.keep(topics, &shared);
-        tokio::select! {
-            () = sleep(LOOKUP_INTERVAL) => {}
-            _ = &mut stopped => break,
+        tasks.keep(topics);
+        if is_stopping {
+            break;
         }
+        // A stop is followed by one more pass, for a topic that has just been deleted.
+        is_stopping = tokio::select! {
+            () = sleep(LOOKUP_INTERVAL) => false,
+            _ = &mut stopped => true,
+        };
     }
-    drop(tasks);
+    tasks.stop(LAST_COMMIT_TIMEOUT).await;
     if let Some(election) = election {
-        election.leave().await;
-    }
-}
-
-#[derive(Default)]
-struct Tasks {
-    /// Started with the first task.
-    threads: Option<Runtime>,
-    running: BTreeMap<String, (watch::Sender<TableTopic>, JoinHandle<()>)>,
-}
-
-impl Tasks {
-    /// Has tasks run for these topics, and for no others.
-    fn keep(&mut self, topics: Vec<TableTopic>, shared: &Arc<Shared>) {
-        let mut others = std::mem::take(&mut self.running);
-        for topic in topics {
-            let name = topic.name.clone();
-            let task = match others.remove(&name) {
-                Some((told, task))
-                    if told.borrow().source == topic.source && !task.is_finished() =>
-                {
-                    told.send_replace(topic);
-                    Some((told, task))
-                }
-                old => {
-                    old.iter().for_each(|(_, task)| task.abort());
-                    self.start(topic, shared)
-                }
-            };
-            self.running.extend(task.map(|task| (name, task)));
-        }
-        for (topic, (_, task)) in others {
-            task.abort();
-            tracing::info!(topic, "this node writes the Iceberg table no longer; the table stays");
-        }
-    }
-
-    fn start(
-        &mut self,
-        topic: TableTopic,
-        shared: &Arc<Shared>,
-    ) -> Option<(watch::Sender<TableTopic>, JoinHandle<()>)> {
-        if self.threads.is_none() {
-            let cores = std::thread::available_parallelism().map_or(1, usize::from);
-            let mut threads = Builder::new_multi_thread();
-            threads.worker_threads((cores / 2).max(MERGES_MAX + 1)).thread_name("tables");
-            threads.on_thread_start(|| Scope::Service.adopt_thread());
-            let failed = |error: &std::io::Error| {
-                tracing::warn!(%error, "cannot start threads for Iceberg tables, will retry");
-            };
-            self.threads = threads.enable_all().build().inspect_err(failed).ok();
-        }
-        let (told, topic) = watch::channel(topic);
-        Some((told, self.threads.as_ref()?.spawn(task::run(Arc::clone(shared), topic))))
-    }
-}
-
-impl Drop for Tasks {
-    fn drop(&mut self) {
-        if let Some(threads) = self.threads.take() {
-            threads.shutdown_background();
-        }
+        // The group notices a little later that a node is gone which could not leave.
+        let _ = timeout(LEAVE_TIMEOUT, election.leave()).await;
     }
 }

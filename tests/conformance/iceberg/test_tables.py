@@ -276,7 +276,7 @@ def test_catalog_of_others_gets_each_row_once_though_its_answers_are_lost(own, n
     (tmp_path / "tables.properties").write_text("".join(f"iceberg.catalog.{line}\n" for line in lines))
     node = new_node({"ottla.iceberg.listener": "", "ottla.iceberg.config": tmp_path / "tables.properties"})
     node.start()
-    node.create("orders", "schema")
+    node.create("orders", "schema", partition_by="identity(kafka.partition)")
     rest = catalog(other.uri, warehouse="lake", token="of-readers", **{"s3.endpoint": store.endpoint, "s3.region": "us-east-1"})
     writers = [node.register("orders", SCHEMAS[0])]
 
@@ -289,4 +289,5 @@ def test_catalog_of_others_gets_each_row_once_though_its_answers_are_lost(own, n
         crash(node)
         until(lambda: any(snapshot.summary.operation.value == "replace" for snapshot in load().snapshots()))
     expect(load, [row(record, node.decode(record.value())) for record in node.records("orders")])
+    assert [field.name for field in load().spec().fields] == ["kafka.partition"]
     assert "its secret" not in node.log()

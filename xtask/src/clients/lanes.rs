@@ -97,7 +97,7 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
         Lane::new("exchange-long", 4.5, &["conformance", "exchange", "--part", "long"]),
         Lane::new("connect-group", 4.5, &["conformance", "connect"]),
         Lane::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
-        Lane::new("iceberg", 2.0, &["conformance", "iceberg"]),
+        Lane::new("iceberg", 3.5, &["conformance", "iceberg"]),
         Lane::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
         Lane::of_xtask("life", 4.5, &["life", "--minutes", "3"]),
         Lane::seeds(

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ottla_client::admin::{
     Acl, AclOperation, AclPermission, AlterConfigOp, ConfigAlteration, ConfigResource,
-    ConfigResourceKind, PatternType, ResourceType,
+    ConfigResourceKind, IsolationLevel, OffsetSpec, PatternType, ResourceType,
 };
 use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition};
 use ottla_data_files::parquet::Value as Column;
@@ -27,6 +27,7 @@ use crate::node::Node;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const TABLES: &str = "/v1/namespaces/topics/tables";
+const COMMIT_INTERVAL: &str = "ottla.iceberg.commit.interval.ms";
 const MODULE: &str = "org.apache.kafka.common.security";
 
 /// A node with a store and a catalog.
@@ -60,13 +61,33 @@ impl Lake {
     }
 
     async fn set_mode(&self, topic: &str, mode: &str) {
+        self.alter(topic, &[("ottla.iceberg.mode", mode), (COMMIT_INTERVAL, "50")]).await;
+    }
+
+    async fn alter(&self, topic: &str, settings: &[(&str, &str)]) {
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
-        let changes = [("mode", mode), ("commit.interval.ms", "50")].map(|(key, value)| {
-            (format!("ottla.iceberg.{key}"), AlterConfigOp::Set(value.to_owned()))
-        });
-        let change = ConfigAlteration { resource, changes: changes.into() };
+        let changes = settings
+            .iter()
+            .map(|&(key, value)| (key.to_owned(), AlterConfigOp::Set(value.to_owned())));
+        let change = ConfigAlteration { resource, changes: changes.collect() };
         let altered = self.node.admin().alter_configs(&[change], false).await.expect("answered");
         altered[0].1.as_ref().expect("altered");
+    }
+
+    async fn log_start(&self, topic: &str) -> i64 {
+        let query = [(TopicPartition::new(topic, 0), OffsetSpec::Earliest)];
+        let found = self.node.admin().list_offsets(&query, IsolationLevel::default()).await;
+        found.expect("answered").remove(0).1.expect("an offset").offset
+    }
+
+    /// Waits until retention has deleted the records before an offset.
+    async fn expect_log_start(&self, topic: &str, offset: i64) {
+        let begun = Instant::now();
+        let mut ticks = tokio::time::interval(Duration::from_millis(50));
+        while self.log_start(topic).await != offset {
+            assert!(begun.elapsed() < PATIENCE, "{topic} does not start at {offset}");
+            ticks.tick().await;
+        }
     }
 
     /// Status and body of the answer to a request such as `GET /v1/config`.
@@ -155,6 +176,53 @@ async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new
         let (found, answer) = lake.ask(line, "", "").await;
         assert_eq!((found, &answer["error"]["type"]), (status, &json!(kind)), "{line}");
     }
+}
+
+#[tokio::test]
+async fn retention_waits_for_a_table_that_cannot_be_written() {
+    let [catalog] = free_addresses();
+    let eager = ["log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0"];
+    let lake = Lake::start(catalog, &eager.map(str::to_owned), "");
+    // No writer can be opened with these two modes.
+    let unwritable = [("ottla.iceberg.mode", "raw"), ("ottla.iceberg.write.mode", "debezium")];
+    lake.node.create("t", 1).await;
+    lake.alter("t", &unwritable).await;
+    // The timestamps are decades old. A topic without a table shows that retention has run.
+    lake.node.write("t", 0, 0..2).await;
+    lake.node.create("plain", 1).await;
+    lake.node.write("plain", 0, 0..2).await;
+    lake.expect_log_start("plain", 2).await;
+    assert_eq!(lake.log_start("t").await, 0);
+
+    lake.alter("t", &[("ottla.iceberg.write.mode", "append"), (COMMIT_INTERVAL, "50")]).await;
+    lake.expect(&[(0, 0, 0), (0, 1, 1)]).await;
+    lake.expect_log_start("t", 2).await;
+}
+
+#[tokio::test]
+async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_deleted() {
+    let [catalog] = free_addresses();
+    let lake = Lake::start(catalog, &[], "iceberg.memory.max.bytes=16777216");
+    lake.node.create("t", 1).await;
+    lake.node.write("t", 0, 0..1).await;
+    lake.alter("t", &[("ottla.iceberg.mode", "raw"), (COMMIT_INTERVAL, "3600000")]).await;
+    lake.expect(&[(0, 0, 0)]).await;
+
+    // A data file that no commit names shows that the writer has read records: they exceed its memory.
+    let producer = Producer::new(ProducerConfig::new(&lake.node.address)).expect("valid");
+    for _ in 0..8 {
+        let value = vec![b'x'; 500_000];
+        let delivery = producer.send(ProducerRecord::new("t", value)).await.expect("taken");
+        delivery.await.expect("written");
+    }
+    let begun = Instant::now();
+    let mut ticks = tokio::time::interval(Duration::from_millis(50));
+    while lake.store.list("iceberg/topics/t/data/", None).await.expect("listed").len() < 2 {
+        assert!(begun.elapsed() < PATIENCE, "the writer has not read the records");
+        ticks.tick().await;
+    }
+    lake.node.delete("t").await;
+    lake.rows("t", "", 2).await;
 }
 
 #[tokio::test]

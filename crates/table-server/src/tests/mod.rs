@@ -20,6 +20,7 @@ use crate::catalog::{BucketCatalog, Catalog as _, now_ms, random};
 use crate::error::Error;
 use crate::files::TableFolder;
 use crate::topics::TableTopic;
+use crate::writing::memory::Memory;
 use crate::writing::table::Table;
 
 const FOLDER: &str = "iceberg/topics/t";
@@ -39,7 +40,8 @@ async fn open(store: &Arc<MemoryStore>) -> Result<Table, Error> {
 
 async fn open_with(store: &Arc<MemoryStore>, jobs: &JobMonitor) -> Result<Table, Error> {
     let topic = TableTopic::read("t", Uuid::default(), 1, |_| Some("raw")).expect("on");
-    Table::open(store.clone(), Arc::new(BucketCatalog::new(store.clone())), &topic, jobs).await
+    let catalog = Arc::new(BucketCatalog::new(store.clone()));
+    Table::open(store.clone(), catalog, Arc::new(Memory::new(1 << 30)), &topic, jobs).await
 }
 
 /// Appends the next records of the topic, whose values are their offsets, and commits them.

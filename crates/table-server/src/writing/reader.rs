@@ -1,4 +1,12 @@
 //! The committed records of a topic, from the offsets at which its table ends.
+//!
+//! A partition is read from the last record that the table has, and not from the next one. If the log still has that record,
+//! it has the same history as the table. Each place at which the two differ is logged and recorded in the table as a gap.
+//!
+//! # Layout
+//! - `continuity`: the requests that find truncations and compacted records
+
+mod continuity;
 
 use std::time::Duration;
 
@@ -9,31 +17,42 @@ use ottla_client::{
 };
 use ottla_tables::Writer;
 
+use crate::catalog::now_ms;
 use crate::error::Error;
 use crate::topics::TableTopic;
 
-/// Bytes of one fetch. A node has a reader for each table.
-const FETCH_BYTES_MAX: i32 = 4 << 20;
+/// Age below which a record is taken as read on arrival, so that compaction cannot have removed the records before it.
+const FRESH_RECORD_MS: i64 = 10_000;
 
 pub(super) struct Reader {
     consumer: Consumer,
-    partitions: Vec<TopicPartition>,
+    opened_ms: i64,
+    /// By the index of the partition.
+    partitions: Vec<PartitionState>,
+}
+
+struct PartitionState {
+    name: TopicPartition,
+    /// False until the table's last record has been compared with the log.
+    is_verified: bool,
+    /// No record before this offset was removed unnoticed. `None` if the table has no record of the partition.
+    complete_until: Option<i64>,
 }
 
 impl Reader {
-    pub fn new(client: &ClientConfig) -> Result<Self, Error> {
+    pub fn new(client: &ClientConfig, fetch_bytes_max: i32) -> Result<Self, Error> {
         let consumer = Consumer::new(ConsumerConfig {
             client: client.clone(),
             isolation: IsolationLevel::ReadCommitted,
             offset_reset: OffsetReset::None,
-            fetch_bytes_max: FETCH_BYTES_MAX,
+            fetch_bytes_max,
             create_topics: false,
             ..ConsumerConfig::new("", None)
         })?;
-        Ok(Self { consumer, partitions: Vec::new() })
+        Ok(Self { consumer, opened_ms: now_ms(), partitions: Vec::new() })
     }
 
-    /// The next records of all partitions, or none after `timeout`.
+    /// The next records of all partitions that the table does not have, or none after `timeout`.
     pub async fn poll(
         &mut self,
         topic: &TableTopic,
@@ -41,26 +60,23 @@ impl Reader {
         timeout: Duration,
     ) -> Result<Vec<ConsumerRecord>, Error> {
         if self.partitions.len() < topic.partitions as usize {
-            let partition = |index| TopicPartition::new(topic.name.as_str(), index);
-            self.partitions = (0..topic.partitions).map(partition).collect();
-            self.assign(writer).await?;
+            self.assign(topic, writer).await?;
         }
         let polled = self.consumer.poll(timeout).await;
-        // The consumer follows a name. Offsets of a topic that was made anew must not count for the old one.
+        // The consumer follows a name. The offsets of a recreated topic must not apply to the old one.
         let metadata = self.consumer.cluster().metadata();
         let id = metadata.topic(&topic.name).map(|found| found.topic_id.to_string());
         if id.is_some_and(|id| id != topic.source.topic_id) {
-            return Err(Error::Outdated("the topic was made anew"));
+            return Err(Error::Outdated("the topic was recreated"));
         }
         match polled {
-            Ok(records) => return Ok(records),
+            Ok(records) => return self.new_records(records, writer).await,
             Err(ottla_client::Error::Truncated { partition, offset }) => {
-                tracing::warn!(
-                    %partition,
-                    offset,
-                    "the partition has lost records that its Iceberg table has; new ones below this offset may be missing there"
-                );
-                self.consumer.seek(&partition, offset)?;
+                if writer.progress().last_record(partition.partition).is_none() {
+                    let description = format!("the log was truncated before offset {offset}");
+                    report_gap(writer, &partition, description);
+                }
+                self.seek_to_table(partition.partition as usize, writer)?;
             }
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                 self.return_to_logs(writer).await?;
@@ -70,48 +86,212 @@ impl Reader {
         Ok(Vec::new())
     }
 
-    /// Reads each partition from the offset that the writer needs next.
-    async fn assign(&mut self, writer: &mut Writer) -> Result<(), Error> {
-        self.consumer.assign(&self.partitions).await?;
-        self.consumer.cluster().metadata_is_stale();
-        for partition in &self.partitions {
-            match writer.next_offset(partition.partition) {
-                Some(offset) => self.consumer.seek(partition, offset)?,
-                None => self.consumer.seek_to_beginning(std::slice::from_ref(partition))?,
-            }
+    /// Moves the writer to the consumer's positions, past transaction markers and aborted records. All records of the last
+    /// poll must have been appended.
+    pub async fn follow_positions(&mut self, writer: &mut Writer) -> Result<(), Error> {
+        let mut ends_before_table = false;
+        for PartitionState { name, .. } in &self.partitions {
+            // With a known lag, the position is returned without a request.
+            let Some(lag) = self.consumer.lag(name) else { continue };
+            let position = self.consumer.position(name).await?;
+            writer.skip_to(name.partition, position);
+            ends_before_table |= lag == 0 && writer.next_offset(name.partition) > Some(position);
+        }
+        if ends_before_table {
+            self.return_to_logs(writer).await?;
         }
         Ok(())
     }
 
-    /// Moves the positions that lie outside their logs, and says what that means for the table.
-    async fn return_to_logs(&mut self, writer: &mut Writer) -> Result<(), Error> {
-        let admin = Admin::new(self.consumer.cluster().clone());
-        for spec in [OffsetSpec::Earliest, OffsetSpec::Latest] {
-            let queries: Vec<_> = self.partitions.iter().map(|one| (one.clone(), spec)).collect();
-            for (partition, found) in
-                admin.list_offsets(&queries, IsolationLevel::default()).await?
-            {
-                let bound = found.map_err(ottla_client::Error::from)?.offset;
-                let position = self.consumer.position(&partition).await?;
-                if spec == OffsetSpec::Earliest && position < bound {
-                    tracing::warn!(
-                        %partition,
-                        "the Iceberg table has a gap: offsets {position} to {} were deleted before they were written",
-                        bound - 1
-                    );
-                } else if spec == OffsetSpec::Latest && position > bound {
-                    tracing::warn!(
-                        %partition,
-                        "the partition ends at offset {bound}, and its Iceberg table at {position}: the rows stay, and new \
-                         records with their offsets are added"
-                    );
-                    writer.rewind(partition.partition, bound);
-                } else {
-                    continue;
-                }
-                self.consumer.seek(&partition, bound)?;
-            }
+    /// The number of offsets that the partitions are known to have after the positions.
+    pub fn lag(&self) -> i64 {
+        self.partitions.iter().filter_map(|partition| self.consumer.lag(&partition.name)).sum()
+    }
+
+    /// Starts to read the partitions that are new.
+    async fn assign(&mut self, topic: &TableTopic, writer: &Writer) -> Result<(), Error> {
+        let name = |index| TopicPartition::new(topic.name.as_str(), index);
+        let names: Vec<_> = (0..topic.partitions).map(name).collect();
+        self.consumer.assign(&names).await?;
+        self.consumer.cluster().metadata_is_stale();
+        for name in names.into_iter().skip(self.partitions.len()) {
+            self.partitions.push(PartitionState { name, is_verified: true, complete_until: None });
+            self.seek_to_table(self.partitions.len() - 1, writer)?;
         }
         Ok(())
     }
+
+    fn seek_to_table(&mut self, index: usize, writer: &Writer) -> Result<(), Error> {
+        let state = &mut self.partitions[index];
+        let next_offset = writer.next_offset(state.name.partition);
+        let last = writer.progress().last_record(state.name.partition);
+        state.is_verified = last.is_none();
+        state.complete_until = next_offset;
+        match last.map(|last| last.offset).or(next_offset) {
+            Some(offset) => self.consumer.seek(&state.name, offset)?,
+            None => self.consumer.seek_to_beginning(std::slice::from_ref(&state.name))?,
+        }
+        Ok(())
+    }
+
+    /// Checks the records of a poll against the table, and returns those that it does not have.
+    async fn new_records(
+        &mut self,
+        records: Vec<ConsumerRecord>,
+        writer: &mut Writer,
+    ) -> Result<Vec<ConsumerRecord>, Error> {
+        let mut new_records = Vec::with_capacity(records.len());
+        let mut rewound = Vec::new();
+        for record in records {
+            let index = record.partition as usize;
+            if rewound.contains(&index) {
+                continue;
+            }
+            if let Some(offset) = self.find_truncation(&record, writer).await? {
+                let description = format!(
+                    "the log was truncated to offset {offset} and has grown again: the rows of the lost records stay, and \
+                     the new records are added"
+                );
+                self.rewind(index, offset, description, writer)?;
+                rewound.push(index);
+            } else if writer.next_offset(record.partition) <= Some(record.offset) {
+                self.look_for_compacted_records(&record, writer).await?;
+                new_records.push(record);
+            }
+        }
+        Ok(new_records)
+    }
+
+    /// The offset from which the log differs from the table, if this record shows that it does.
+    async fn find_truncation(
+        &mut self,
+        record: &ConsumerRecord,
+        writer: &Writer,
+    ) -> Result<Option<i64>, Error> {
+        let Some(last) = writer.progress().last_record(record.partition) else { return Ok(None) };
+        let state = &mut self.partitions[record.partition as usize];
+        if !std::mem::replace(&mut state.is_verified, true) {
+            let is_at_last = record.offset == last.offset;
+            let is_replaced = is_at_last && record.timestamp != last.timestamp_ms;
+            let has_same_epoch = record.leader_epoch.unwrap_or(-1) == last.leader_epoch;
+            if !is_at_last || is_replaced || !has_same_epoch {
+                let cluster = self.consumer.cluster();
+                let found =
+                    continuity::find_truncation(cluster, &state.name, last, is_replaced).await?;
+                if found.is_some() {
+                    return Ok(found);
+                }
+            }
+        }
+        // The table has passed this offset when it had no record, only a transaction marker or an aborted record.
+        let is_in_skipped_range = record.offset > last.offset
+            && writer.next_offset(record.partition) > Some(record.offset);
+        Ok(is_in_skipped_range.then_some(record.offset))
+    }
+
+    /// Reports a gap if compaction has removed records before this one that the table does not have.
+    async fn look_for_compacted_records(
+        &mut self,
+        record: &ConsumerRecord,
+        writer: &mut Writer,
+    ) -> Result<(), Error> {
+        let state = &mut self.partitions[record.partition as usize];
+        let mut complete_until = state.complete_until.unwrap_or(record.offset);
+        // Records that were compacted before the table was created are not a gap.
+        let is_suspect = complete_until < record.offset
+            && record.timestamp >= writer.progress().history.since_ms
+            && record.timestamp < self.opened_ms.max(now_ms() - FRESH_RECORD_MS);
+        while is_suspect && complete_until < record.offset {
+            let scanned =
+                continuity::scan(self.consumer.cluster(), &state.name, complete_until).await?;
+            if scanned.ends_at_removal && scanned.complete_until < record.offset {
+                let description = format!(
+                    "compaction has removed records from offset {} on before they were written, so the table may lack \
+                     rows, and may keep rows that were deleted",
+                    scanned.complete_until
+                );
+                report_gap(writer, &state.name, description);
+                // One report covers the rest of the backlog.
+                let position = self.consumer.position(&state.name).await?;
+                complete_until = position + self.consumer.lag(&state.name).unwrap_or(0);
+            } else if scanned.complete_until > complete_until {
+                complete_until = scanned.complete_until;
+            } else {
+                break;
+            }
+        }
+        state.complete_until = Some(complete_until.max(record.offset + 1));
+        Ok(())
+    }
+
+    /// Moves the positions that are outside their logs, and reports what that means for the table.
+    async fn return_to_logs(&mut self, writer: &mut Writer) -> Result<(), Error> {
+        for (index, end) in self.list_offsets(OffsetSpec::Latest).await? {
+            let name = &self.partitions[index].name;
+            let Some(next) = writer.next_offset(name.partition).filter(|next| *next > end) else {
+                continue;
+            };
+            let mut offset = end;
+            if let Some(last) = writer.progress().last_record(name.partition) {
+                let cluster = self.consumer.cluster();
+                let found =
+                    continuity::find_truncation(cluster, name, last, end <= last.offset).await?;
+                offset = found.map_or(end, |found| found.min(end));
+            }
+            let description = format!(
+                "the partition ends at offset {end}, and its Iceberg table at {next}: the rows stay, and the records from \
+                 offset {offset} on are added"
+            );
+            self.rewind(index, offset, description, writer)?;
+        }
+        for (index, start) in self.list_offsets(OffsetSpec::Earliest).await? {
+            let state = &mut self.partitions[index];
+            let position = self.consumer.position(&state.name).await?;
+            if position >= start {
+                continue;
+            }
+            let first = writer.next_offset(state.name.partition).unwrap_or(position).max(position);
+            if first < start {
+                let description = format!(
+                    "offsets {first} to {} were deleted before they were written",
+                    start - 1
+                );
+                report_gap(writer, &state.name, description);
+                writer.skip_to(state.name.partition, start);
+            }
+            state.complete_until = Some(first.max(start));
+            self.consumer.seek(&state.name, start)?;
+        }
+        Ok(())
+    }
+
+    /// An offset of each partition, by the partition's index.
+    async fn list_offsets(&mut self, spec: OffsetSpec) -> Result<Vec<(usize, i64)>, Error> {
+        let admin = Admin::new(self.consumer.cluster().clone());
+        let queries: Vec<_> = self.partitions.iter().map(|one| (one.name.clone(), spec)).collect();
+        let mut offsets = Vec::new();
+        for (name, found) in admin.list_offsets(&queries, IsolationLevel::default()).await? {
+            offsets
+                .push((name.partition as usize, found.map_err(ottla_client::Error::from)?.offset));
+        }
+        Ok(offsets)
+    }
+
+    fn rewind(
+        &mut self,
+        index: usize,
+        offset: i64,
+        description: String,
+        writer: &mut Writer,
+    ) -> Result<(), Error> {
+        let name = &self.partitions[index].name;
+        report_gap(writer, name, description);
+        writer.rewind(name.partition, offset);
+        self.seek_to_table(index, writer)
+    }
+}
+
+fn report_gap(writer: &mut Writer, partition: &TopicPartition, description: String) {
+    tracing::warn!(%partition, "the Iceberg table has a gap: {description}");
+    writer.note_gap(partition.partition, description);
 }

@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
-use ottla_object_store::ObjectStore;
+use ottla_object_store::{ObjectStore, StoreError};
 use ottla_supervision::JobMonitor;
 use ottla_tables::upkeep::{self, Limits};
-use ottla_tables::{Commit, Mode, Progress, Record, Writer};
+use ottla_tables::{Commit, Mode, Progress, Record, WriteMode, Writer, WriterOptions};
 
+use super::memory::Memory;
 use crate::catalog::{Catalog, Version, now_ms, random};
 use crate::error::{Error, Outage};
 use crate::files::{TableFiles, TableFolder};
@@ -17,7 +18,7 @@ use crate::topics::TableTopic;
 
 /// Age at which files that wait for their commit are given up, long before they count as orphans.
 const PENDING_AGE_MAX_MS: i64 = 24 * 60 * 60 * 1000;
-/// Groups of files that one round of upkeep merges. Records wait meanwhile.
+/// Commits with merged files in one round of upkeep. Records wait meanwhile.
 const MERGES_PER_ROUND: usize = 4;
 
 /// A table with its writer. After an error of `append` or `commit` it is dropped, and opened again.
@@ -25,7 +26,11 @@ pub(crate) struct Table {
     pub writer: Writer,
     name: String,
     mode: Mode,
+    /// True if a commit may have to read data files.
+    has_upserts: bool,
+    store: Arc<dyn ObjectStore>,
     catalog: Arc<dyn Catalog>,
+    memory: Arc<Memory>,
     files: Arc<TableFiles>,
     /// The newest that is known here.
     version: Version,
@@ -37,12 +42,13 @@ impl Table {
     pub async fn open(
         store: Arc<dyn ObjectStore>,
         catalog: Arc<dyn Catalog>,
+        memory: Arc<Memory>,
         topic: &TableTopic,
         jobs: &JobMonitor,
     ) -> Result<Self, Error> {
         let (name, source) = (topic.name.clone(), topic.source.clone());
         let version = catalog.open(&name, source.mode).await?;
-        let folder = TableFolder::new(store, &version.table.location)?;
+        let folder = TableFolder::new(Arc::clone(&store), &version.table.location)?;
         let files = Arc::new(TableFiles { folder, topic: name.clone(), jobs: jobs.clone() });
         if Progress::of(&version.table).is_some_and(|found| found.topic_id != source.topic_id) {
             tracing::warn!(
@@ -50,9 +56,24 @@ impl Table {
                 "the Iceberg table has rows of an earlier topic of this name: they stay, and all new records are added"
             );
         }
-        let mode = source.mode;
-        let writer = Writer::open(files.clone(), &version.table, source, random())?;
-        Ok(Self { writer, name, mode, catalog, files, version, pending_since_ms: None })
+        let options = WriterOptions {
+            partition_by: topic.partition_by.clone(),
+            placeholder: topic.placeholder.clone(),
+            row_memory: memory.rows.clone(),
+            key_memory: memory.keys.clone(),
+        };
+        Ok(Self {
+            writer: Writer::open_with(files.clone(), &version.table, source, options, random())?,
+            name,
+            mode: topic.source.mode,
+            has_upserts: topic.source.write_mode != WriteMode::Append,
+            store,
+            catalog,
+            memory,
+            files,
+            version,
+            pending_since_ms: None,
+        })
     }
 
     /// Adds a record whose schema the writer knows.
@@ -64,7 +85,11 @@ impl Table {
     /// Makes the appended records part of the table. Waits while the store or the catalog is away.
     pub async fn commit(&mut self) -> Result<(), Error> {
         let mut outage = Outage::new(&self.name, "commit", &self.files.jobs);
-        while let Some(commit) = self.writer.commit(&self.version.table, now_ms()).await? {
+        loop {
+            let permit = if self.has_upserts { Some(self.memory.read_files().await) } else { None };
+            let planned = self.writer.commit(&self.version.table, now_ms()).await?;
+            drop(permit);
+            let Some(commit) = planned else { break };
             if self.pending_since_ms.is_some_and(|since| now_ms() - since > PENDING_AGE_MAX_MS) {
                 return Err(Error::Outdated("rows have waited a day for their commit"));
             }
@@ -83,14 +108,23 @@ impl Table {
         Ok(())
     }
 
+    /// Writes the copy of the progress that brokers read. No records may be pending.
+    pub async fn publish_progress(&mut self) -> Result<(), StoreError> {
+        assert!(!self.writer.has_pending(), "logs would give up records that are not committed");
+        let bytes = self.writer.progress().to_bytes().into();
+        self.store.put(&Progress::published_key(&self.name), bytes).await
+    }
+
     /// Merges small files and manifests, and removes old snapshots with the files that only they name.
     pub async fn keep_up(&mut self, limits: &Limits) -> Result<(), Error> {
         self.reload().await?;
         let files = Arc::clone(&self.files);
         for _ in 0..MERGES_PER_ROUND {
-            let plan =
-                upkeep::merge_files(&*files, &self.version.table, limits, random(), now_ms());
-            let Some(commit) = plan.await? else { break };
+            let permit = self.memory.read_files().await;
+            let table = &self.version.table;
+            let planned = upkeep::merge_files(&*files, table, limits, random(), now_ms()).await?;
+            drop(permit);
+            let Some(commit) = planned else { break };
             self.commit_once(&commit).await?;
         }
         let plan =

@@ -1,6 +1,8 @@
-//! Reads a topic into its table, and says when to commit and when to keep up.
+//! Reads a topic into its table, commits, and runs the upkeep.
+//!
+//! The task follows the topic's settings through a channel. When that channel is closed, the task commits the records that it
+//! has read, and ends: a deleted topic no longer has them.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,125 +14,268 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::reader::Reader;
+use super::schedule::Schedule;
 use super::table::Table;
 use super::{Shared, schemas};
-use crate::error::{Error, Outage, UPKEEP};
+use crate::error::{COMMIT, Error, Outage, PARTITIONING, UPKEEP};
 use crate::topics::{LOOKUP_INTERVAL, TableTopic};
 
-/// Time for which a table that was quiet collects records before it shows them.
-const LINGER: Duration = Duration::from_secs(1);
-/// Upkeep runs after so many commits, or after this time.
-const UPKEEP_COMMITS: u32 = 16;
-const UPKEEP_INTERVAL: Duration = Duration::from_mins(10);
-/// Time between two searches for orphans, which list all files.
-const ORPHANS_INTERVAL: Duration = Duration::from_hours(24);
-/// Time after which a reopened table that has nothing to commit counts as recovered.
+/// Time after which a reopened table that has nothing to commit is considered recovered.
 const RECOVERY_TIME: Duration = Duration::from_secs(10);
+/// Time for which an ending task still appends the records that are already fetched.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
 
-/// Writes the table of a topic until the task is aborted. After any fault it begins again where the table ends.
-pub(super) async fn run(shared: Arc<Shared>, topic: watch::Receiver<TableTopic>) {
-    let name = topic.borrow().name.clone();
-    tracing::info!(topic = name, "this node writes the topic's Iceberg table");
-    let mut outage = Outage::new(&name, "write it", &shared.jobs);
-    let upkeep = Upkeep { merges: shared.jobs.job(&UPKEEP), orphans: shared.jobs.job(&UPKEEP) };
-    loop {
-        let Err(error) = write(&shared, &topic, &mut outage, &upkeep).await;
-        outage.pause(&error).await;
-    }
-}
+type Settings = watch::Receiver<TableTopic>;
 
-async fn write(
-    shared: &Shared,
-    told: &watch::Receiver<TableTopic>,
-    outage: &mut Outage<'_>,
-    upkeep: &Upkeep,
-) -> Result<Infallible, Error> {
-    let topic = told.borrow().clone();
-    let (store, catalog) = (Arc::clone(&shared.store), Arc::clone(&shared.catalog));
-    let mut table = Table::open(store, catalog, &topic, &shared.jobs).await?;
-    let opened_at = Instant::now();
-    let mut reader = Reader::new(&shared.client)?;
-    let (mut schedule, mut bad_records) = (Schedule::new(), 0);
-    loop {
-        let topic = told.borrow().clone();
-        let wait = schedule.until_commit(topic.commit_interval).min(LOOKUP_INTERVAL);
-        let polled = reader.poll(&topic, &mut table.writer, wait).await;
-        if polled.is_err() {
-            // The records before the fault may not be there to be read again.
-            table.commit().await?;
-        }
-        for record in polled? {
-            let row = borrowed(&record);
-            if let Some(id) = table.writer.missing_schema(&row) {
-                let registry = shared.registry.as_ref();
-                let schema = schemas::find(registry, &topic.name, id, &shared.jobs).await;
-                table.writer.learn(id, schema);
-            }
-            table.append(&row).await?;
-        }
-        if table.writer.has_pending() {
-            schedule.pending_since.get_or_insert_with(Instant::now);
-            if !table.writer.is_full() && !schedule.until_commit(topic.commit_interval).is_zero() {
-                // Records that are fetched already would keep other tables from this thread.
-                tokio::task::yield_now().await;
-                continue;
-            }
-            schedule.committing();
-            table.commit().await?;
-            outage.end();
-            let (all, reason) = table.writer.bad_records();
-            let (count, topic) = (all - std::mem::replace(&mut bad_records, all), &topic.name);
-            if count > 0 {
-                tracing::warn!(
-                    topic,
-                    count,
-                    reason,
-                    "the Iceberg table keeps records as bytes that it cannot read"
-                );
-            }
-        } else if opened_at.elapsed() >= RECOVERY_TIME {
-            outage.end();
-        }
-        match keep_up(shared, &mut table, &mut schedule, upkeep, &topic.name).await {
-            Err(error @ Error::Outdated(_)) => return Err(error),
-            Err(error) => {
-                tracing::warn!(topic = topic.name, %error, "upkeep of the Iceberg table has failed, will retry");
-            }
-            Ok(()) => {}
-        }
-    }
-}
-
-/// The two parts of upkeep, which succeed and fail independently.
-struct Upkeep {
+/// The jobs of a table, which succeed and fail independently.
+struct Jobs {
     merges: Job,
     orphans: Job,
+    publication: Job,
+    partitioning: Job,
 }
 
-/// Does the upkeep that is due.
-async fn keep_up(
-    shared: &Shared,
-    table: &mut Table,
-    schedule: &mut Schedule,
-    upkeep: &Upkeep,
-    topic: &str,
-) -> Result<(), Error> {
-    let now = Instant::now();
-    if schedule.commits >= UPKEEP_COMMITS || now >= schedule.upkeep_at {
-        (schedule.commits, schedule.upkeep_at) = (0, now + UPKEEP_INTERVAL);
-        let _turn = shared.merges.acquire().await;
-        let outcome = table.keep_up(&Limits::default()).await;
-        upkeep.merges.report(topic, &outcome);
-        outcome?;
+/// One attempt to write a table. It ends with the first error.
+struct Session<'a> {
+    shared: &'a Shared,
+    jobs: &'a Jobs,
+    settings: Settings,
+    topic: TableTopic,
+    table: Table,
+    reader: Reader,
+    schedule: Schedule,
+    /// The number of bad records that were logged.
+    logged_bad_records: u64,
+    is_published: bool,
+}
+
+/// Writes the table of a topic until `settings` is closed. After any error it starts again where the table ends.
+pub(super) async fn run(shared: Arc<Shared>, mut settings: Settings) {
+    let name = settings.borrow().name.clone();
+    tracing::info!(topic = name, "this node writes the topic's Iceberg table");
+    let mut outage = Outage::new(&name, "write it", &shared.jobs);
+    let jobs = Jobs {
+        merges: shared.jobs.job(&UPKEEP),
+        orphans: shared.jobs.job(&UPKEEP),
+        publication: shared.jobs.job(&COMMIT),
+        partitioning: shared.jobs.job(&PARTITIONING),
+    };
+    while !is_closed(&settings) {
+        let outcome = match Session::open(&shared, &jobs, settings.clone()).await {
+            Ok(mut session) => {
+                let outcome = session.write(&mut outage).await;
+                if is_closed(&settings) {
+                    return session.log_end(outcome.err());
+                }
+                outcome
+            }
+            Err(error) => Err(error),
+        };
+        if let Err(error) = outcome {
+            let pause = outage.pause(&error);
+            tokio::select! {
+                () = pause => {}
+                () = closed(&mut settings) => {}
+            }
+        }
     }
-    if now >= schedule.orphans_at {
-        let outcome = table.delete_orphans().await;
-        upkeep.orphans.report(topic, &outcome);
-        schedule.orphans_at =
-            now + if outcome.is_ok() { ORPHANS_INTERVAL } else { UPKEEP_INTERVAL };
-        outcome?;
+}
+
+impl<'a> Session<'a> {
+    async fn open(shared: &'a Shared, jobs: &'a Jobs, settings: Settings) -> Result<Self, Error> {
+        let topic = settings.borrow().clone();
+        let store = Arc::clone(&shared.store);
+        let catalog = Arc::clone(&shared.catalog);
+        let memory = Arc::clone(&shared.memory);
+        let table = Table::open(store, catalog, memory, &topic, &shared.jobs).await?;
+        Ok(Self {
+            shared,
+            jobs,
+            settings,
+            topic,
+            table,
+            reader: Reader::new(&shared.client, shared.memory.fetch_bytes())?,
+            schedule: Schedule::new(),
+            logged_bad_records: 0,
+            is_published: false,
+        })
     }
-    Ok(())
+
+    async fn write(&mut self, outage: &mut Outage<'_>) -> Result<(), Error> {
+        let opened_at = Instant::now();
+        while !is_closed(&self.settings) {
+            self.topic = self.settings.borrow().clone();
+            self.publish().await;
+            let interval = self.topic.commit_interval;
+            self.read(self.schedule.until_commit(interval).min(LOOKUP_INTERVAL)).await?;
+            if self.table.writer.has_pending() {
+                self.schedule.note_pending();
+                if !self.table.writer.is_full() && !self.schedule.until_commit(interval).is_zero() {
+                    // Records that are already fetched would keep other tables from this thread.
+                    tokio::task::yield_now().await;
+                    continue;
+                }
+                self.commit().await?;
+                outage.end();
+            } else if opened_at.elapsed() >= RECOVERY_TIME {
+                outage.end();
+            }
+            match self.keep_up().await {
+                Err(error @ Error::Outdated(_)) => return Err(error),
+                Err(error) => {
+                    let topic = &self.topic.name;
+                    tracing::warn!(topic, %error, "upkeep of the Iceberg table has failed, will retry");
+                }
+                Ok(()) => {}
+            }
+        }
+        self.finish().await
+    }
+
+    /// Appends the records of one poll. Returns false if there are none.
+    async fn read(&mut self, timeout: Duration) -> Result<bool, Error> {
+        let records = match self.reader.poll(&self.topic, &mut self.table.writer, timeout).await {
+            Ok(records) => records,
+            Err(error) => return self.commit_and_fail(error).await,
+        };
+        for record in &records {
+            let row = borrowed(record);
+            if let Some(id) = self.table.writer.missing_schema(&row) {
+                let registry = self.shared.registry.as_ref();
+                let schema = tokio::select! {
+                    schema = schemas::find(registry, &self.topic.name, id, &self.shared.jobs) => Some(schema),
+                    () = closed_for(&mut self.settings, DRAIN_TIME) => None,
+                };
+                let Some(schema) = schema else {
+                    return self
+                        .commit_and_fail(Error::Outdated("the schema registry is unavailable"))
+                        .await;
+                };
+                self.table.writer.learn(id, schema);
+            }
+            self.table.append(&row).await?;
+            self.table.writer.note_last_record(&row, record.leader_epoch.unwrap_or(-1));
+        }
+        if let Err(error) = self.reader.follow_positions(&mut self.table.writer).await {
+            return self.commit_and_fail(error).await;
+        }
+        Ok(!records.is_empty())
+    }
+
+    /// The records before an error may no longer be there to be read again.
+    async fn commit_and_fail(&mut self, error: Error) -> Result<bool, Error> {
+        self.commit().await?;
+        Err(error)
+    }
+
+    async fn commit(&mut self) -> Result<(), Error> {
+        if !self.table.writer.has_pending() {
+            return Ok(());
+        }
+        self.schedule.begin_commit();
+        self.table.commit().await?;
+        self.is_published = false;
+        self.publish().await;
+
+        let topic = &self.topic.name;
+        let (total, reason) = self.table.writer.bad_records();
+        let count = total - std::mem::replace(&mut self.logged_bad_records, total);
+        if count > 0 {
+            tracing::warn!(topic, count, reason, "the Iceberg table has bad records");
+        }
+        match self.table.writer.partitioning_error() {
+            Some(error) => self.jobs.partitioning.failed(topic, error),
+            None => self.jobs.partitioning.succeeded(topic),
+        }
+        Ok(())
+    }
+
+    /// Publishes the committed progress unless that is done. A failure only makes the logs keep more, so writing continues.
+    async fn publish(&mut self) {
+        if self.is_published || self.table.writer.has_pending() {
+            return;
+        }
+        let outcome = self.table.publish_progress().await;
+        self.is_published = outcome.is_ok();
+        let outcome = outcome.map_err(|error| format!("cannot publish the progress: {error}"));
+        self.jobs.publication.report(&self.topic.name, &outcome);
+    }
+
+    /// Makes the last commit.
+    async fn finish(&mut self) -> Result<(), Error> {
+        let deadline = Instant::now() + DRAIN_TIME;
+        while Instant::now() < deadline && self.read(Duration::ZERO).await? {}
+        self.commit().await
+    }
+
+    fn log_end(&self, error: Option<Error>) {
+        let topic = &self.topic.name;
+        let error = error.map(tracing::field::display);
+        if self.table.writer.has_pending() {
+            tracing::warn!(
+                topic,
+                error,
+                "the last commit to the Iceberg table has failed; if the topic is deleted, the table lacks its last records"
+            );
+            return;
+        }
+        let next_offsets = &self.table.writer.progress().next_offsets;
+        match self.reader.lag() {
+            0 if error.is_none() => {
+                tracing::info!(topic, ?next_offsets, "made the last commit to the Iceberg table");
+            }
+            lag => tracing::warn!(
+                topic,
+                ?next_offsets,
+                lag,
+                error,
+                "the last commit to the Iceberg table may not reach the end of the topic; if the topic is deleted, the \
+                 table lacks the records after these offsets"
+            ),
+        }
+    }
+
+    /// Runs the upkeep that is due.
+    async fn keep_up(&mut self) -> Result<(), Error> {
+        if self.schedule.begin_upkeep() {
+            let limits = limits(&self.topic, self.shared.memory.file_bytes());
+            let outcome = self.table.keep_up(&limits).await;
+            self.jobs.merges.report(&self.topic.name, &outcome);
+            outcome?;
+        }
+        if self.schedule.is_orphan_search_due() {
+            let outcome = self.table.delete_orphans().await;
+            self.jobs.orphans.report(&self.topic.name, &outcome);
+            self.schedule.end_orphan_search(outcome.is_ok());
+            outcome?;
+        }
+        Ok(())
+    }
+}
+
+fn limits(topic: &TableTopic, file_bytes: u64) -> Limits {
+    let limits = Limits { file_bytes, ..Limits::default() };
+    match topic.snapshot_retention_ms {
+        // The default bound on their number must not shorten a retention that was asked for.
+        Some(snapshot_age_ms) => {
+            Limits { snapshot_age_ms, snapshots_max: i32::MAX as usize, ..limits }
+        }
+        None => limits,
+    }
+}
+
+fn is_closed(settings: &Settings) -> bool {
+    settings.has_changed().is_err()
+}
+
+async fn closed(settings: &mut Settings) {
+    while settings.changed().await.is_ok() {}
+}
+
+/// Resolves some time after the channel is closed.
+async fn closed_for(settings: &mut Settings, time: Duration) {
+    closed(settings).await;
+    tokio::time::sleep(time).await;
 }
 
 fn borrowed(record: &ConsumerRecord) -> Record<'_> {
@@ -142,41 +287,5 @@ fn borrowed(record: &ConsumerRecord) -> Record<'_> {
         key: record.key.as_deref(),
         value: record.value.as_deref(),
         headers: headers.collect(),
-    }
-}
-
-/// Times of a table's next steps.
-struct Schedule {
-    pending_since: Option<Instant>,
-    committed_at: Option<Instant>,
-    /// Commits since the last upkeep.
-    commits: u32,
-    upkeep_at: Instant,
-    orphans_at: Instant,
-}
-
-impl Schedule {
-    fn new() -> Self {
-        let soon = Instant::now() + UPKEEP_INTERVAL;
-        Self {
-            pending_since: None,
-            committed_at: None,
-            commits: 0,
-            upkeep_at: soon,
-            orphans_at: soon,
-        }
-    }
-
-    /// No record waits longer than the interval, and no two commits begin within it.
-    fn until_commit(&self, interval: Duration) -> Duration {
-        let Some(since) = self.pending_since else { return Duration::MAX };
-        let collecting = interval.min(LINGER).saturating_sub(since.elapsed());
-        let resting = self.committed_at.map(|at| interval.saturating_sub(at.elapsed()));
-        collecting.max(resting.unwrap_or_default())
-    }
-
-    fn committing(&mut self) {
-        (self.pending_since, self.committed_at) = (None, Some(Instant::now()));
-        self.commits += 1;
     }
 }

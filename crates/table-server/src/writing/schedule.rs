@@ -1,0 +1,73 @@
+//! The times of a table's next commit and of its upkeep.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Time for which a table that was idle collects records before it commits them.
+const LINGER: Duration = Duration::from_secs(1);
+/// Upkeep runs after so many commits, or after this time.
+const UPKEEP_COMMITS: u32 = 16;
+const UPKEEP_INTERVAL: Duration = Duration::from_mins(10);
+/// Time between two searches for orphans, which list all files.
+const ORPHANS_INTERVAL: Duration = Duration::from_hours(24);
+
+pub(super) struct Schedule {
+    pending_since: Option<Instant>,
+    committed_at: Option<Instant>,
+    /// Commits since the last upkeep.
+    commits: u32,
+    upkeep_at: Instant,
+    orphans_at: Instant,
+}
+
+impl Schedule {
+    pub fn new() -> Self {
+        let soon = Instant::now() + UPKEEP_INTERVAL;
+        Self {
+            pending_since: None,
+            committed_at: None,
+            commits: 0,
+            upkeep_at: soon,
+            orphans_at: soon,
+        }
+    }
+
+    /// Notes that records wait for a commit.
+    pub fn note_pending(&mut self) {
+        self.pending_since.get_or_insert_with(Instant::now);
+    }
+
+    /// No record waits longer than the interval, and no two commits begin within it.
+    pub fn until_commit(&self, interval: Duration) -> Duration {
+        let Some(since) = self.pending_since else { return Duration::MAX };
+        let collecting = interval.min(LINGER).saturating_sub(since.elapsed());
+        let resting = self.committed_at.map(|at| interval.saturating_sub(at.elapsed()));
+        collecting.max(resting.unwrap_or_default())
+    }
+
+    pub fn begin_commit(&mut self) {
+        self.pending_since = None;
+        self.committed_at = Some(Instant::now());
+        self.commits += 1;
+    }
+
+    /// Returns true, and schedules the next round, if upkeep is due.
+    pub fn begin_upkeep(&mut self) -> bool {
+        let is_due = self.commits >= UPKEEP_COMMITS || Instant::now() >= self.upkeep_at;
+        if is_due {
+            self.commits = 0;
+            self.upkeep_at = Instant::now() + UPKEEP_INTERVAL;
+        }
+        is_due
+    }
+
+    pub fn is_orphan_search_due(&self) -> bool {
+        Instant::now() >= self.orphans_at
+    }
+
+    pub fn end_orphan_search(&mut self, has_succeeded: bool) {
+        let pause = if has_succeeded { ORPHANS_INTERVAL } else { UPKEEP_INTERVAL };
+        self.orphans_at = Instant::now() + pause;
+    }
+}

@@ -1,0 +1,116 @@
+//! Starts and ends the task of each table.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_supervision::panics::Scope;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::memory::FILE_READERS_MAX;
+use super::{Shared, task};
+use crate::topics::TableTopic;
+
+/// The tasks of a node, by the names of their topics.
+pub(super) struct Tasks {
+    shared: Arc<Shared>,
+    /// Started with the first task.
+    threads: Option<Runtime>,
+    running: BTreeMap<String, Running>,
+    /// Tasks that make their last commit. The next task for the same table starts after that.
+    ending: BTreeMap<String, JoinHandle<()>>,
+}
+
+struct Running {
+    /// Dropping it makes the task commit and end.
+    settings: watch::Sender<TableTopic>,
+    task: JoinHandle<()>,
+}
+
+impl Tasks {
+    pub fn new(shared: Arc<Shared>) -> Self {
+        Self { shared, threads: None, running: BTreeMap::new(), ending: BTreeMap::new() }
+    }
+
+    /// Ends the task of a table that another node writes now. That node reads the pending records again.
+    pub fn hand_over(&mut self, topic: &TableTopic) {
+        let is_same_topic =
+            |running: &Running| running.settings.borrow().source.topic_id == topic.source.topic_id;
+        if self.running.get(&topic.name).is_some_and(is_same_topic)
+            && let Some(running) = self.running.remove(&topic.name)
+        {
+            running.task.abort();
+            log_end(&topic.name);
+        }
+    }
+
+    /// Runs tasks for these topics, and ends all others.
+    pub fn keep(&mut self, topics: Vec<TableTopic>) {
+        self.shared.memory.set_table_count(topics.len());
+        self.ending.retain(|_, task| !task.is_finished());
+        let mut previous = std::mem::take(&mut self.running);
+        for topic in topics {
+            let name = topic.name.clone();
+            match previous.remove(&name) {
+                Some(running) if running.task.is_finished() => self.start(topic),
+                Some(running) if running.settings.borrow().has_same_writer(&topic) => {
+                    running.settings.send_replace(topic);
+                    self.running.insert(name, running);
+                }
+                Some(running) => {
+                    self.ending.insert(name, running.task);
+                }
+                None if self.ending.contains_key(&name) => {}
+                None => self.start(topic),
+            }
+        }
+        for (name, running) in previous {
+            log_end(&name);
+            self.ending.insert(name, running.task);
+        }
+    }
+
+    /// Aborts the running tasks, and waits for the ending ones.
+    pub async fn stop(mut self, time_max: Duration) {
+        self.running.values().for_each(|running| running.task.abort());
+        for (topic, task) in std::mem::take(&mut self.ending) {
+            if timeout(time_max, task).await.is_err() {
+                tracing::warn!(topic, "the node stops before the last commit to the Iceberg table");
+                return;
+            }
+        }
+    }
+
+    fn start(&mut self, topic: TableTopic) {
+        if self.threads.is_none() {
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            let mut threads = Builder::new_multi_thread();
+            threads.worker_threads((cores / 2).max(FILE_READERS_MAX + 1)).thread_name("tables");
+            threads.on_thread_start(|| Scope::Service.adopt_thread());
+            let failed = |error: &std::io::Error| {
+                tracing::warn!(%error, "cannot start threads for Iceberg tables, will retry");
+            };
+            self.threads = threads.enable_all().build().inspect_err(failed).ok();
+        }
+        let Some(threads) = &self.threads else { return };
+        let name = topic.name.clone();
+        let (settings, receiver) = watch::channel(topic);
+        let task = threads.spawn(task::run(Arc::clone(&self.shared), receiver));
+        self.running.insert(name, Running { settings, task });
+    }
+}
+
+impl Drop for Tasks {
+    fn drop(&mut self) {
+        if let Some(threads) = self.threads.take() {
+            threads.shutdown_background();
+        }
+    }
+}
+
+fn log_end(topic: &str) {
+    tracing::info!(topic, "this node writes the Iceberg table no longer; the table stays");
+}
