@@ -4,6 +4,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 
 use crate::herder::GivenConfig;
+use crate::json_syntax;
 
 /// A connector from a file: properties, a JSON object of settings, or the body of `POST /connectors`.
 #[derive(Debug, PartialEq, Eq)]
@@ -18,7 +19,7 @@ impl ConnectorFile {
     /// # Errors
     /// The text is neither properties nor such JSON.
     pub fn parse(text: &str) -> Result<ConnectorFile, ConnectError> {
-        let config: GivenConfig = match Json::parse_as_texts(text.as_bytes()) {
+        let config: GivenConfig = match json_syntax::parse(text.as_bytes(), Json::parse_as_texts) {
             Ok(json) => {
                 let config = json.get("config").filter(|config| matches!(config, Json::Object(_)));
                 let Json::Object(members) = config.unwrap_or(&json) else {
@@ -40,6 +41,9 @@ impl ConnectorFile {
                     plain => Ok((key, Some(plain.to_string()))),
                 };
                 members.into_iter().map(setting).collect::<Result<_, _>>()?
+            }
+            Err(message) if text.trim_start().starts_with('{') => {
+                return Err(ConnectError::config(message));
             }
             Err(_) => {
                 let entries = ottla_text_files::properties::parse(text);
@@ -73,5 +77,11 @@ mod tests {
         assert_eq!(read(r#"{"name":"a","rate":1.50}"#), read("name=a\nrate=1.50"));
         assert_eq!(read(r#"{"name":"a","config":{"tasks.max":"1"}}"#), properties);
         assert!(ConnectorFile::parse(r#"{"name":"a","config":{"b":{}}}"#).is_err());
+    }
+
+    #[test]
+    fn malformed_json_is_not_read_as_properties() {
+        let error = ConnectorFile::parse("{\"name\": \"a\",\n}").expect_err("malformed");
+        assert_eq!(error.message, "Invalid JSON at line 2, column 1: trailing comma");
     }
 }

@@ -19,6 +19,7 @@ mod client_settings;
 mod connector_file;
 mod group;
 mod herder;
+mod json_syntax;
 mod own_clients;
 mod plugins;
 mod programs;

@@ -39,6 +39,19 @@ async fn send(address: &str, (method, path): (&str, &str), body: Vec<u8>) -> Str
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn malformed_connector_json_is_reported_with_line_and_column() {
+    let node = Node::start();
+    let folder = TempDir::new().expect("a folder");
+    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let body = "{\"name\": \"a\",\n \"config\": {\"topic\": \"t\",}}";
+    let response = send(&worker.address, ("POST", "/connectors"), body.into()).await;
+    // Apache's worker answers with the same status.
+    let expected =
+        r#"500 {"error_code":500,"message":"Invalid JSON at line 2, column 26: trailing comma"}"#;
+    assert_eq!(response, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_server_reads_json_in_every_encoding() {
     let (node, folder) = (Node::start(), TempDir::new().expect("a folder"));
     let registry = Registry::start(&node, &[]).expect("it starts");

@@ -5,6 +5,7 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
 use crate::herder::{Answer, GivenConfig, Refusal};
+use crate::json_syntax::{self, Parser};
 use crate::store::TargetState;
 
 /// Body of `POST /connectors`.
@@ -14,13 +15,11 @@ pub struct NewConnector {
     pub target: Option<TargetState>,
 }
 
-type Parse = fn(&[u8]) -> Result<Json, String>;
-
-fn object(body: &Bytes, parse: Parse) -> Answer<Vec<(String, Json)>> {
+fn object(body: &Bytes, parser: Parser) -> Answer<Vec<(String, Json)>> {
     if body.is_empty() {
         return Err(Refusal::internal("The request has no body"));
     }
-    match parse(body) {
+    match json_syntax::parse(body, parser) {
         Ok(Json::Object(members)) => Ok(members),
         Ok(_) => Err(Refusal::internal("Cannot deserialize value: the body is not a JSON object")),
         Err(error) => Err(Refusal::internal(error)),

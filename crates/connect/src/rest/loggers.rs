@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::Reply;
 use crate::herder::{Answer, Refusal};
+use crate::json_syntax;
 
 const LEVELS: [&str; 7] = ["FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "OFF"];
 const ROOT: &str = "root";
@@ -63,7 +64,7 @@ impl Loggers {
 
     /// Reads the level of a request.
     pub fn level(body: &Bytes) -> Answer<String> {
-        let json = Json::parse(body).map_err(Refusal::internal)?;
+        let json = json_syntax::parse(body, Json::parse).map_err(Refusal::internal)?;
         let level = match json.get("level") {
             Some(Json::String(level)) => level.clone(),
             // As in Java, whatever is no text is read as one.

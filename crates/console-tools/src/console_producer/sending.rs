@@ -59,13 +59,19 @@ pub(super) async fn send_lines(
     let (sent, fates) = mpsc::channel(DELIVERIES_MAX);
     let watcher = tokio::spawn(tell_failures(fates));
     let mut input = Input::open();
+    let mut is_first_line = true;
     let code = loop {
         let line = tokio::select! {
             line = input.line() => line,
             code = interrupt.heard() => break code,
         };
         let outcome = match line {
-            Ok(Some(line)) => reader.record(&line).map_err(unreadable),
+            Ok(Some(line)) => {
+                if std::mem::take(&mut is_first_line) {
+                    warn_about_byte_order_mark(&line);
+                }
+                reader.record(&line).map_err(unreadable)
+            }
             Ok(None) => break 0,
             Err(failure) => Err(failure),
         };
@@ -138,6 +144,24 @@ async fn tell_failures(mut fates: mpsc::Receiver<Sent>) -> bool {
         output::error(Failure::from(error).exception);
     }
     are_written
+}
+
+/// Warns about input that was saved with a byte-order mark. The output of Apache's tool has no such warning.
+fn warn_about_byte_order_mark(first_line: &[u8]) {
+    let (encoding, consequence) = match first_line {
+        [0xef, 0xbb, 0xbf, ..] => ("UTF-8", "the mark becomes part of the first record"),
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+            ("UTF-32", "the records will be garbled")
+        }
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => ("UTF-16", "the records will be garbled"),
+        _ => return,
+    };
+    if Mode::current() == Mode::Ottla {
+        output::warn(format_args!(
+            "the input begins with a {encoding} byte-order mark. Lines are sent byte for byte, so {consequence}\n  \
+             hint: save the file as UTF-8 without a byte-order mark"
+        ));
+    }
 }
 
 fn unreadable(Unreadable(words): Unreadable) -> Failure {

@@ -53,7 +53,7 @@ pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake>
     let Some(first) = rows.first() else {
         return Err(Row { number: 1, text: "" }.mistake("", "the file has no offsets"));
     };
-    let names_group = !(single_group && line(first, false).is_ok());
+    let names_group = !(single_group && first.fields().is_ok_and(|fields| fields.len() == 3));
     let lines: Result<Vec<Line>, Mistake> = rows.iter().map(|row| line(row, names_group)).collect();
     lines.map_err(|mistake| match first.is_title() && mistake.line == first.number {
         true => first.mistake(first.text, "remove the title row"),
@@ -78,7 +78,7 @@ impl<'a> Row<'a> {
     /// True if no field is a number.
     fn is_title(&self) -> bool {
         let mut fields = self.text.split([',', ';', '\t']);
-        fields.all(|field| field.trim_matches([' ', '"']).parse::<i64>().is_err())
+        !fields.any(|field| is_number(field.trim_matches([' ', '"'])))
     }
 
     /// Values, each with the end of the line that begins with it.
@@ -104,6 +104,11 @@ impl<'a> Row<'a> {
     }
 }
 
+/// True for a number in any notation that a spreadsheet exports, such as `1.0` or `1E+06`.
+fn is_number(text: &str) -> bool {
+    text.parse::<f64>().is_ok_and(f64::is_finite)
+}
+
 fn line(row: &Row<'_>, names_group: bool) -> Result<Line, Mistake> {
     let fields = row.fields()?;
     let (group, rest) = match (names_group, fields.as_slice()) {
@@ -115,7 +120,9 @@ fn line(row: &Row<'_>, names_group: bool) -> Result<Line, Mistake> {
     };
     let number = |(text, at): &(String, &str), what: &str| {
         let number = text.trim().parse::<i64>();
-        number.map_err(|_| row.mistake(at, format!("\"{text}\" is not {what}")))
+        let hint =
+            if is_number(text.trim()) { "; write a whole number, with digits only" } else { "" };
+        number.map_err(|_| row.mistake(at, format!("\"{text}\" is not {what}{hint}")))
     };
     let number_of_partition = i32::try_from(number(partition, "a partition")?)
         .map_err(|_| row.mistake(partition.1, format!("{} is not a partition", partition.0)))?;
@@ -210,6 +217,14 @@ mod tests {
                 "line 3, column 1: expected topic,partition,offset, found beta,0",
             ),
             ("g,alpha,x,3", "line 1, column 9: \"x\" is not a partition"),
+            (
+                "alpha,0.0,1.0",
+                "line 1, column 7: \"0.0\" is not a partition; write a whole number, with digits only",
+            ),
+            (
+                "alpha,0,1E+06",
+                "line 1, column 9: \"1E+06\" is not an offset; write a whole number, with digits only",
+            ),
             ("g,alpha,0,", "line 1, column 11: \"\" is not an offset"),
             ("g,\"alpha,0,3", "line 1, column 3: the quote is not closed"),
             ("", "line 1, column 1: the file has no offsets"),
