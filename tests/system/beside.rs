@@ -309,7 +309,7 @@ fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
 fn cluster_to_try_things_out_has_sql_and_schemas() {
     let folder = tempfile::tempdir().expect("a folder");
     if !run_apart("ip link set lo up", folder.path()).status.success() {
-        println!("left out: this system allows no namespaces");
+        println!("skipped: this system allows no namespaces");
         return;
     }
     let script = r#"set -e

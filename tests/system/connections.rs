@@ -30,7 +30,7 @@ pub fn from(source: Ipv4Addr, address: SocketAddr) -> Client {
 fn two_thousand_connections_are_all_served() {
     const COUNT: usize = 2_000;
     if claim() < 2 * COUNT as u64 {
-        println!("left out: this process may not open {COUNT} connections (ulimit -n)");
+        println!("skipped: this process may not open {COUNT} connections (ulimit -n)");
         return;
     }
     let setup = Setup::new();

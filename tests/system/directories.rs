@@ -231,7 +231,7 @@ fn a_failure_that_the_controller_does_not_hear_of_ends_the_node() {
         client.produce(topic, &[topic.as_bytes()]).expect("an answer").expect("written");
     }
     let Some(held) = Held::thread(&node, "metadata") else {
-        println!("left out: this system lets nobody hold a thread (ptrace)");
+        println!("skipped: this system lets nobody hold a thread (ptrace)");
         return node.kill();
     };
     disks.pull(1);

@@ -81,7 +81,7 @@ fn a_file_that_may_not_grow_stops_its_partition_alone() {
 fn a_full_disk_refuses_records_and_loses_none() {
     let setup = Setup::new();
     let Some(disk) = OwnDisk::small(&setup.data, 32) else {
-        println!("left out: this system lets nobody mount a small file system (unshare, mount)");
+        println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
         return;
     };
     // Something else takes room, and will give it back.
@@ -117,7 +117,7 @@ fn a_full_disk_refuses_records_and_loses_none() {
 fn a_full_disk_does_not_end_the_node() {
     let setup = Setup::new();
     let Some(disk) = OwnDisk::small(&setup.data, 32) else {
-        println!("left out: this system lets nobody mount a small file system (unshare, mount)");
+        println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
         return;
     };
     let setup = setup.within(&disk.prefix());

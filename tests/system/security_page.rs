@@ -32,7 +32,7 @@ fn commands(title: &str) -> String {
 fn commands_of_the_security_page_make_a_cluster_that_users_can_use() {
     let folder = tempfile::tempdir().expect("a folder");
     if !run_apart("ip link set lo up", folder.path()).status.success() {
-        println!("left out: this system allows no namespaces");
+        println!("skipped: this system allows no namespaces");
         return;
     }
     let launchers = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../bin");

@@ -19,7 +19,7 @@ fn is_hangup_ignored() -> bool {
 #[test]
 fn hangup_in_the_foreground_is_a_clean_shutdown() {
     if is_hangup_ignored() {
-        println!("left out: the tests run in the background (nohup)");
+        println!("skipped: the tests run in the background (nohup)");
         return;
     }
     let setup = Setup::new();

@@ -252,7 +252,7 @@ fn run(launcher: &str, arguments: &[&str], input: &str) -> Output {
 #[test]
 fn clients_come_by_the_advertised_name_and_are_sent_on_by_it() {
     let Some((name, address)) = own_name() else {
-        println!("left out: the name of this machine stands for no loopback address");
+        println!("skipped: the name of this machine stands for no loopback address");
         return;
     };
     let setup = Setup::new()

@@ -4,6 +4,7 @@
 //! Clippy's driver builds the tests, so that the workspace is compiled once for lints and tests.
 
 mod binaries;
+mod skips;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -11,6 +12,9 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 use tooling::{Entry, Report, cargo, linted};
+
+use self::binaries::Results;
+use self::skips::AllowedSkips;
 
 const FORMAT: [&str; 3] = ["fmt", "--all", "--check"];
 const BUILD: [&str; 5] = ["test", "--workspace", "--all-targets", "--no-run", "--quiet"];
@@ -20,6 +24,7 @@ const DOCUMENTATION: [&str; 5] = ["test", "--workspace", "--no-fail-fast", "--qu
 /// Runs every stage, also after one failed, and fails if any did.
 pub fn run(root: &Path) -> Result<()> {
     let begun = Instant::now();
+    let allowed = AllowedSkips::read(root)?;
     let mut report = Report::default();
     report.add(stage("format", cargo(root, &FORMAT))?);
     let build = stage("lints, build of the tests", linted(root, &BUILD)?)?;
@@ -30,7 +35,7 @@ pub fn run(root: &Path) -> Result<()> {
         true => linted(root, arguments),
         false => Ok(cargo(root, arguments)),
     };
-    report.add(tests(command(&TESTS)?)?);
+    tests(command(&TESTS)?, &allowed, &mut report)?;
     report.add(documentation(command(&DOCUMENTATION)?)?);
     report.close(false, begun.elapsed())
 }
@@ -45,12 +50,27 @@ fn stage(name: &str, mut command: Command) -> Result<Entry> {
     Ok(Entry { name, passed, failed: 1 - passed, skipped: None, took: begun.elapsed() })
 }
 
-/// Runs every test but those in the documentation.
-fn tests(command: Command) -> Result<Entry> {
+/// Runs every test but those in the documentation. In CI, a skipped test fails unless it is `allowed`.
+fn tests(command: Command, allowed: &AllowedSkips, report: &mut Report) -> Result<()> {
     println!("== tests: cargo test --workspace");
     let begun = Instant::now();
-    let (passed, failed) = binaries::run(binaries::compiled(command)?)?;
-    Ok(Entry { name: "tests".to_owned(), passed, failed, skipped: None, took: begun.elapsed() })
+    let Results { passed, mut failed, skipped } = binaries::run(binaries::compiled(command)?)?;
+    let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+    for skip in skipped {
+        if is_ci && !allowed.contains(&skip) {
+            // `.ci/run` repeats the lines that begin with `not ok` at the end of its log.
+            println!(
+                "not ok {skip}\n  hint: install what the test needs in .ci/run, or list it in {}",
+                skips::LIST
+            );
+            failed += 1;
+        } else {
+            report.add_skipped_test(skip.to_string());
+        }
+    }
+    let name = "tests".to_owned();
+    report.add(Entry { name, passed, failed, skipped: None, took: begun.elapsed() });
+    Ok(())
 }
 
 /// Compiles and runs the examples in the documentation.

@@ -20,7 +20,7 @@ fn folder() -> PathBuf {
 fn differences_and_verdicts_are_those_of_confluent() {
     let folder = folder();
     let Ok(files) = std::fs::read_dir(&folder) else {
-        println!("no cases in {}: skipped", folder.display());
+        println!("skipped: there are no cases in {}", folder.display());
         return;
     };
     let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();

@@ -98,9 +98,7 @@ impl Means {
         let stalling = OwnDisk::stalling(&setups[1].data, STALLING_MEGABYTES);
         let small = OwnDisk::small(&setups[2].data, DISK_MEGABYTES);
         if stalling.is_none() || small.is_none() {
-            println!(
-                "left out: a full disk or one that stalls (this system does not let one mount it)"
-            );
+            println!("skipped: this system cannot mount a disk that fills up or stalls");
         }
         let disks = [None, stalling.as_ref(), small.as_ref()];
         let placed = (1..).zip(setups).zip(disks).map(|((id, setup), disk)| {

@@ -1,5 +1,6 @@
 //! A network of a test's own, in which one node can be cut off from the others, and not from clients.
 
+use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 
@@ -34,15 +35,20 @@ impl OwnNetwork {
             && runs(Command::new("nft").arg("--version"))
             && runs(Command::new("unshare").args(["--net", "ip", "link", "set", "lo", "up"]));
         if !is_possible {
-            println!("left out: a split network (it takes root, nft and ip)");
+            println!("skipped: a network namespace requires root, nft and ip");
             return Place::Shared;
         }
         let program = std::env::current_exe().expect("this program has a path");
         let mut command = Command::new("unshare");
         command.args(["--net", "sh", "-c", "ip link set lo up && exec \"$0\" \"$@\""]);
         command.arg(program).args([test, "--exact", "--nocapture", "--include-ignored"]);
-        command.env(INSIDE, "1");
-        let status = command.status().expect("unshare can be started");
+        command.env(INSIDE, "1").stdout(Stdio::piped());
+        let mut child = command.spawn().expect("unshare can be started");
+        // Printing the output here attributes it to this test, including a `skipped:` line.
+        for line in BufReader::new(child.stdout.take().expect("piped")).split(b'\n') {
+            println!("{}", String::from_utf8_lossy(&line.expect("a readable pipe")));
+        }
+        let status = child.wait().expect("a process");
         assert!(status.success(), "{test} has failed in a network of its own");
         Place::Elsewhere
     }

@@ -69,6 +69,7 @@ fn bucket_without_images_is_adopted_and_an_empty_one_is_not() {
 #[test]
 fn write_the_depot() {
     if std::env::var_os("OTTLA_TEST_WRITE_STATE").is_none() {
+        println!("skipped: OTTLA_TEST_WRITE_STATE is not set");
         return;
     }
     let mut depot = Depot::start(setup());

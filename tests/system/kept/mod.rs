@@ -61,6 +61,7 @@ pub fn goes_on(mut shop: Shop, inventory: &str) {
 #[test]
 fn write_the_state_of_this_release() {
     if std::env::var_os("OTTLA_TEST_WRITE_STATE").is_none() {
+        println!("skipped: OTTLA_TEST_WRITE_STATE is not set");
         return;
     }
     let mut shop = Shop::open();

@@ -127,7 +127,10 @@ impl Reader {
 #[test]
 fn runs_until_it_is_stopped() {
     // The run of the company starts this as a process of its own.
-    let Ok(settings) = std::env::var(SETTINGS) else { return };
+    let Ok(settings) = std::env::var(SETTINGS) else {
+        println!("skipped: this is the entry point of a process that another test starts");
+        return;
+    };
     let levels = std::env::var("OTTLA_LOG").ok().and_then(|levels| levels.parse::<Targets>().ok());
     let levels = levels.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
     let lines = tracing_subscriber::fmt::layer().with_ansi(false);

@@ -48,8 +48,10 @@ impl Drop for Last {
 fn results_are_those_of_the_input_whatever_happens() {
     let minutes =
         std::env::var("OTTLA_TEST_MINUTES").ok().and_then(|text| text.parse::<f64>().ok());
-    // It takes minutes, and has a lane of its own.
-    let Some(minutes) = minutes else { return };
+    let Some(minutes) = minutes else {
+        println!("skipped: it takes minutes (cargo xtask clients life)");
+        return;
+    };
     let name = "life::results_are_those_of_the_input_whatever_happens";
     let network = match OwnNetwork::enter(name) {
         Place::Own(network) => Some(network),

@@ -21,6 +21,8 @@ pub struct Entry {
 #[derive(Debug, Default)]
 pub struct Report {
     entries: Vec<Entry>,
+    /// Single tests that returned without running, each with its reason.
+    skipped_tests: Vec<String>,
 }
 
 impl fmt::Display for Entry {
@@ -41,12 +43,21 @@ impl Report {
         self.entries.push(entry);
     }
 
-    /// Prints a line for each entry and the closing `N passed, N failed`.
+    /// Adds a test that returned without running. No entry may count it as passed.
+    pub fn add_skipped_test(&mut self, description: String) {
+        self.skipped_tests.push(description);
+    }
+
+    /// Prints the skipped tests, a line for each entry, and the closing `N passed, N failed`. If tests were skipped,
+    /// that line ends with `, N skipped`.
     ///
     /// # Errors
     /// When anything failed; with `strict` also when anything was skipped.
     pub fn close(&self, strict: bool, took: Duration) -> Result<()> {
         println!();
+        for test in &self.skipped_tests {
+            println!("skipped  {test}");
+        }
         for entry in &self.entries {
             println!("{entry}");
         }
@@ -56,7 +67,12 @@ impl Report {
         if strict {
             failed += self.entries.iter().filter(|entry| entry.skipped.is_some()).count() as u64;
         }
-        Outcome { passed, failed }.close("checks failed")
+        match self.skipped_tests.len() {
+            0 => println!("{passed} passed, {failed} failed"),
+            skipped => println!("{passed} passed, {failed} failed, {skipped} skipped"),
+        }
+        ensure!(failed == 0, "{failed} checks failed");
+        Ok(())
     }
 }
 
@@ -113,6 +129,7 @@ mod tests {
         for (line, wanted) in [
             ("test result: FAILED. 12 passed; 3 failed; 0 ignored; 0 filtered out", Some((12, 3))),
             ("41 passed, 0 failed", Some((41, 0))),
+            ("41 passed, 0 failed, 7 skipped", Some((41, 0))),
             ("running 12 tests", None),
             ("  kcat: 35 passed, 0 failed", None),
         ] {

@@ -9,6 +9,8 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use tooling::closing_line;
 
+use super::skips::{self, Skip};
+
 /// Binaries side by side.
 const JOBS: usize = 2;
 
@@ -22,6 +24,14 @@ pub struct Binary {
     /// Folder of its package, in which it runs.
     folder: PathBuf,
     path: PathBuf,
+}
+
+/// The results of one or more binaries. A skipped test is not counted as passed.
+#[derive(Debug, Default)]
+pub struct Results {
+    pub passed: u64,
+    pub failed: u64,
+    pub skipped: Vec<Skip>,
 }
 
 /// Part of a line that cargo prints with `--message-format json`.
@@ -71,8 +81,8 @@ fn listed(output: &str) -> Result<Vec<Binary>> {
     Ok(binaries)
 }
 
-/// Runs the binaries, prints each one's output when it ends, and counts what passed and failed.
-pub fn run(binaries: Vec<Binary>) -> Result<(u64, u64)> {
+/// Runs the binaries, prints each one's output when it ends, and adds up their results.
+pub fn run(binaries: Vec<Binary>) -> Result<Results> {
     let waiting = Mutex::new(VecDeque::from(binaries));
     let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
     std::thread::scope(|scope| {
@@ -87,29 +97,41 @@ pub fn run(binaries: Vec<Binary>) -> Result<(u64, u64)> {
             });
         }
         drop(ended);
-        let mut sum = (0, 0);
+        let mut sum = Results::default();
         for outcome in outcomes {
-            let (output, passed, failed) = outcome?;
+            let (output, results) = outcome?;
             println!("{output}");
-            sum = (sum.0 + passed, sum.1 + failed);
+            sum.passed += results.passed;
+            sum.failed += results.failed;
+            sum.skipped.extend(results.skipped);
         }
+        sum.skipped.sort();
         Ok(sum)
     })
 }
 
-fn run_one(binary: &Binary) -> Result<(String, u64, u64)> {
+fn run_one(binary: &Binary) -> Result<(String, Results)> {
     let mut command = Command::new(&binary.path);
-    command.arg("--quiet").current_dir(&binary.folder).stdin(Stdio::null());
-    command.env("CARGO_MANIFEST_DIR", &binary.folder);
+    command.current_dir(&binary.folder).env("CARGO_MANIFEST_DIR", &binary.folder);
+    let package = binary.folder.file_name().unwrap_or_default().to_string_lossy();
+    run_command(command, &format!("{package}/{}", binary.name))
+}
+
+/// Runs a test binary, whose `name` has the form `PACKAGE/TARGET`. Returns its output and its results.
+fn run_command(mut command: Command, name: &str) -> Result<(String, Results)> {
+    command.args(["--quiet", "--show-output"]).env_remove("RUST_TEST_NOCAPTURE");
     let begun = std::time::Instant::now();
-    let done = command.output().with_context(|| format!("cannot run {}", binary.path.display()))?;
-    let mut output = format!("{}, {:.1} s\n", binary.name, begun.elapsed().as_secs_f64());
-    output.push_str(&String::from_utf8_lossy(&done.stdout));
+    let done = command.stdin(Stdio::null()).output();
+    let done = done.with_context(|| format!("cannot run {}", command.get_program().display()))?;
+    let mut output = format!("{name}, {:.1} s\n", begun.elapsed().as_secs_f64());
+    let (stdout, skipped) = skips::extract(name, &String::from_utf8_lossy(&done.stdout));
+    output.push_str(&stdout);
     output.push_str(&String::from_utf8_lossy(&done.stderr));
     let (passed, failed) = counts(&output);
     // Recorded cases may fail where fewer were known to pass; and a test that died has no closing line.
     let failed = if done.status.success() { 0 } else { failed.max(1) };
-    Ok((output, passed, failed))
+    let passed = passed.saturating_sub(skipped.len() as u64);
+    Ok((output, Results { passed, failed, skipped }))
 }
 
 /// Sum of all closing lines in an output.
@@ -140,7 +162,25 @@ mod tests {
     fn a_test_that_dies_has_failed() {
         let path = PathBuf::from("/bin/false");
         let binary = Binary { name: "dies".to_owned(), folder: PathBuf::from("/"), path };
-        let (_, passed, failed) = run_one(&binary).expect("a program");
-        assert_eq!((passed, failed), (0, 1));
+        let (_, results) = run_one(&binary).expect("a program");
+        assert_eq!((results.passed, results.failed), (0, 1));
+    }
+
+    /// Runs the test below as a separate process, so that the parser sees what the test harness really prints.
+    #[test]
+    fn a_skipped_test_is_not_counted_as_passed() {
+        let mut command = Command::new(std::env::current_exe().expect("this program has a path"));
+        command.args(["--ignored", "a_test_without_its_server"]);
+        let (output, results) = run_command(command, "xtask/xtask").expect("a program");
+        assert_eq!((results.passed, results.failed), (0, 0), "{output}");
+        let skipped: Vec<String> = results.skipped.iter().map(Skip::to_string).collect();
+        let test = "xtask/xtask::test::binaries::tests::a_test_without_its_server";
+        assert_eq!(skipped, [format!("{test}: no server")]);
+    }
+
+    #[test]
+    #[ignore = "another test runs it as a separate process"]
+    fn a_test_without_its_server() {
+        eprintln!("skipped: no server");
     }
 }

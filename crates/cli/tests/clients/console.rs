@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 const CASES: &str = include_str!("../../../../tests/golden/cli/console/cases.txt");
 const EXPECTED: &str = include_str!("../../../../tests/golden/cli/console/expected.txt");
@@ -42,8 +42,27 @@ fn console_tools_output_equals_apaches() {
     assert_eq!(cases(&found).len(), cases(EXPECTED).len());
 }
 
+#[test]
+fn the_producer_warns_about_a_byte_order_mark() {
+    let node = Node::start();
+    let produce = |mode: &str, input: &[u8]| {
+        let mut command = ottla();
+        command.args(["console-producer", "--bootstrap-server", &node.address, "--topic", "t"]);
+        command.env("OTTLA_TOOLS", mode).stdin(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().expect("the binary starts");
+        child.stdin.take().expect("piped").write_all(input).expect("written");
+        let output = child.wait_with_output().expect("it exits");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    assert!(produce("ottla", b"\xef\xbb\xbfAnn\n").contains("UTF-8 byte-order mark"));
+    assert!(produce("ottla", b"\xff\xfeA\0\n\0").contains("UTF-16 byte-order mark"));
+    assert!(!produce("ottla", b"Ann\n\xef\xbb\xbfBob\n").contains("byte-order mark"));
+    assert!(!produce("apache", b"\xef\xbb\xbfAnn\n").contains("byte-order mark"));
+}
+
 fn run(tool: &str, words: &[&str], stdin: &[u8]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let mut command = ottla();
     command.arg(tool).args(words).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");

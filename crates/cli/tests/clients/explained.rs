@@ -1,12 +1,11 @@
 //! Reasons of rebalances and expiry of offsets, which `consumer-groups` shows beyond Kafka's protocol.
 
-use std::process::Command;
 use std::time::Duration;
 
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 
 use crate::consumer::{POLL, read};
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 fn config(node: &Node, client_id: &str) -> ConsumerConfig {
     let mut config = ConsumerConfig {
@@ -19,7 +18,7 @@ fn config(node: &Node, client_id: &str) -> ConsumerConfig {
 }
 
 fn describe(node: &Node, options: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let mut command = ottla();
     command.args(["consumer-groups", "--describe", "--group", "g", "--bootstrap-server"]);
     let output = command.arg(&node.address).args(options).output().expect("the binary starts");
     String::from_utf8(output.stdout).expect("text")

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
 use crate::connect::{Worker, wait};
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
 const ALICE: [&str; 2] = ["-u", "alice:secret"];
@@ -69,7 +69,7 @@ impl Process {
     fn start(verb: &str, folder: &Path, lines: &[String]) -> Process {
         let file = folder.join(format!("{verb}.properties"));
         std::fs::write(&file, lines.join("\n")).expect("written");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        let mut command = ottla();
         command.arg(verb).arg(file).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("the binary starts");
         let mut greeting = String::new();
@@ -227,7 +227,7 @@ fn registries_know_users_and_hand_changes_on_over_https() {
     }
 
     // The console tools find the way by Confluent's names.
-    let mut producer = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let mut producer = ottla();
     producer.args(["avro-console-producer", "--bootstrap-server", &node.address, "--topic", "t"]);
     let url = &instances[0].1;
     let registry = [
@@ -278,7 +278,7 @@ fn sql_is_served_over_https_to_users() {
     let config = folder.path().join("prompt.properties");
     std::fs::write(&config, stores("").join("\n")).expect("written");
     let prompt = |user: &str| {
-        let mut prompt = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        let mut prompt = ottla();
         prompt.args(["sql", &url(""), "-u", user, "-e", "SHOW STREAMS;", "--config-file"]);
         let output = prompt.arg(&config).env("OTTLA_SQL_PASSWORD", "secret").output();
         output.expect("the binary starts")

@@ -10,6 +10,12 @@ use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{ClientConfig, Cluster};
 use tempfile::TempDir;
 
+/// Returns a command for the program under test: `OTTLA_TEST_PROGRAM`, otherwise the binary of this build.
+pub fn ottla() -> Command {
+    let chosen = std::env::var_os("OTTLA_TEST_PROGRAM");
+    Command::new(chosen.unwrap_or_else(|| env!("CARGO_BIN_EXE_ottla").into()))
+}
+
 pub struct Node {
     child: Child,
     pub address: String,
@@ -53,7 +59,7 @@ impl Node {
     }
 
     fn launch(address: &str, folder: &TempDir, options: &str, settings: &[&str]) -> Child {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        let mut command = ottla();
         command.arg("start").env("KAFKA_OPTS", options);
         for setting in [
             format!("listeners=PLAINTEXT://{address}"),

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Output, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use ottla_serializers::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -39,7 +39,7 @@ impl Registry {
         ];
         lines.extend(settings.iter().map(|setting| (*setting).to_owned()));
         file.write_all(lines.join("\n").as_bytes()).expect("written");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        let mut command = ottla();
         command.arg("registry").arg(file.path());
         let piped = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = piped.spawn().expect("the binary starts");
@@ -709,7 +709,7 @@ async fn console_tools_write_and_read_records_with_schemas() {
 
 /// Runs `ottla` with this standard input.
 pub fn run(arguments: &[&str], input: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let mut command = ottla();
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
     let mut stdin = child.stdin.take().expect("piped");

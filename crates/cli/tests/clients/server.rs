@@ -18,7 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// Ports below those that the system hands out: no other socket gets one while its server is down.
 const PORTS: Range<u16> = 20_000..32_000;
 
-/// Path of a program; `None`, with a line that says so, where it is not installed.
+/// Finds a program. If it is not installed, prints the `skipped:` line by which `cargo xtask test` reports the calling
+/// test as skipped, and returns `None`.
 pub fn program(name: &str, package: &str) -> Option<PathBuf> {
     let lists = [std::env::var_os(FOLDERS), std::env::var_os("PATH"), Some("/usr/sbin".into())];
     let mut folders = lists.iter().flatten().flat_map(std::env::split_paths);

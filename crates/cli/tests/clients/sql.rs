@@ -2,14 +2,14 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::TopicRef;
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 /// Time within which everything here has to happen.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -56,7 +56,7 @@ impl Server {
         let settings = settings.iter().map(|setting| (*setting).to_owned());
         let lines: Vec<_> = lines.into_iter().chain(settings).collect();
         file.write_all(lines.join("\n").as_bytes()).expect("written");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        let mut command = ottla();
         command.arg("sql-server").arg(file.path()).env("TZ", zone);
         let mut child =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the binary starts");
@@ -74,7 +74,7 @@ impl Server {
 
     fn try_run(&self, statements: &str) -> Result<String, String> {
         let url = format!("http://{}", self.address);
-        let output = Command::new(env!("CARGO_BIN_EXE_ottla"))
+        let output = ottla()
             .args(["sql", &url, "-o", "csv", "-e", statements])
             .output()
             .expect("the binary starts");
@@ -382,7 +382,7 @@ fn requests_change_neither_the_way_to_kafka_nor_internal_topics() {
 #[test]
 fn records_that_topics_would_refuse_are_passed_over() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let created = Command::new(env!("CARGO_BIN_EXE_ottla"))
+    let created = ottla()
         .args(["topics", "--bootstrap-server", &node.address, "--create", "--topic", "short"])
         .args(["--partitions", "1", "--config", "max.message.bytes=200"])
         .output()

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use regex::Regex;
 
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 const CASES: &str = include_str!("../../../../tests/golden/cli/cluster/cases.txt");
 const EXPECTED: &str = include_str!("../../../../tests/golden/cli/cluster/expected.txt");
@@ -65,7 +65,7 @@ fn cluster_tools_output_equals_apaches() {
 
 fn command(node: &Node, line: &str, folder: &Path) -> Command {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let mut command = ottla();
     command.current_dir(folder).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");
     if matches!(words[0], "features" | "transactions") {
         // Their commands come behind what all of them share.

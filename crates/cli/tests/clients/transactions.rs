@@ -13,7 +13,7 @@ use ottla_client::{
 };
 
 use crate::consumer::{POLL, read, values};
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 const VERSIONS: [i16; 3] = [2, 1, 0];
 
@@ -269,7 +269,7 @@ async fn producer_perf_test_commits_transactions() {
     node.create("t", 2).await;
     let options = "--topic t --num-records 500 --throughput 5000 --payload-monotonic --transactional-id perf \
                    --transaction-duration-ms 20";
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let mut command = ottla();
     command.arg("producer-perf-test").args(options.split_whitespace());
     let output = command.args(["--bootstrap-server", &node.address]).output().expect("it ends");
     let text = String::from_utf8_lossy(&output.stdout);

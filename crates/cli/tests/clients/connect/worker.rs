@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::node::Node;
+use crate::node::{Node, ottla};
 
 /// Longest wait for a condition.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -103,7 +103,7 @@ impl Worker {
         settings.iter().for_each(|setting| properties.push_str(&format!("{setting}\n")));
         let file = folder.join("worker.properties");
         std::fs::write(&file, properties).expect("written");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+        let mut command = ottla();
         command.arg(verb).arg(&file).envs(environment.iter().copied());
         for (number, connector) in connectors.iter().enumerate() {
             let path = folder.join(format!("connector-{number}"));

@@ -127,6 +127,6 @@ fn values_of_every_kind_are_the_same_in_the_copy() {
 fn copies_are_equal_whatever_happens() {
     match life::duration() {
         Some(_) => life::copies_are_equal(|_| Pair::start()),
-        None => println!("left out, as it takes minutes: cargo xtask clients postgres"),
+        None => println!("skipped: it takes minutes (cargo xtask clients postgres)"),
     }
 }
