@@ -10,8 +10,9 @@ use anyhow::{Result, anyhow};
 use ottla_command_line::options::{Stop, end};
 use ottla_connect::api::config::Properties;
 use ottla_connect::api::json::Json;
-use ottla_connect::{ConnectorFile, LogLevels, Mode, Worker};
-use ottla_connectors::mirror::flows::{Flow, flows};
+use ottla_connect::worker_keys::{COMMON_KEYS, DISTRIBUTED_KEYS};
+use ottla_connect::{ConnectorFile, InternalServer, LogLevels, Namespace, Worker};
+use ottla_connectors::mirror::flows::{FileKeys, Flow, plan};
 use tokio::sync::watch;
 
 use crate::connect_worker::{WorkerLevels, early_end, plugins, read_properties, serve};
@@ -79,20 +80,32 @@ impl LogLevels for SharedLevels {
 
 async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Result<u8> {
     let mut signals = Signals::listen()?;
-    let flows = match read_properties(file).and_then(|file| Ok(flows(&file, targets)?)) {
-        Ok(flows) => flows,
+    let keys = FileKeys::new(COMMON_KEYS.iter().chain(DISTRIBUTED_KEYS).map(|key| key.name));
+    let plan = match read_properties(file).and_then(|file| Ok(plan(&file, targets, &keys)?)) {
+        Ok(plan) => plan,
         Err(error) => {
             tracing::error!("{error:#}");
             return Ok(INVALID);
         }
     };
+    for warning in &plan.warnings {
+        tracing::warn!("{warning}");
+    }
+    let server = match InternalServer::start(&plan.server).await {
+        Ok(server) => server,
+        Err(error) => {
+            tracing::error!("the internal REST server does not start: {error}");
+            return Ok(NOT_STARTED);
+        }
+    };
     let levels = Arc::new(levels);
     let stopping = watch::Sender::new(false);
     let mut starts = Vec::new();
-    for flow in flows {
+    for flow in plan.flows {
         let name = format!("{}->{}", flow.source, flow.target);
         let levels = SharedLevels(Arc::clone(&levels));
-        starts.push((name, tokio::spawn(start(flow, levels, stopping.subscribe()))));
+        let namespace = server.namespace(&flow.source, &flow.target);
+        starts.push((name, tokio::spawn(start(flow, namespace, levels, stopping.subscribe()))));
     }
     let mut workers = Vec::new();
     let mut is_started = true;
@@ -117,6 +130,7 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
         let signal = signals.stop().await;
         tracing::info!(signal, "stopping");
     }
+    server.stop().await;
     for worker in workers {
         worker.stop().await;
     }
@@ -127,12 +141,13 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
 /// with the worker if that has started.
 async fn start(
     flow: Flow,
+    namespace: Namespace,
     levels: SharedLevels,
     mut stopping: watch::Receiver<bool>,
 ) -> Result<Option<Worker>> {
     // Who gives the file of the flows has the files of logins, too.
     let plugins = plugins().with_trusted_logins();
-    let starting = Worker::start(Mode::Distributed, &flow.worker, plugins, Box::new(levels));
+    let starting = Worker::start_in(namespace, &flow.worker, plugins, Box::new(levels));
     let Some(worker) = unless(&mut stopping, starting).await.transpose()? else { return Ok(None) };
     for connector in flow.connectors {
         let name = connector.get("name").cloned().unwrap_or_default();

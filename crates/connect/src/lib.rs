@@ -13,12 +13,14 @@
 //! - `runtime`: running tasks
 //! - `group`: workers that share connectors among them
 //! - `store`: configurations, statuses, offsets
-//! - `rest`: the REST interface
+//! - `rest`: the REST interface; `internal_server`: the part of it that the workers of MirrorMaker share
+//! - `json_syntax`: line and column of errors in JSON
 
 mod client_settings;
 mod connector_file;
 mod group;
 mod herder;
+mod internal_server;
 mod json_syntax;
 mod own_clients;
 mod plugins;
@@ -33,6 +35,7 @@ pub mod worker_keys;
 
 pub use connector_file::ConnectorFile;
 pub use group::create_internal_topics;
+pub use internal_server::{InternalServer, Namespace};
 pub use ottla_connect_api as api;
 pub use plugins::Plugins;
 pub use rest::LogLevels;

@@ -11,12 +11,13 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::{BoxFuture, ConnectError};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::client_settings;
 use crate::connector_file::ConnectorFile;
 use crate::group::{self, ConfigWriter, Leader, Logs, Membership, OpenLogs};
 use crate::herder::{Herder, Refusal};
+use crate::internal_server::Namespace;
 use crate::plugins::Plugins;
 use crate::programs;
 use crate::rest::{Api, Handler, LogLevels, Loggers, Reply, Request, RestServer};
@@ -27,11 +28,37 @@ use crate::store::{Offsets, Statuses};
 /// Time in which a worker that starts may become healthy before it is asked again.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Attempts to write a connector's configuration, and the pause between them.
+const WRITE_ATTEMPTS: u32 = 10;
+const WRITE_RETRY_PAUSE: Duration = Duration::from_millis(500);
+
 /// A running worker.
 pub struct Worker {
     herder: Arc<Herder>,
-    server: RestServer,
+    endpoint: Endpoint,
     group: Option<GroupPart>,
+}
+
+/// The server on which a worker receives requests.
+enum Endpoint {
+    Own(RestServer),
+    Shared(Namespace),
+}
+
+impl Endpoint {
+    fn protocol(&self) -> &'static str {
+        match self {
+            Endpoint::Own(server) => server.protocol,
+            Endpoint::Shared(namespace) => namespace.protocol,
+        }
+    }
+
+    fn address(&self) -> &str {
+        match self {
+            Endpoint::Own(server) => &server.address,
+            Endpoint::Shared(namespace) => &namespace.address,
+        }
+    }
 }
 
 /// Parts that only a distributed worker has.
@@ -80,7 +107,20 @@ impl Worker {
         plugins: Plugins,
         levels: Box<dyn LogLevels>,
     ) -> BoxFuture<'a, Result<Worker, ConnectError>> {
-        Box::pin(Self::begin(mode, properties, plugins, levels))
+        Box::pin(Self::begin(mode, properties, plugins, levels, None))
+    }
+
+    /// Starts a distributed worker without a REST interface. Other workers reach it through `namespace`.
+    ///
+    /// # Errors
+    /// The properties are invalid, or the cluster can't be reached.
+    pub fn start_in<'a>(
+        namespace: Namespace,
+        properties: &'a Properties,
+        plugins: Plugins,
+        levels: Box<dyn LogLevels>,
+    ) -> BoxFuture<'a, Result<Worker, ConnectError>> {
+        Box::pin(Self::begin(Mode::Distributed, properties, plugins, levels, Some(namespace)))
     }
 
     async fn begin(
@@ -88,10 +128,11 @@ impl Worker {
         properties: &Properties,
         plugins: Plugins,
         levels: Box<dyn LogLevels>,
+        namespace: Option<Namespace>,
     ) -> Result<Worker, ConnectError> {
         let providers = ConfigProviders::new(properties).map_err(ConnectError::config)?;
         let properties = providers.resolve(properties).map_err(ConnectError::config)?;
-        let (config, warnings) = WorkerConfig::read(mode, &properties)?;
+        let (mut config, warnings) = WorkerConfig::read(mode, &properties)?;
         for warning in warnings {
             tracing::warn!("{warning}");
         }
@@ -99,10 +140,19 @@ impl Worker {
         let plugins = programs::add(plugins, plugin_path.unwrap_or_default()).await;
         // Its health can be asked for from here on.
         let (ready, api) = watch::channel(None);
-        let server = RestServer::start(&config.rest, answer_when_ready(api)).await?;
+        let handler = answer_when_ready(api);
+        let endpoint = match namespace {
+            None => Endpoint::Own(RestServer::start(&config.rest, handler).await?),
+            Some(namespace) => {
+                namespace.serve(handler);
+                config.rest.client = namespace.client.clone();
+                Endpoint::Shared(namespace)
+            }
+        };
         let admin = admin(&config).await?;
         let loggers = Arc::new(Loggers::new(levels));
-        let (protocol, address) = (server.protocol, server.address.clone());
+        let protocol = endpoint.protocol();
+        let address = endpoint.address().to_owned();
         let base = Base { config, plugins, providers, protocol, address };
         let (herder, membership, group) = match base.config.cluster.clone() {
             None => (alone(base, admin)?, None, None),
@@ -113,13 +163,13 @@ impl Worker {
         };
         let api = Api { herder: Arc::clone(&herder), loggers, membership };
         ready.send_replace(Some(Arc::new(api)));
-        tracing::info!(address = server.address, protocol, "Kafka Connect worker started");
-        Ok(Worker { herder, server, group })
+        tracing::info!(address = endpoint.address(), protocol, "Kafka Connect worker started");
+        Ok(Worker { herder, endpoint, group })
     }
 
     /// `host:port` of the REST interface.
     pub fn address(&self) -> &str {
-        &self.server.address
+        self.endpoint.address()
     }
 
     /// Creates the connector of a file, or gives it the file's configuration.
@@ -128,8 +178,18 @@ impl Worker {
     /// The configuration is invalid.
     pub fn create(&self, connector: ConnectorFile) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(async move {
-            let created = self.herder.put_file(&connector.name, connector.config).await;
-            created.map(drop).map_err(|refusal| ConnectError::config(refusal.message))
+            // Workers of a group that start together fence each other's writes to the config topic.
+            let mut attempts_left = if self.group.is_some() { WRITE_ATTEMPTS } else { 1 };
+            loop {
+                attempts_left -= 1;
+                match self.herder.put_file(&connector.name, connector.config.clone()).await {
+                    Ok(_) => return Ok(()),
+                    Err(refusal) if refusal.status >= 500 && attempts_left > 0 => {
+                        sleep(WRITE_RETRY_PAUSE).await;
+                    }
+                    Err(refusal) => return Err(ConnectError::config(refusal.message)),
+                }
+            }
         })
     }
 
@@ -139,7 +199,9 @@ impl Worker {
     }
 
     async fn end(self) {
-        self.server.stop().await;
+        if let Endpoint::Own(server) = self.endpoint {
+            server.stop().await;
+        }
         match self.group {
             None => self.herder.stop().await,
             Some(group) => {

@@ -1,5 +1,7 @@
 //! Sets the clients up, each in a folder of the cache, and only when what it needs has changed.
 
+mod mirror_maker;
+
 use crate::log_folder;
 use anyhow::{Context, Result, anyhow, bail};
 use std::fs::{self, File};

@@ -1,64 +1,28 @@
 //! MirrorMaker between two nodes.
+//!
+//! # Layout
+//! - `process`: MirrorMaker as a process
+//! - `permissions`: clusters with authorizers; `settings`: the keys of the file, and several processes
+//! - `comparison`: Ottla's and Apache's MirrorMaker on the same seeded input
+
+mod comparison;
+mod permissions;
+mod process;
+mod settings;
 
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, CreateTopicsOptions, DescribeConfigsOptions, NewTopic,
-    OffsetAndMetadata,
 };
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 use tempfile::TempDir;
 
+use self::process::{MirrorMaker, TIMEOUT, commit, committed_offset, file, until};
 use crate::connect::{Worker, committed, wait};
 use crate::node::Node;
-
-/// Longest wait for a condition.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// A running `ottla connect-mirror-maker`.
-struct MirrorMaker(Child);
-
-impl MirrorMaker {
-    /// Starts one that replicates from `a` to `b`.
-    fn start(a: &Node, b: &Node, folder: &Path) -> MirrorMaker {
-        let file = folder.join("mm2.properties");
-        let text = format!(
-            "clusters=a, b\na.bootstrap.servers={}\nb.bootstrap.servers={}\na->b.enabled=true\n\
-             replication.factor=1\ncheckpoints.topic.replication.factor=1\nheartbeats.topic.replication.factor=1\n\
-             offset-syncs.topic.replication.factor=1\noffset.storage.replication.factor=1\n\
-             status.storage.replication.factor=1\nconfig.storage.replication.factor=1\n\
-             offset.storage.partitions=1\nstatus.storage.partitions=1\n\
-             b.offset.flush.interval.ms=100\nb.session.timeout.ms=6000\nb.heartbeat.interval.ms=200\n\
-             b.scheduled.rebalance.max.delay.ms=0\nrefresh.topics.interval.seconds=1\n\
-             refresh.groups.interval.seconds=1\nemit.checkpoints.interval.seconds=1\n\
-             sync.group.offsets.enabled=true\nsync.group.offsets.interval.seconds=1\n",
-            a.address, b.address
-        );
-        std::fs::write(&file, text).expect("written");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
-        command.arg("connect-mirror-maker").arg(&file).stdin(Stdio::null());
-        MirrorMaker(command.spawn().expect("the binary starts"))
-    }
-
-    /// Ends it in order.
-    fn stop(mut self) {
-        let id = self.0.id().to_string();
-        assert!(Command::new("kill").arg(id).status().expect("kill runs").success());
-        assert!(self.0.wait().expect("it ends").success());
-    }
-}
-
-impl Drop for MirrorMaker {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// Reads a partition from its beginning until `is_done`.
 async fn read_until(
@@ -78,7 +42,7 @@ async fn read_until(
     let mut records = Vec::new();
     let begun = Instant::now();
     while !is_done(&records) {
-        assert!(begun.elapsed() < PATIENCE, "{topic}-{partition} has only {records:?}");
+        assert!(begun.elapsed() < TIMEOUT, "{topic}-{partition} has only {records:?}");
         // The topic may not be there yet.
         records.extend(consumer.poll(Duration::from_millis(200)).await.unwrap_or_default());
     }
@@ -103,35 +67,17 @@ async fn a_signal_during_the_start_stops_the_flows_that_have_started() {
     // This cluster takes connections, and never answers.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let node = Node::start();
-    let folder = TempDir::new().expect("a temporary directory");
-    let (file, output) = (folder.path().join("mm2.properties"), folder.path().join("output"));
-    let text = format!(
-        "clusters=a, b\na.bootstrap.servers={}\nb.bootstrap.servers={}\na->b.enabled=true\nb->a.enabled=true\n\
-         replication.factor=1\noffset.storage.replication.factor=1\nstatus.storage.replication.factor=1\n\
-         config.storage.replication.factor=1\noffset.storage.partitions=1\nstatus.storage.partitions=1\n",
-        node.address,
-        silent.local_addr().expect("bound"),
-    );
-    std::fs::write(&file, text).expect("written");
-    let log = std::fs::File::create(&output).expect("made");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
-    command.arg("connect-mirror-maker").arg(&file).stdin(Stdio::null());
-    command.stdout(log.try_clone().expect("a descriptor")).stderr(log);
-    let maker = MirrorMaker(command.spawn().expect("the binary starts"));
-    let said = || std::fs::read_to_string(&output).expect("readable");
-    let (begun, mut ticks) = (Instant::now(), tokio::time::interval(Duration::from_millis(50)));
-    while !said().contains("Kafka Connect worker started") {
-        assert!(begun.elapsed() < PATIENCE, "{}", said());
-        ticks.tick().await;
-    }
-    maker.stop();
-    assert!(said().contains("Kafka Connect worker stopped"), "{}", said());
+    let silent_address = silent.local_addr().expect("bound").to_string();
+    let properties = file(&node.address, &silent_address, "b->a.enabled=true");
+    let maker = MirrorMaker::run(MirrorMaker::command(), &properties);
+    maker.logs("Kafka Connect worker started").await;
+    let log = maker.stop();
+    assert!(log.contains("Kafka Connect worker stopped"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topics_and_groups_are_replicated_over_a_crash() {
     let (a, b) = (Node::start(), Node::start());
-    let folder = TempDir::new().expect("a temporary directory");
     a.create("orders", 2).await;
     a.write("orders", 0, 0..300).await;
     let producer = Producer::new(ProducerConfig::new(&a.address)).expect("valid");
@@ -143,7 +89,7 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
     let delivery = producer.send(special).await.expect("taken");
     delivery.await.expect("written");
 
-    let maker = MirrorMaker::start(&a, &b, folder.path());
+    let maker = MirrorMaker::start(&a, &b, "b.session.timeout.ms=6000");
     let copied = read_until(&b, "a.orders", 1, |records| !records.is_empty()).await;
     let record = &copied[0];
     assert_eq!((record.key_str(), record.value_str()), (Some("k"), Some("v")));
@@ -154,31 +100,16 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
     read_until(&b, "heartbeats", 0, |records| !records.is_empty()).await;
 
     // A group stands at the same records on both clusters, or a little before.
-    let group = [(
-        TopicPartition::new("orders", 0),
-        OffsetAndMetadata { offset: 300, ..OffsetAndMetadata::default() },
-    )];
-    let altered = a.admin().alter_group_offsets("readers", &group).await.expect("answered");
-    assert!(altered.iter().all(|(_, outcome)| outcome.is_ok()), "{altered:?}");
-    let begun = Instant::now();
-    let mut ticks = tokio::time::interval(Duration::from_millis(100));
-    let translated = loop {
-        let listed = b.admin().list_group_offsets("readers", None).await.unwrap_or_default();
-        let found = listed.into_iter().find(|(key, _)| &*key.topic == "a.orders");
-        if let Some((_, Ok(Some(committed)))) = found
-            && committed.offset >= 300
-        {
-            break committed.offset;
-        }
-        assert!(begun.elapsed() < PATIENCE, "the group's offset does not come");
-        ticks.tick().await;
-    };
-    assert_eq!(translated, 300);
+    commit(&a, "readers", &TopicPartition::new("orders", 0), 300).await;
+    let copy = TopicPartition::new("a.orders", 0);
+    let translated = async || committed_offset(&b, "readers", &copy).await;
+    until("the group's offset", async || translated().await >= Some(300)).await;
+    assert_eq!(translated().await, Some(300));
 
     // What is written while nobody replicates comes afterwards; a new topic comes with its configuration.
     drop(maker);
     a.write("orders", 0, 300..400).await;
-    let maker = MirrorMaker::start(&a, &b, folder.path());
+    let maker = MirrorMaker::start(&a, &b, "b.session.timeout.ms=6000");
     let records = read_until(&b, "a.orders", 0, all(400)).await;
     assert_eq!(values(&records).len(), 400);
     let later = NewTopic {

@@ -53,7 +53,8 @@ pub async fn forward(
 
 /// `host:port` of a worker's address.
 pub fn authority(url: &str) -> &str {
-    url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/')
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    rest.split_once('/').map_or(rest, |(authority, _)| authority)
 }
 
 /// Sends a request to the worker at `url`.
@@ -90,6 +91,7 @@ mod tests {
     #[test]
     fn addresses_of_both_protocols_have_hosts() {
         assert_eq!(authority("http://h:1/"), "h:1");
+        assert_eq!(authority("http://h:1/a/b/"), "h:1");
         assert_eq!(authority("https://[::1]:8083/"), "[::1]:8083");
     }
 }

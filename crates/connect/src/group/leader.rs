@@ -8,9 +8,10 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{BoxFuture, ConnectError};
 use ottla_http_client::escaped;
+use ottla_http_server::is_loopback;
 use tokio::time::{Instant, sleep};
 
-use super::forward::{Message, send};
+use super::forward::{Message, authority, send};
 use super::member::Membership;
 use super::signature::sign;
 use crate::herder::{Answer, Herder, Refusal};
@@ -19,6 +20,8 @@ use crate::store::{TaskId, Unit, records};
 
 /// Time in which another worker may take the lead, or hand out its key.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// Time after which failed attempts to fence are no longer explained by a rebalance.
+const WARNING_DELAY: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The leader, as one of its workers reaches it.
@@ -49,6 +52,19 @@ impl Leader {
             return fenced.unwrap_or_else(|error| Err(Refusal::internal(error.to_string())));
         }
         self.ask(&herder, "PUT", connector, "fence", Bytes::new()).await
+    }
+
+    /// Returns the message of a failed request, with a hint if the leader may be unreachable from this machine.
+    async fn with_hint(&self, refusal: &Refusal) -> String {
+        let is_remote_failure = refusal.status >= 500 && !self.membership.is_leading();
+        if !is_remote_failure || !is_loopback(authority(&self.membership.leader_url().await)) {
+            return refusal.message.clone();
+        }
+        format!(
+            "{}; hint: the leader advertises a loopback address. If it runs on another machine, set `listeners` on \
+             every worker, and for MirrorMaker also dedicated.mode.enable.internal.rest=true",
+            refusal.message
+        )
     }
 
     /// Has the leader write new configurations of a connector's tasks.
@@ -96,20 +112,26 @@ impl Fencing for Leader {
     fn fence<'a>(&'a self, connector: &'a str) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
             let begun = Instant::now();
+            let mut has_warned = false;
             loop {
                 let refusal = match self.fence_once(connector).await {
                     Ok(()) => return Ok(()),
                     Err(refusal) => refusal,
                 };
+                let detail = self.with_hint(&refusal).await;
                 if !may_pass(&refusal) || begun.elapsed() > PATIENCE {
                     return Err(ConnectError::connect("Failed to perform round of zombie fencing")
-                        .caused_by(ConnectError::connect(refusal.message)));
+                        .caused_by(ConnectError::connect(detail)));
                 }
-                tracing::debug!(
-                    connector,
-                    detail = refusal.message,
-                    "earlier producers not fenced yet"
-                );
+                if !has_warned && begun.elapsed() > WARNING_DELAY {
+                    has_warned = true;
+                    tracing::warn!(
+                        connector,
+                        "a task cannot start until the group's leader has fenced earlier producers: {detail}"
+                    );
+                } else {
+                    tracing::debug!(connector, detail, "earlier producers not fenced yet");
+                }
                 sleep(RETRY_PAUSE).await;
             }
         })

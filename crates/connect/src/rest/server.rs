@@ -40,15 +40,21 @@ enum Part {
     /// Levels of loggers have a listener of their own, or none.
     WithoutAdmin,
     Admin,
+    /// Only requests between workers, after two path segments that select the worker.
+    Internal,
 }
 
 impl Part {
-    fn has(self, path: &[&str]) -> bool {
+    /// Returns the methods that the listener accepts for a path.
+    fn methods(self, path: &[&str]) -> &'static [&'static str] {
         let is_admin = path.first() == Some(&"admin");
-        match self {
-            Part::All => true,
-            Part::WithoutAdmin => !is_admin,
-            Part::Admin => is_admin,
+        match (self, path) {
+            (Part::Internal, [_, _, route @ ..]) if routes::is_internal("POST", route) => &["POST"],
+            (Part::Internal, [_, _, route @ ..]) if routes::is_internal("PUT", route) => &["PUT"],
+            (Part::Internal, _) => &[],
+            (Part::WithoutAdmin, _) if is_admin => &[],
+            (Part::Admin, _) if !is_admin => &[],
+            _ => routes::methods(path),
         }
     }
 }
@@ -77,6 +83,20 @@ impl RestServer {
         let admin = admin.into_iter().map(|listener| (listener, &config.admin_http, Part::Admin));
         let serve = |(listener, http, part)| serve(listener, http, part, Arc::clone(&handler));
         Ok(RestServer { protocol, address, servers: public.chain(admin).map(serve).collect() })
+    }
+
+    /// Binds the listeners, and serves only the requests between workers.
+    ///
+    /// # Errors
+    /// An address is in use, or does not belong to this machine.
+    pub async fn start_internal(
+        config: &RestConfig,
+        handler: Handler,
+    ) -> Result<RestServer, ConnectError> {
+        let listeners = bind(&config.listeners, &config.http).await?;
+        let (protocol, address) = config.advertised(&listeners);
+        let serve = |listener| serve(listener, &config.http, Part::Internal, Arc::clone(&handler));
+        Ok(RestServer { protocol, address, servers: listeners.into_iter().map(serve).collect() })
     }
 
     /// Stops after the requests under way are answered.
@@ -138,7 +158,7 @@ async fn respond(
         return to_response(Refusal::bad_request("HTTP 400 Bad Request").into(), false);
     };
     let names: Vec<&str> = path.iter().map(String::as_str).collect();
-    let methods = if part.has(&names) { routes::methods(&names) } else { &[] };
+    let methods = part.methods(&names);
     let method = parts.method.as_str();
     // The number of a task is read behind the router, whose own errors have no type.
     let is_task = matches!(names.as_slice(), ["connectors", _, "tasks", _, "status" | "restart"]);

@@ -1,33 +1,44 @@
 //! `MirrorCheckpointConnector`: committed offsets of the source's groups, as they are on the target cluster.
 //!
-//! Consumers that move to the target cluster go on from there. With `sync.group.offsets.enabled` the offsets are also
+//! Consumers that move to the target cluster resume from there. With `sync.group.offsets.enabled` the offsets are also
 //! committed for groups that have no members there.
+//!
+//! One loop reads the offset syncs and lists the groups. Each group is replicated by a separate tokio task (`group`), so
+//! a group that is denied, or whose coordinator is unavailable, does not delay the others.
 
-use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+mod group;
 
-use ottla_client::admin::{CommittedOffset, GroupsFilter, OffsetAndMetadata};
-use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::admin::GroupsFilter;
+use ottla_client::{Admin, Error};
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties};
-use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
-use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep};
 
+use self::group::GroupReplicator;
 use super::formats::{Checkpoint, OffsetSync};
 use super::internal_topics::{self, TopicReader};
 use super::offsets;
 use super::settings::{
-    MirrorConfig, NameFilter, Share, Side, definition, patterns, replication_keys, shares,
+    MirrorConfig, NameFilter, Share, Side, definition, interval, patterns, replication_keys, shares,
 };
-use super::translation::OffsetTranslator;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Shortest time between two rounds of checkpoints.
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// Most groups whose new checkpoints wait for the worker.
+const WAITING_GROUPS_MAX: usize = 256;
 
 /// Kafka's `MirrorCheckpointConnector`.
 pub struct MirrorCheckpoint;
@@ -121,6 +132,9 @@ impl Connector for MirrorCheckpoint {
                 "MirrorCheckpointConnector can't run without offset syncs",
             ));
         }
+        if interval(&settings, "emit.checkpoints").is_none() {
+            return Ok(Vec::new());
+        }
         Ok(shares(config, tasks_max.max(1)))
     }
 }
@@ -144,20 +158,28 @@ impl SourceConnector for MirrorCheckpoint {
                 ),
                 topic: syncs_topic,
             };
-            let checkpoints = Checkpoints {
+            let filter = NameFilter::new(settings.list("groups"), settings.list("groups.exclude"))?;
+            let (sender, records) = mpsc::channel(WAITING_GROUPS_MAX);
+            let replicator = GroupReplicator {
                 source: config.admin(Side::Source, "checkpoint-source-admin")?,
                 target: config.admin(Side::Target, "checkpoint-target-admin")?,
                 topics: config.topic_filter()?,
-                groups: NameFilter::new(settings.list("groups"), settings.list("groups.exclude"))?,
-                share,
-                translator: OffsetTranslator::default(),
-                known: BTreeMap::new(),
+                translator: Mutex::default(),
+                emitted: Mutex::default(),
+                records: sender,
                 config,
             };
-            // A batch waits while the worker takes the one before.
-            let (sender, records) = mpsc::channel(1);
+            let checkpoints = Checkpoints {
+                replicator: Arc::new(replicator),
+                syncs,
+                filter,
+                share,
+                rounds: watch::Sender::new(()),
+                groups: BTreeMap::new(),
+                tasks: JoinSet::new(),
+            };
             let mut background = JoinSet::new();
-            background.spawn(checkpoints.run(syncs, sender));
+            background.spawn(checkpoints.run());
             Ok(Box::new(CheckpointTask { records, _background: background }) as Box<dyn SourceTask>)
         })
     }
@@ -176,16 +198,14 @@ struct CheckpointTask {
 impl SourceTask for CheckpointTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
-            match self.records.recv().await {
-                Some(records) => Ok(records),
-                None => Err(ConnectError::connect("checkpoints ended unexpectedly")),
+            let mut batches = Vec::new();
+            if self.records.recv_many(&mut batches, WAITING_GROUPS_MAX).await == 0 {
+                return Err(ConnectError::connect("checkpoints ended unexpectedly"));
             }
+            Ok(batches.into_iter().flatten().collect())
         })
     }
 }
-
-/// Latest checkpoint of each partition of a group, by the target's names.
-type OfGroup = BTreeMap<TopicPartition, Checkpoint>;
 
 /// The topic that relates the offsets of both clusters.
 struct Syncs {
@@ -194,70 +214,54 @@ struct Syncs {
     reader: TopicReader,
 }
 
+/// The loop that keeps the offset syncs and the set of groups up to date.
 struct Checkpoints {
-    config: MirrorConfig,
-    source: Admin,
-    target: Admin,
-    topics: NameFilter,
-    groups: NameFilter,
+    replicator: Arc<GroupReplicator>,
+    syncs: Syncs,
+    filter: NameFilter,
     share: Share,
-    translator: OffsetTranslator,
-    known: BTreeMap<String, OfGroup>,
+    /// Wakes the tasks of the groups after the offset syncs were read.
+    rounds: watch::Sender<()>,
+    groups: BTreeMap<String, AbortHandle>,
+    tasks: JoinSet<()>,
 }
 
 impl Checkpoints {
-    async fn run(mut self, mut syncs: Syncs, records: mpsc::Sender<Vec<SourceRecord>>) {
-        while let Err(error) = self.load(&mut syncs).await {
+    async fn run(mut self) {
+        while let Err(error) = self.load().await {
             tracing::warn!(%error, "checkpoints cannot be read, will retry");
             sleep(RETRY_PAUSE).await;
         }
-        let seconds = |interval: Option<Duration>| interval.map(|time| time.max(MIN_INTERVAL));
-        let emit = seconds(self.config.interval("emit.checkpoints")).unwrap_or(MIN_INTERVAL);
-        let refresh = seconds(self.config.interval("refresh.groups"));
-        let sync = seconds(self.config.interval("sync.group.offsets"));
-        let mut groups = Vec::new();
-        let mut refreshed: Option<Instant> = None;
-        let mut synced = Instant::now();
+        let config = &self.replicator.config;
+        let emit = config.interval("emit.checkpoints").unwrap_or_default().max(INTERVAL_MIN);
+        let refresh = config.interval("refresh.groups");
+        // A listing waits for every broker, so it runs next to the rounds.
+        let (found, mut listings) = mpsc::channel(1);
+        self.tasks.spawn(list_groups(self.replicator.source.clone(), refresh, found));
+        let mut started = Instant::now();
         loop {
-            let next = Instant::now() + emit;
-            let is_due =
-                refreshed.is_none_or(|at| refresh.is_some_and(|time| at.elapsed() >= time));
-            if is_due {
-                match self.find_groups().await {
-                    Ok(found) => {
-                        groups = found;
-                        refreshed = Some(Instant::now());
+            tokio::select! {
+                Some(listing) = listings.recv() => self.update_groups(listing),
+                () = sleep(emit.saturating_sub(started.elapsed())) => {
+                    started = Instant::now();
+                    if let Err(error) = self.read_syncs(false).await {
+                        tracing::warn!(%error, "offset syncs cannot be read, will retry");
                     }
-                    Err(error) => tracing::warn!(%error, "groups cannot be listed, will retry"),
+                    self.rounds.send_replace(());
                 }
             }
-            match self.checkpoints(&mut syncs, &groups).await {
-                Ok(batch) if batch.is_empty() => {}
-                Ok(batch) => {
-                    if records.send(batch).await.is_err() {
-                        return;
-                    }
-                }
-                Err(error) => tracing::warn!(%error, "offsets cannot be translated, will retry"),
-            }
-            if sync.is_some_and(|time| synced.elapsed() >= time) {
-                synced = Instant::now();
-                if let Err(error) = self.sync_groups().await {
-                    tracing::warn!(%error, "offsets of groups cannot be committed, will retry");
-                }
-            }
-            sleep_until(next).await;
         }
     }
 
-    /// Reads the checkpoints and offset syncs that are there.
-    async fn load(&mut self, syncs: &mut Syncs) -> Result<(), Error> {
-        let number = |key: &str| self.config.settings.number(key).unwrap_or(-1);
-        let topic = self.config.policy.checkpoints_topic();
+    /// Reads the existing checkpoints and offset syncs.
+    async fn load(&mut self) -> Result<(), Error> {
+        let config = &self.replicator.config;
+        let number = |key: &str| config.settings.number(key).unwrap_or(-1);
+        let topic = config.policy.checkpoints_topic();
         let factor = number("checkpoints.topic.replication.factor");
-        internal_topics::ensure(&self.target, &topic, factor).await?;
+        internal_topics::ensure(&self.replicator.target, &topic, factor).await?;
         let factor = number("offset-syncs.topic.replication.factor");
-        internal_topics::ensure(&syncs.admin, &syncs.topic, factor).await?;
+        internal_topics::ensure(&self.syncs.admin, &self.syncs.topic, factor).await?;
         let only_latest = match self.read_checkpoints(&topic).await {
             Ok(()) => false,
             Err(error) if error.is_retriable() => return Err(error),
@@ -266,32 +270,31 @@ impl Checkpoints {
                 true
             }
         };
-        self.read_syncs(syncs, only_latest).await
+        self.read_syncs(only_latest).await
     }
 
     async fn read_checkpoints(&mut self, topic: &str) -> Result<(), Error> {
-        let consumer = self.config.consumer(Side::Target, "checkpoints-target-consumer");
+        let consumer = self.replicator.config.consumer(Side::Target, "checkpoints-target-consumer");
         let consumer = consumer.map_err(|error| Error::Misuse { detail: error.message.clone() })?;
         for record in TopicReader::new(consumer, topic).read_to_end().await? {
             let (Some(key), Some(value)) = (&record.key, &record.value) else { continue };
             if let Some(checkpoint) = Checkpoint::decode(key, value)
                 && self.share.has(&checkpoint.group, 0)
             {
-                let of_group = self.known.entry(checkpoint.group.clone()).or_default();
-                of_group.insert(checkpoint.partition.clone(), checkpoint);
+                self.replicator.remember(checkpoint);
             }
         }
         Ok(())
     }
 
-    async fn read_syncs(&mut self, syncs: &mut Syncs, only_latest: bool) -> Result<(), Error> {
-        for record in syncs.reader.read_to_end().await? {
+    async fn read_syncs(&mut self, only_latest: bool) -> Result<(), Error> {
+        for record in self.syncs.reader.read_to_end().await? {
             let (Some(key), Some(value)) = (&record.key, &record.value) else { continue };
             match OffsetSync::decode(key, value) {
-                Some(sync) => self.translator.apply(sync, only_latest),
+                Some(sync) => self.replicator.translator.lock().apply(sync, only_latest),
                 None => {
                     tracing::warn!(
-                        topic = syncs.topic,
+                        topic = self.syncs.topic,
                         offset = record.offset,
                         "skipped an invalid offset-sync record"
                     );
@@ -301,180 +304,57 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Groups of this task that have offsets in replicated topics.
-    async fn find_groups(&self) -> Result<Vec<String>, Error> {
-        let filter = GroupsFilter {
-            protocol_types: vec!["consumer".to_owned(), String::new()],
-            ..GroupsFilter::default()
-        };
-        let (listed, errors) = self.source.list_groups(&filter).await?;
-        if let Some(error) = errors.into_iter().next() {
-            tracing::warn!(%error, "cannot list the groups of a broker");
-        }
-        let mut groups = Vec::new();
-        for group in listed {
-            let name = group.group_id;
-            if self.groups.matches(&name) && self.share.has(&name, 0) {
-                let offsets = self.offsets(&name).await?;
-                if !offsets.is_empty() {
-                    groups.push(name);
+    /// Starts a task for each new group, and stops the tasks of groups that no longer exist.
+    fn update_groups(&mut self, listing: Listing) {
+        if listing.is_complete {
+            self.groups.retain(|group, task| {
+                let exists = listing.groups.contains(group);
+                if !exists {
+                    task.abort();
                 }
-            }
-        }
-        Ok(groups)
-    }
-
-    /// Offsets that a group has committed in replicated topics.
-    async fn offsets(&self, group: &str) -> Result<Vec<(TopicPartition, CommittedOffset)>, Error> {
-        let listed = self.source.list_group_offsets(group, None).await?;
-        let committed = listed.into_iter().filter_map(|(partition, offset)| {
-            let offset = offset.ok().flatten()?;
-            self.topics.matches(&partition.topic).then_some((partition, offset))
-        });
-        Ok(committed.collect())
-    }
-
-    /// Name that a source's partition has on the target cluster.
-    fn renamed(&self, partition: &TopicPartition) -> TopicPartition {
-        let policy = &self.config.policy;
-        let topic = if policy.source_of(&partition.topic) == Some(&self.config.target) {
-            policy.original_topic(&partition.topic).to_owned()
-        } else {
-            policy.remote_topic(&partition.topic)
-        };
-        TopicPartition::new(topic, partition.partition)
-    }
-
-    /// Records for offsets that have changed.
-    async fn checkpoints(
-        &mut self,
-        syncs: &mut Syncs,
-        groups: &[String],
-    ) -> Result<Vec<SourceRecord>, Error> {
-        self.read_syncs(syncs, false).await?;
-        let mut records = Vec::new();
-        for group in groups {
-            for (partition, committed) in self.offsets(group).await? {
-                let Some(downstream) = self.translator.translate(&partition, committed.offset)
-                else {
-                    continue;
-                };
-                let checkpoint = Checkpoint {
-                    group: group.clone(),
-                    partition: self.renamed(&partition),
-                    upstream: committed.offset,
-                    downstream,
-                    metadata: committed.metadata,
-                };
-                let known = self.known.entry(group.clone()).or_default();
-                if is_news(&checkpoint, known.get(&checkpoint.partition)) {
-                    records.push(self.source_record(&checkpoint));
-                    self.known
-                        .entry(group.clone())
-                        .or_default()
-                        .insert(checkpoint.partition.clone(), checkpoint);
-                }
-            }
-        }
-        Ok(records)
-    }
-
-    fn source_record(&self, checkpoint: &Checkpoint) -> SourceRecord {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (key, value) = checkpoint.encode();
-        let bytes =
-            |bytes| SchemaAndValue::new(Schema::new(SchemaType::Bytes), Value::Bytes(bytes));
-        let mut record = ConnectRecord::new(self.config.policy.checkpoints_topic(), bytes(value));
-        record.key = bytes(key);
-        record.partition = Some(0);
-        record.timestamp = Some(now.as_millis() as i64);
-        SourceRecord {
-            record,
-            partition: offsets::checkpoint_partition(checkpoint),
-            offset: offsets::offset(0),
-        }
-    }
-
-    /// Commits translated offsets on the target cluster, for groups without members there.
-    async fn sync_groups(&self) -> Result<(), Error> {
-        let names: Vec<String> = self.known.keys().cloned().collect();
-        if names.is_empty() {
-            return Ok(());
-        }
-        for (group, described) in self.target.describe_groups(&names).await? {
-            let is_idle = match &described {
-                Ok(description) => matches!(description.state.as_str(), "Empty" | "Dead"),
-                Err(refusal) => refusal.code == ErrorCode::GroupIdNotFound,
-            };
-            if !is_idle {
-                tracing::debug!(
-                    group,
-                    "offsets not committed: the group has members on the target cluster"
-                );
-                continue;
-            }
-            let listed = self.target.list_group_offsets(&group, None).await?;
-            let committed: BTreeMap<TopicPartition, i64> = listed
-                .into_iter()
-                .filter_map(|(partition, offset)| Some((partition, offset.ok().flatten()?.offset)))
-                .collect();
-            let Some(known) = self.known.get(&group) else { continue };
-            let ahead = known.values().filter(|checkpoint| {
-                committed
-                    .get(&checkpoint.partition)
-                    .is_none_or(|committed| *committed < checkpoint.downstream)
+                exists
             });
-            let offsets: Vec<(TopicPartition, OffsetAndMetadata)> = ahead
-                .map(|checkpoint| {
-                    let offset = OffsetAndMetadata {
-                        offset: checkpoint.downstream,
-                        leader_epoch: None,
-                        metadata: checkpoint.metadata.clone(),
-                    };
-                    (checkpoint.partition.clone(), offset)
-                })
-                .collect();
-            if offsets.is_empty() {
-                continue;
-            }
-            for (partition, outcome) in self.target.alter_group_offsets(&group, &offsets).await? {
-                if let Err(refusal) = outcome {
-                    tracing::warn!(group, %partition, %refusal, "offset not committed on the target cluster");
-                }
+        }
+        while self.tasks.try_join_next().is_some() {}
+        for group in listing.groups {
+            let is_wanted = self.filter.matches(&group) && self.share.has(&group, 0);
+            if is_wanted && !self.groups.contains_key(&group) {
+                let replicator = Arc::clone(&self.replicator);
+                let task = self.tasks.spawn(replicator.run(group.clone(), self.rounds.subscribe()));
+                self.groups.insert(group, task);
             }
         }
-        Ok(())
     }
 }
 
-/// Shortest time between two of the same kind.
-const MIN_INTERVAL: Duration = Duration::from_millis(100);
-
-/// True if a checkpoint leads further than the one before, or the group went back on the source.
-fn is_news(checkpoint: &Checkpoint, before: Option<&Checkpoint>) -> bool {
-    before.is_none_or(|before| {
-        checkpoint.upstream < before.upstream || checkpoint.downstream > before.downstream
-    })
+/// The consumer groups of the source cluster.
+struct Listing {
+    groups: BTreeSet<String>,
+    /// False if a broker did not answer, so that its groups are missing.
+    is_complete: bool,
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn checkpoints_go_back_only_when_the_group_does() {
-        let checkpoint = |upstream, downstream| Checkpoint {
-            group: "g".to_owned(),
-            partition: TopicPartition::new("a.t", 0),
-            upstream,
-            downstream,
-            metadata: String::new(),
-        };
-        let before = checkpoint(100, 50);
-        assert!(is_news(&checkpoint(100, 50), None));
-        assert!(!is_news(&checkpoint(100, 50), Some(&before)));
-        assert!(!is_news(&checkpoint(110, 49), Some(&before)), "a worse translation");
-        assert!(is_news(&checkpoint(110, 51), Some(&before)));
-        assert!(is_news(&checkpoint(90, 40), Some(&before)), "a rewind");
+/// Lists the groups now and after each `refresh`. An incomplete listing is repeated sooner.
+async fn list_groups(source: Admin, refresh: Option<Duration>, found: mpsc::Sender<Listing>) {
+    let filter = GroupsFilter {
+        protocol_types: vec!["consumer".to_owned(), String::new()],
+        ..GroupsFilter::default()
+    };
+    loop {
+        let listed = source.list_groups(&filter).await;
+        let (groups, errors) = listed.unwrap_or_else(|error| (Vec::new(), vec![error]));
+        if let Some(error) = errors.first() {
+            tracing::warn!(%error, "cannot list all groups of the source cluster, will retry");
+        }
+        let groups = groups.into_iter().map(|group| group.group_id).collect();
+        let is_complete = errors.is_empty();
+        if found.send(Listing { groups, is_complete }).await.is_err() {
+            return;
+        }
+        match refresh {
+            _ if !is_complete => sleep(RETRY_PAUSE).await,
+            Some(refresh) => sleep(refresh.max(INTERVAL_MIN)).await,
+            None => return,
+        }
     }
 }

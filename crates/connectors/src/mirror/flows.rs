@@ -9,11 +9,25 @@
 
 use std::collections::BTreeSet;
 
-use ottla_connect_api::config::Properties;
+use ottla_connect_api::config::{Properties, invalid};
 use ottla_connect_api::{ConnectError, Connector};
 
+pub use super::file_keys::FileKeys;
+use super::file_keys::{
+    CLIENT_PREFIXES, INTERNAL_REST, is_for_all_workers, is_for_rest, is_shared_by_clients,
+};
 use super::settings::is_for_all_clients;
 use super::{MirrorCheckpoint, MirrorHeartbeat, MirrorSource};
+
+/// Everything that a file asks one process to run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    pub flows: Vec<Flow>,
+    /// Properties of the server for requests between processes.
+    pub server: Properties,
+    /// Warnings about the file, such as keys that have no effect.
+    pub warnings: Vec<String>,
+}
 
 /// One direction between two clusters, with a group of workers of its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,86 +40,100 @@ pub struct Flow {
     pub connectors: Vec<Properties>,
 }
 
-/// Keys that all connectors have beside their own, as far as a file's top level gives them.
-const CONNECTOR_KEYS: [&str; 16] = [
-    "tasks.max",
-    "tasks.max.enforce",
-    "key.converter",
-    "value.converter",
-    "header.converter",
-    "transforms",
-    "predicates",
-    "config.action.reload",
-    "errors.retry.timeout",
-    "errors.retry.delay.max.ms",
-    "errors.tolerance",
-    "errors.log.enable",
-    "errors.log.include.messages",
-    "exactly.once.support",
-    "transaction.boundary",
-    "transaction.boundary.interval.ms",
-];
-
-/// Keys of a worker that the top level gives, by their beginnings.
-const WORKER_PREFIXES: [&str; 9] = [
-    "offset.storage",
-    "config.storage",
-    "status.storage",
-    "key.converter",
-    "value.converter",
-    "header.converter",
-    "task",
-    "worker",
-    "config.providers",
-];
-
 const BYTES: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
 
-/// Directions that the file asks for, of those to `targets`; an empty list means all clusters.
+/// Reads the flows of a file whose target is one of `targets`. An empty list means all clusters.
 ///
 /// # Errors
-/// A cluster is missing, or nothing is to be replicated.
-pub fn flows(file: &Properties, targets: &[String]) -> Result<Vec<Flow>, ConnectError> {
+/// A cluster is missing, a flag is invalid, or nothing is to be replicated.
+pub fn plan(file: &Properties, targets: &[String], keys: &FileKeys) -> Result<Plan, ConnectError> {
     let names = file.get("clusters").ok_or_else(|| ConnectError::missing("clusters"))?;
     let clusters: BTreeSet<&str> =
         names.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     if let Some(unknown) = targets.iter().find(|target| !clusters.contains(target.as_str())) {
         return Err(ConnectError::config(format!("{unknown} is not in clusters = {names}")));
     }
+    let pairs = pairs(file, &clusters);
+    let flows: Vec<Flow> = pairs
+        .iter()
+        .filter(|(_, target)| targets.is_empty() || targets.iter().any(|wanted| wanted == target))
+        .map(|(source, target)| flow(file, source, target, keys))
+        .collect();
+    let has_internal_rest = has_internal_rest(file)?;
+    let all_targets = pairs.iter().map(|(_, target)| *target).collect();
+    let mut warnings = keys.warnings(file, &clusters, &all_targets, has_internal_rest);
+    if flows.is_empty() {
+        // A misspelled key is the likely cause.
+        warnings.insert(0, "No source->target replication flows.".to_owned());
+        return Err(ConnectError::config(warnings.join("\n  ")));
+    }
+    if !has_internal_rest && flows.iter().any(is_exactly_once) {
+        warnings.push(format!(
+            "with exactly-once support, tasks run only on the machine of the group's leader; hint: to run MirrorMaker \
+             on several machines, set {INTERNAL_REST}=true and listeners"
+        ));
+    }
+    Ok(Plan { flows, server: server(file, has_internal_rest), warnings })
+}
+
+/// Returns the source and target of each flow that needs a worker.
+fn pairs<'a>(file: &Properties, clusters: &BTreeSet<&'a str>) -> Vec<(&'a str, &'a str)> {
     let flag = |key: &str| file.get(key).map(|value| value.trim().eq_ignore_ascii_case("true"));
     let with_heartbeats = flag("emit.heartbeats.enabled").unwrap_or(true);
-    let mut flows = Vec::new();
-    for source in &clusters {
+    let mut pairs = Vec::new();
+    for source in clusters {
         for target in clusters.iter().filter(|target| *target != source) {
-            let is_wanted = targets.is_empty() || targets.iter().any(|wanted| wanted == target);
             let of_pair = |key: &str| flag(&format!("{source}->{target}.{key}"));
             // Heartbeats go to a cluster that is replicated from, too: they show that its records arrive elsewhere.
             let is_enabled = of_pair("enabled").unwrap_or(false)
                 || of_pair("emit.heartbeats.enabled").unwrap_or(with_heartbeats);
-            if is_wanted && is_enabled {
-                flows.push(flow(file, source, target));
+            if is_enabled {
+                pairs.push((*source, *target));
             }
         }
     }
-    if flows.is_empty() {
-        return Err(ConnectError::config("No source->target replication flows."));
-    }
-    Ok(flows)
+    pairs
 }
 
-fn flow(file: &Properties, source: &str, target: &str) -> Flow {
+fn has_internal_rest(file: &Properties) -> Result<bool, ConnectError> {
+    let Some(value) = file.get(INTERNAL_REST) else { return Ok(false) };
+    value.trim().to_lowercase().parse().map_err(|_| {
+        let reason = "Expected value to be either true or false";
+        ConnectError::config(invalid(INTERNAL_REST, value, reason))
+    })
+}
+
+fn is_exactly_once(flow: &Flow) -> bool {
+    let support = flow.worker.get("exactly.once.source.support");
+    support.is_some_and(|support| support.trim().eq_ignore_ascii_case("enabled"))
+}
+
+/// Returns the properties of the server for requests between processes.
+fn server(file: &Properties, has_internal_rest: bool) -> Properties {
+    if !has_internal_rest {
+        // Processes on the same machine can still reach each other.
+        return [("listeners".to_owned(), "http://127.0.0.1:0".to_owned())].into();
+    }
+    let mut properties = selected(file, |key| {
+        is_for_rest(key) || key.starts_with("ssl.") || key.starts_with("config.providers")
+    });
+    add_missing(&mut properties, [("listeners".to_owned(), "http://:8083".to_owned())]);
+    properties
+}
+
+fn flow(file: &Properties, source: &str, target: &str, keys: &FileKeys) -> Flow {
     Flow {
         source: source.to_owned(),
         target: target.to_owned(),
-        worker: worker(file, source, target),
+        worker: worker(file, source, target, keys),
         connectors: [&MirrorSource as &dyn Connector, &MirrorHeartbeat, &MirrorCheckpoint]
-            .map(|kind| connector(file, source, target, kind))
+            .map(|kind| connector(file, source, target, kind, keys))
             .into(),
     }
 }
 
-fn with_prefix(file: &Properties, prefix: &str) -> Properties {
-    let named = file.iter().filter(|(key, _)| key.starts_with(prefix));
+fn selected(file: &Properties, is_selected: impl Fn(&str) -> bool) -> Properties {
+    let named = file.iter().filter(|(key, _)| is_selected(key));
     named.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
@@ -125,25 +153,19 @@ fn add_missing(properties: &mut Properties, pairs: impl IntoIterator<Item = (Str
 /// Properties of a cluster. What all clients have is there for each kind of client as well.
 fn cluster(file: &Properties, alias: &str) -> Properties {
     let mut properties = behind_prefix(file, &format!("{alias}."));
-    let of_clients = |from: &Properties| -> Vec<(String, String)> {
-        let shared = from.iter().filter(|(key, _)| is_for_all_clients(key));
-        shared.map(|(key, value)| (key.clone(), value.clone())).collect()
-    };
-    let own = of_clients(&properties);
-    let general = of_clients(file);
+    let own = selected(&properties, is_shared_by_clients);
+    let general = selected(file, is_shared_by_clients);
     for (key, value) in own.iter().chain(&general) {
-        let kinds = ["producer", "consumer", "admin"];
-        add_missing(&mut properties, kinds.map(|kind| (format!("{kind}.{key}"), value.clone())));
+        let copies = CLIENT_PREFIXES.map(|prefix| (format!("{prefix}{key}"), value.clone()));
+        add_missing(&mut properties, copies);
     }
     add_missing(&mut properties, general);
     properties
 }
 
-fn worker(file: &Properties, source: &str, target: &str) -> Properties {
-    let mut properties = cluster(file, target);
-    for prefix in WORKER_PREFIXES {
-        properties.extend(with_prefix(file, prefix));
-    }
+fn worker(file: &Properties, source: &str, target: &str, keys: &FileKeys) -> Properties {
+    let mut properties = selected(&cluster(file, target), |key| keys.is_for_worker(key));
+    properties.extend(selected(file, is_for_all_workers));
     let defaults = [
         ("client.id", format!("{source}->{target}")),
         ("group.id", format!("{source}-mm2")),
@@ -155,27 +177,22 @@ fn worker(file: &Properties, source: &str, target: &str) -> Properties {
         ("header.converter", BYTES.to_owned()),
     ];
     add_missing(&mut properties, defaults.map(|(key, value)| (key.to_owned(), value)));
-    // MirrorMaker has no REST interface; the port of this one is the system's choice.
-    properties.insert("listeners".to_owned(), "http://127.0.0.1:0".to_owned());
     properties
 }
 
-fn connector(file: &Properties, source: &str, target: &str, kind: &dyn Connector) -> Properties {
-    let mut known: BTreeSet<String> = CONNECTOR_KEYS.map(str::to_owned).into();
-    for kind in [&MirrorSource as &dyn Connector, &MirrorHeartbeat, &MirrorCheckpoint] {
-        known.extend(kind.config().keys.into_iter().map(|key| key.name.into_owned()));
-    }
-    let mut properties = file.clone();
-    properties.retain(|key, _| {
-        known.contains(key)
-            || key.starts_with("config.providers")
-            || key.starts_with("replication.policy")
-            || (is_for_all_clients(key) && key != "bootstrap.servers")
+fn connector(
+    file: &Properties,
+    source: &str,
+    target: &str,
+    kind: &dyn Connector,
+    keys: &FileKeys,
+) -> Properties {
+    let mut properties = selected(file, |key| {
+        keys.is_for_connectors(key) || (is_for_all_clients(key) && key != "bootstrap.servers")
     });
     for (side, alias) in [("source", source), ("target", target)] {
         for (key, value) in cluster(file, alias) {
-            let is_of_client =
-                ["consumer", "producer", "admin"].iter().any(|kind| key.starts_with(kind));
+            let is_of_client = CLIENT_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
             let part = if is_of_client { "" } else { "cluster." };
             properties.insert(format!("{side}.{part}{key}"), value);
         }
@@ -210,6 +227,45 @@ mod tests {
             ("config.storage.replication.factor", "1"),
         ];
         properties(&[&base, more].concat())
+    }
+
+    fn read(file: &Properties, targets: &[String]) -> Result<Plan, ConnectError> {
+        plan(file, targets, &FileKeys::new(["exactly.once.source.support"]))
+    }
+
+    fn flows(file: &Properties, targets: &[String]) -> Result<Vec<Flow>, ConnectError> {
+        read(file, targets).map(|plan| plan.flows)
+    }
+
+    #[test]
+    fn listeners_apply_only_with_the_internal_rest_server() {
+        let listeners = ("listeners", "http://one:8080");
+        let enabled = (INTERNAL_REST, "True");
+        let exactly_once = ("b.exactly.once.source.support", "enabled");
+        for (pairs, expected, warnings) in [
+            (&[listeners, enabled, exactly_once][..], "http://one:8080", 0),
+            (&[enabled], "http://:8083", 0),
+            (&[listeners], "http://127.0.0.1:0", 1),
+            (&[exactly_once], "http://127.0.0.1:0", 1),
+        ] {
+            let plan = read(&file(pairs), &[]).expect("valid");
+            assert_eq!(plan.server["listeners"], expected);
+            assert_eq!(plan.warnings.len(), warnings, "{:?}", plan.warnings);
+        }
+        assert!(read(&file(&[(INTERNAL_REST, "yes")]), &[]).is_err());
+    }
+
+    #[test]
+    fn top_level_keys_reach_only_the_part_that_reads_them() {
+        let login_file = "java.security.auth.login.config";
+        let pairs = [("tasks.max", "4"), ("transforms.t.type", "T"), (login_file, "jaas.conf")];
+        let flow = flows(&file(&pairs), &[]).expect("valid").remove(0);
+        assert_eq!(flow.worker.get("tasks.max"), None);
+        assert_eq!(flow.worker[login_file], "jaas.conf");
+        let source = &flow.connectors[0];
+        assert_eq!(source["tasks.max"], "4");
+        assert_eq!(source["transforms.t.type"], "T");
+        assert_eq!(source[&format!("source.consumer.{login_file}")], "jaas.conf");
     }
 
     #[test]

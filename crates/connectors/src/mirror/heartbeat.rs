@@ -13,7 +13,7 @@ use ottla_connect_api::{
 use tokio::time::{Instant, sleep_until};
 
 use super::policy::HEARTBEATS;
-use super::settings::{MirrorConfig, Side, definition};
+use super::settings::{MirrorConfig, Side, definition, interval};
 use super::{formats, internal_topics, offsets};
 
 /// Kafka's `MirrorHeartbeatConnector`.
@@ -61,7 +61,7 @@ impl Connector for MirrorHeartbeat {
         config: &Properties,
         _tasks_max: usize,
     ) -> Result<Vec<Properties>, ConnectError> {
-        let is_enabled = self.config().parse(config)?.flag("emit.heartbeats.enabled");
+        let is_enabled = interval(&self.config().parse(config)?, "emit.heartbeats").is_some();
         Ok(if is_enabled { vec![config.clone()] } else { Vec::new() })
     }
 }
@@ -134,5 +134,22 @@ impl SourceTask for HeartbeatTask {
             ]);
             Ok(vec![SourceRecord { record, partition, offset: offsets::offset(0) }])
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::settings::properties;
+    use super::*;
+
+    #[test]
+    fn a_negative_interval_disables_heartbeats() {
+        for (seconds, tasks) in [("1", 1), ("-1", 0)] {
+            let config = properties(&[
+                ("source.cluster.alias", "a"),
+                ("emit.heartbeats.interval.seconds", seconds),
+            ]);
+            assert_eq!(MirrorHeartbeat.task_configs(&config, 1).expect("valid").len(), tasks);
+        }
     }
 }

@@ -55,12 +55,19 @@ pub struct TopicReader {
     partition: TopicPartition,
     /// Offset of the next record.
     position: i64,
+    /// Records that were consumed by a read that then failed. The next read returns them.
+    records: Vec<ConsumerRecord>,
 }
 
 impl TopicReader {
     /// A reader at the beginning.
     pub fn new(consumer: Consumer, topic: &str) -> TopicReader {
-        TopicReader { consumer, partition: TopicPartition::new(topic, 0), position: 0 }
+        TopicReader {
+            consumer,
+            partition: TopicPartition::new(topic, 0),
+            position: 0,
+            records: Vec::new(),
+        }
     }
 
     /// Records from the last one to the present end.
@@ -71,13 +78,12 @@ impl TopicReader {
         }
         let ends = self.consumer.end_offsets(only).await?;
         let end = ends.first().map_or(0, |(_, end)| *end);
-        let mut records = Vec::new();
         while self.position < end {
             let polled = self.consumer.poll(POLL_TIMEOUT).await?;
-            records.extend(polled);
+            self.records.extend(polled);
             // Compaction and markers of transactions leave offsets without records.
             self.position = self.consumer.position(&self.partition).await?;
         }
-        Ok(records)
+        Ok(std::mem::take(&mut self.records))
     }
 }

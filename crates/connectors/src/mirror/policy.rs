@@ -73,13 +73,13 @@ impl ReplicationPolicy {
         self.original_topic(topic) == HEARTBEATS
     }
 
-    /// True for topics of Kafka, Connect and MirrorMaker, which are never replicated.
+    /// True for the internal topics of Kafka and MirrorMaker, which are never replicated (KIP-1074).
     pub fn is_internal(&self, topic: &str) -> bool {
-        topic.ends_with(&format!("{}internal", self.internal_separator))
-            || topic.starts_with("__")
+        let separator = &self.internal_separator;
+        topic.starts_with("__")
             || topic.starts_with('.')
-            || topic.ends_with("-internal")
-            || topic.ends_with(".internal")
+            || (topic.starts_with("mm2") && topic.ends_with(&format!("{separator}internal")))
+            || topic.ends_with(&format!("{separator}checkpoints{separator}internal"))
     }
 
     /// Topic that relates offsets of the two clusters; `cluster` is the one that the topic does not lie on.
@@ -142,10 +142,22 @@ mod tests {
     fn internal_topics_have_the_separator_of_the_policy() {
         let policy = policy(false, "_");
         assert_eq!(policy.checkpoints_topic(), "east_checkpoints_internal");
+        for topic in ["mm2-offset-syncs_b_internal", "west_checkpoints_internal"] {
+            assert!(policy.is_internal(topic), "{topic}");
+        }
+        assert!(!policy.is_internal("orders_internal"));
+    }
+
+    #[test]
+    fn only_topics_of_kafka_and_mirror_maker_are_internal() {
+        let policy = policy(false, ".");
         for topic in
-            ["__consumer_offsets", "mm2-offsets.b.internal", "x_internal", ".x", "a-internal"]
+            ["__consumer_offsets", ".x", "mm2-offsets.b.internal", "b.checkpoints.internal"]
         {
             assert!(policy.is_internal(topic), "{topic}");
+        }
+        for topic in ["payments-internal", "audit.internal", "mm2-internal", "mm2.orders"] {
+            assert!(!policy.is_internal(topic), "{topic}");
         }
         assert!(!policy.is_internal("internal.orders"));
     }

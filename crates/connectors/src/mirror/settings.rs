@@ -96,7 +96,7 @@ pub fn replication_keys() -> Vec<ConfigKey> {
             .importance(Importance::High)
             .check(patterns),
         key("topics.exclude", ConfigType::List, "Topics to leave out, even where topics has them.")
-            .or(".*[\\-\\.]internal, .*\\.replica, __.*")
+            .or("mm2.*\\.internal, .*\\.replica, __.*")
             .importance(Importance::High)
             .check(patterns),
         key("topic.filter.class", ConfigType::Class, "Filter of topics.")
@@ -190,17 +190,19 @@ impl MirrorConfig {
             source: settings.string(SOURCE_ALIAS),
         };
         if policy.separator.is_empty() {
-            return Err(ConnectError::config(invalid(SEPARATOR, "", "String must be non-empty")));
+            let reason = format!(
+                "String must be non-empty; hint: to keep the names of topics, set {POLICY}={}",
+                POLICIES[1]
+            );
+            return Err(ConnectError::config(invalid(SEPARATOR, "", &reason)));
         }
         let target = settings.string(TARGET_ALIAS);
         Ok(Self { settings, policy, target, properties: properties.clone() })
     }
 
-    /// Interval in seconds, while its feature is enabled.
+    /// Returns the interval of a periodic feature, or `None` if the feature is disabled.
     pub fn interval(&self, feature: &str) -> Option<Duration> {
-        let seconds = self.settings.number(&format!("{feature}.interval.seconds"))?;
-        let is_enabled = self.settings.flag(&format!("{feature}.enabled"));
-        is_enabled.then(|| Duration::from_secs(seconds.max(0).unsigned_abs()))
+        interval(&self.settings, feature)
     }
 
     /// Longest wait for records.
@@ -235,8 +237,12 @@ impl MirrorConfig {
         client.retain(|key, _| is_for_all_clients(key));
         client.extend(behind(&format!("{kind}.")));
         client.extend(behind(&format!("{side}.{kind}.")));
-        // A setting of the connectors that only looks like one of the consumer.
-        client.remove("poll.timeout.ms");
+        // `consumer.poll.timeout.ms` and `admin.timeout.ms` configure the connector, and overrides configure the
+        // clients of the worker.
+        client.retain(|key, _| {
+            !matches!(key.as_str(), "poll.timeout.ms" | "timeout.ms")
+                && !key.starts_with("override.")
+        });
         if client.get("bootstrap.servers").is_none_or(|servers| servers.trim().is_empty()) {
             return Err(ConnectError::missing(&format!("{side}.cluster.bootstrap.servers")));
         }
@@ -286,10 +292,18 @@ impl MirrorConfig {
     }
 }
 
+/// Returns the interval of a periodic feature, or `None` if the feature is disabled. As in Kafka, a negative interval
+/// also disables it.
+pub fn interval(settings: &Settings, feature: &str) -> Option<Duration> {
+    let seconds = settings.number(&format!("{feature}.interval.seconds"))?;
+    let interval = Duration::from_secs(u64::try_from(seconds).ok()?);
+    settings.flag(&format!("{feature}.enabled")).then_some(interval)
+}
+
 /// True for keys that a cluster's properties give to all of its clients.
 pub fn is_for_all_clients(key: &str) -> bool {
-    key == "bootstrap.servers"
-        || ["security.", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
+    let is_security = ["security.", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix));
+    key == "bootstrap.servers" || (is_security && key != "ssl.client.auth")
 }
 
 fn unfit(error: ConfigError) -> ConnectError {
@@ -359,6 +373,7 @@ mod tests {
             ("source.cluster.security.protocol", "PLAINTEXT"),
             ("consumer.poll.timeout.ms", "5"),
             ("consumer.fetch.min.bytes", "7"),
+            ("consumer.override.max.poll.records", "9"),
             ("source.consumer.fetch.min.bytes", "8"),
             ("name", "m"),
         ]);
@@ -386,11 +401,19 @@ mod tests {
     }
 
     #[test]
+    fn the_admin_timeout_is_not_a_client_setting() {
+        let pairs = [("source.cluster.bootstrap.servers", "one:1"), ("admin.timeout.ms", "5")];
+        let client = config(&pairs).expect("valid").client(Side::Source, "admin", "r");
+        assert_eq!(client.expect("servers are given").get("timeout.ms"), None);
+    }
+
+    #[test]
     fn exclusion_wins_over_inclusion() {
         let filter = config(&[("topics", "orders, log.*")]).expect("valid").topic_filter();
         let filter = filter.expect("valid expressions");
         assert!(filter.matches("orders") && filter.matches("log-a"));
-        assert!(!filter.matches("orders2") && !filter.matches("log.internal"));
+        assert!(!filter.matches("orders2") && !filter.matches("log.replica"));
+        assert!(filter.matches("log.internal") && filter.matches("log-internal"));
         assert!(!NameFilter::new(&[], &[]).expect("valid").matches(""));
     }
 

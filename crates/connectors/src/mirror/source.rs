@@ -18,18 +18,21 @@ use ottla_connect_api::{
 };
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 
 use super::offset_syncs::OffsetSyncs;
 use super::offsets;
 use super::settings::{
-    MirrorConfig, NameFilter, Share, Side, definition, patterns, replication_keys, shares,
+    MirrorConfig, NameFilter, Share, Side, definition, one_class, patterns, replication_keys,
+    shares,
 };
 use super::topics::TopicReplicator;
 
 /// First pause before topics are looked up again because some are missing; it doubles.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+const CONFIG_FILTER: &str = "org.apache.kafka.connect.mirror.DefaultConfigPropertyFilter";
 
 /// Kafka's `MirrorSourceConnector`.
 pub struct MirrorSource;
@@ -42,10 +45,15 @@ fn keys() -> Vec<ConfigKey> {
         key("config.properties.exclude", ConfigType::List, "Topic configurations to leave out.")
             .or("follower\\.replication\\.throttled\\.replicas, \
                  leader\\.replication\\.throttled\\.replicas, \
-                 message\\.timestamp\\.difference\\.max\\.ms, message\\.timestamp\\.type, \
+                 message\\.timestamp\\.difference\\.max\\.ms, \
+                 log\\.message\\.timestamp\\.before\\.max\\.ms, \
+                 log\\.message\\.timestamp\\.after\\.max\\.ms, message\\.timestamp\\.type, \
                  unclean\\.leader\\.election\\.enable, min\\.insync\\.replicas")
             .importance(Importance::High)
             .check(patterns),
+        key("config.property.filter.class", ConfigType::Class, "Filter of topic configurations.")
+            .or(CONFIG_FILTER)
+            .check(|name, value| one_class(name, value, &[CONFIG_FILTER])),
         key("use.defaults.from", ConfigType::String, "Cluster whose defaults a topic gets.")
             .or("target")
             .check(|name, value| checks::one_of(name, value, &["source", "target"])),
@@ -338,17 +346,25 @@ enum Aspect {
     Acls,
 }
 
-/// Replicates an aspect of all topics now and after each interval, for ever.
+/// Replicates an aspect of all topics now and after each interval. A failed attempt is retried sooner.
 async fn synchronise(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Duration) {
+    let interval = interval.max(RETRY_PAUSE_MIN);
+    let mut retry = RETRY_PAUSE_MIN;
     loop {
-        let next = Instant::now() + interval.max(RETRY_PAUSE_MIN);
         let done = match aspect {
             Aspect::Configs => topics.sync_configs().await,
             Aspect::Acls => topics.sync_acls().await,
         };
-        if let Err(error) = done {
-            tracing::warn!(%error, "{aspect:?} of topics cannot be replicated, will retry");
+        match done {
+            Ok(()) => {
+                retry = RETRY_PAUSE_MIN;
+                sleep(interval).await;
+            }
+            Err(error) => {
+                tracing::warn!(%error, "{aspect:?} of topics cannot be replicated, will retry");
+                sleep(retry.min(interval)).await;
+                retry = (retry * 2).min(RETRY_PAUSE_MAX);
+            }
         }
-        sleep_until(next).await;
     }
 }

@@ -4,18 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_client::admin::{
-    AlterConfigOp, ConfigAlteration, ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource,
-    DescribeConfigsOptions, NewPartitions, NewTopic,
+    Acl, AclFilter, AclOperation, AclPermission, AlterConfigOp, ConfigAlteration, ConfigEntry,
+    ConfigResource, ConfigResourceKind, ConfigSource, DescribeConfigsOptions, NewPartitions,
+    NewTopic, PatternType, ResourceType,
 };
-use ottla_client::cluster::Target;
-use ottla_client::wire::messages::create_acls_request::AclCreation;
-use ottla_client::wire::messages::describe_acls_response::AclDescription;
-use ottla_client::wire::messages::{CreateAclsRequest, DescribeAclsRequest};
-use ottla_client::{Admin, ApiError, Error, ErrorCode, TopicPartition};
+use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
 use super::internal_topics;
 use super::policy::ReplicationPolicy;
 use super::settings::NameFilter;
+
+/// Most ACLs in one request. A controller rejects a whole request that needs more than 10,000 metadata records.
+const ACLS_PER_REQUEST: usize = 1000;
+
+/// Most partitions that one request creates, for the same reason. A larger topic gets a separate request.
+const PARTITIONS_PER_REQUEST: i32 = 500;
 
 /// Numbers of partitions by topic.
 type Sizes = BTreeMap<String, i32>;
@@ -63,7 +66,10 @@ impl TopicReplicator {
         let mut target = Self::sizes(&self.target).await?;
         let missing = missing(&source, &target, &self.policy);
         if !missing.is_empty() {
-            self.create(&missing, &target).await?;
+            // The partitions that the target already has are replicated in any case.
+            if let Err(error) = self.create(&missing, &target).await {
+                tracing::warn!(%error, "cannot create topics on the target cluster, will retry");
+            }
             target = Self::sizes(&self.target).await?;
         }
         let is_complete = self::missing(&source, &target, &self.policy).is_empty();
@@ -80,7 +86,9 @@ impl TopicReplicator {
             missing.keys().partition(|topic| is_there(topic));
         let mut topics = Vec::new();
         for (topic, configs) in self.source_configs(&new).await? {
-            let configs = configs.into_iter().filter(|entry| entry.source != ConfigSource::Default);
+            let configs = configs
+                .into_iter()
+                .filter(|entry| self.with_source_defaults || entry.source != ConfigSource::Default);
             topics.push(NewTopic {
                 name: self.policy.remote_topic(&topic),
                 partitions: missing.get(&topic).copied(),
@@ -91,8 +99,8 @@ impl TopicReplicator {
                 ..NewTopic::default()
             });
         }
-        if !topics.is_empty() {
-            internal_topics::create(&self.target, topics).await?;
+        for batch in batches(topics) {
+            internal_topics::create(&self.target, batch).await?;
         }
         let additions: Vec<NewPartitions> = larger
             .into_iter()
@@ -182,44 +190,31 @@ impl TopicReplicator {
         Ok(())
     }
 
-    /// Gives target topics the ACLs of their source topics. Nobody is allowed to write: only MirrorMaker does.
+    /// Copies the ACLs of the replicated topics to the target cluster.
     pub async fn sync_acls(&self) -> Result<(), Error> {
-        let request = DescribeAclsRequest {
-            resource_type_filter: acl::TOPIC,
-            pattern_type_filter: acl::ANY,
-            operation: acl::ANY,
-            permission_type: acl::ANY,
-            ..DescribeAclsRequest::default()
+        let filter = AclFilter { resource: Some(ResourceType::Topic), ..AclFilter::ANY };
+        let acls = match self.source.describe_acls(&filter).await {
+            Ok(acls) => acls,
+            Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {
+                if !self.is_without_acls.swap(true, Ordering::Relaxed) {
+                    tracing::info!(
+                        "the source cluster has no authorizer, so there are no ACLs to replicate"
+                    );
+                }
+                return Ok(());
+            }
+            Err(error) => return Err(error),
         };
-        let described = self.source.cluster().send(&Target::Any, &request).await?;
-        if let Err(refusal) = ApiError::check(described.error_code, described.error_message) {
-            if refusal.code != ErrorCode::SecurityDisabled {
-                return Err(refusal.into());
-            }
-            if !self.is_without_acls.swap(true, Ordering::Relaxed) {
-                tracing::info!("the source cluster has no ACLs, so there are none to replicate");
-            }
-            return Ok(());
-        }
-        let literal = described.resources.into_iter().filter(|resource| {
-            resource.pattern_type == acl::LITERAL && self.is_replicated(&resource.resource_name)
-        });
-        let creations: Vec<AclCreation> = literal
-            .flat_map(|resource| {
-                let topic = self.policy.remote_topic(&resource.resource_name);
-                resource.acls.into_iter().filter_map(move |entry| acl::replicated(&topic, entry))
-            })
+        let acls: Vec<Acl> = acls
+            .into_iter()
+            .filter(|acl| self.is_replicated(&acl.name))
+            .filter_map(|acl| target_acl(acl, &self.policy))
             .collect();
-        if creations.is_empty() {
-            return Ok(());
-        }
-        let topics: Vec<String> =
-            creations.iter().map(|creation| creation.resource_name.clone()).collect();
-        let request = CreateAclsRequest { creations, ..CreateAclsRequest::default() };
-        let created = self.target.cluster().send(&Target::Controller, &request).await?;
-        for (topic, result) in topics.iter().zip(created.results) {
-            if let Err(refusal) = ApiError::check(result.error_code, result.error_message) {
-                tracing::warn!(topic, %refusal, "cannot replicate an ACL");
+        for batch in acls.chunks(ACLS_PER_REQUEST) {
+            for (acl, outcome) in self.target.create_acls(batch).await? {
+                if let Err(refusal) = outcome {
+                    tracing::warn!(topic = &*acl.name, %refusal, "cannot replicate an ACL");
+                }
             }
         }
         Ok(())
@@ -239,72 +234,91 @@ fn missing(source: &Sizes, target: &Sizes, policy: &ReplicationPolicy) -> Sizes 
     missing.map(|(topic, size)| (topic.clone(), *size)).collect()
 }
 
-/// Numbers of the protocol for ACLs.
-mod acl {
-    use super::{AclCreation, AclDescription};
-
-    pub const ANY: i8 = 1;
-    pub const TOPIC: i8 = 2;
-    pub const LITERAL: i8 = 3;
-    const ALL: i8 = 2;
-    const READ: i8 = 3;
-    const WRITE: i8 = 4;
-    const ALLOW: i8 = 3;
-
-    /// The same permission for a target topic, if it is to be replicated. To be allowed everything becomes reading.
-    pub fn replicated(topic: &str, entry: AclDescription) -> Option<AclCreation> {
-        let is_allowed = entry.permission_type == ALLOW;
-        if is_allowed && entry.operation == WRITE {
-            return None;
+/// Splits new topics into requests of at most [`PARTITIONS_PER_REQUEST`] partitions.
+fn batches(topics: Vec<NewTopic>) -> Vec<Vec<NewTopic>> {
+    let mut batches: Vec<Vec<NewTopic>> = Vec::new();
+    let mut room = 0;
+    for topic in topics {
+        let partitions = topic.partitions.unwrap_or(1);
+        match batches.last_mut() {
+            Some(batch) if partitions <= room => batch.push(topic),
+            _ => {
+                room = PARTITIONS_PER_REQUEST;
+                batches.push(vec![topic]);
+            }
         }
-        Some(AclCreation {
-            resource_type: TOPIC,
-            resource_name: topic.to_owned(),
-            resource_pattern_type: LITERAL,
-            principal: entry.principal,
-            host: entry.host,
-            operation: if is_allowed && entry.operation == ALL { READ } else { entry.operation },
-            permission_type: entry.permission_type,
-            ..AclCreation::default()
-        })
+        room -= partitions;
     }
+    batches
+}
+
+/// Returns the ACL that the copy of a topic gets, if any. Only MirrorMaker writes to a copy, so permission to write is
+/// dropped and permission for all operations becomes permission to read. As in Kafka, prefixed ACLs are not copied.
+fn target_acl(acl: Acl, policy: &ReplicationPolicy) -> Option<Acl> {
+    if acl.pattern != PatternType::Literal {
+        return None;
+    }
+    let operation = match (acl.permission, acl.operation) {
+        (AclPermission::Allow, AclOperation::Write) => return None,
+        (AclPermission::Allow, AclOperation::All) => AclOperation::Read,
+        (_, operation) => operation,
+    };
+    Some(Acl { name: policy.remote_topic(&acl.name).into(), operation, ..acl })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn missing_topics_are_new_or_have_grown() {
-        let policy = ReplicationPolicy {
+    fn policy() -> ReplicationPolicy {
+        ReplicationPolicy {
             keeps_names: false,
             separator: ".".to_owned(),
             internal_separator: ".".to_owned(),
             source: "a".to_owned(),
-        };
+        }
+    }
+
+    #[test]
+    fn missing_topics_are_new_or_have_grown() {
         let sizes = |pairs: &[(&str, i32)]| -> Sizes {
             pairs.iter().map(|(topic, size)| ((*topic).to_owned(), *size)).collect()
         };
         let source = sizes(&[("new", 2), ("grown", 3), ("same", 1), ("smaller", 1)]);
         let target = sizes(&[("a.grown", 1), ("a.same", 1), ("a.smaller", 2), ("new", 2)]);
-        assert_eq!(missing(&source, &target, &policy), sizes(&[("new", 2), ("grown", 3)]));
+        assert_eq!(missing(&source, &target, &policy()), sizes(&[("new", 2), ("grown", 3)]));
     }
 
     #[test]
     fn permissions_to_write_are_not_replicated() {
-        let entry = |operation, permission_type| AclDescription {
-            principal: "User:ann".to_owned(),
-            host: "*".to_owned(),
-            operation,
-            permission_type,
-            ..AclDescription::default()
+        use AclOperation::{All, Describe, Read, Write};
+        use AclPermission::{Allow, Deny};
+
+        let replicated = |operation, permission, pattern| {
+            let acl = Acl {
+                resource: ResourceType::Topic,
+                name: "t".into(),
+                pattern,
+                principal: "User:ann".into(),
+                host: "*".into(),
+                operation,
+                permission,
+            };
+            target_acl(acl, &policy()).map(|acl| acl.operation)
         };
-        let operation = |operation, permission| {
-            acl::replicated("a.t", entry(operation, permission)).map(|created| created.operation)
-        };
-        assert_eq!(operation(4, 3), None);
-        assert_eq!(operation(4, 2), Some(4), "denied writing stays");
-        assert_eq!(operation(2, 3), Some(3), "all becomes reading");
-        assert_eq!(operation(8, 3), Some(8));
+        assert_eq!(replicated(Write, Allow, PatternType::Literal), None);
+        assert_eq!(replicated(Write, Deny, PatternType::Literal), Some(Write));
+        assert_eq!(replicated(All, Allow, PatternType::Literal), Some(Read));
+        assert_eq!(replicated(All, Deny, PatternType::Literal), Some(All));
+        assert_eq!(replicated(Describe, Allow, PatternType::Literal), Some(Describe));
+        assert_eq!(replicated(Read, Allow, PatternType::Prefixed), None);
+    }
+
+    #[test]
+    fn many_partitions_are_created_in_several_requests() {
+        let topic = |partitions| NewTopic { partitions: Some(partitions), ..NewTopic::default() };
+        let topics = [300, 200, 1, 2000, 1, 1].map(topic).into();
+        let sizes: Vec<usize> = batches(topics).iter().map(Vec::len).collect();
+        assert_eq!(sizes, [2, 1, 1, 2]);
     }
 }

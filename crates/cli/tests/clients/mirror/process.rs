@@ -1,0 +1,166 @@
+//! MirrorMaker as a process, and the clusters around it.
+
+use std::net::TcpListener;
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+use ottla_client::TopicPartition;
+use ottla_client::admin::{
+    Acl, AclOperation, AclPermission, OffsetAndMetadata, PatternType, ResourceType,
+};
+use tempfile::TempDir;
+
+use crate::node::{Node, ottla};
+
+/// Longest wait for a condition.
+pub const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The setting that gives a node an authorizer.
+pub const AUTHORIZER: &str =
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+/// The setting that lets tests and MirrorMaker do everything.
+pub const SUPER_USER: &str = "super.users=User:ANONYMOUS";
+
+/// A running MirrorMaker. Its log is printed if the test fails.
+pub struct MirrorMaker {
+    child: Child,
+    folder: TempDir,
+}
+
+impl MirrorMaker {
+    /// Starts `ottla connect-mirror-maker` from `a` to `b`, with additional lines in its file.
+    pub fn start(a: &Node, b: &Node, settings: &str) -> MirrorMaker {
+        MirrorMaker::run(MirrorMaker::command(), &file(&a.address, &b.address, settings))
+    }
+
+    pub fn command() -> Command {
+        let mut command = ottla();
+        command.arg("connect-mirror-maker");
+        command
+    }
+
+    /// Runs a MirrorMaker with a file that contains `properties`.
+    pub fn run(mut command: Command, properties: &str) -> MirrorMaker {
+        let folder = TempDir::new().expect("a temporary directory");
+        let path = folder.path().join("mm2.properties");
+        std::fs::write(&path, properties).expect("written");
+        let child = tooling::spawn_logged(command.arg(path), &folder.path().join("log"));
+        MirrorMaker { child: child.expect("the program starts"), folder }
+    }
+
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.folder.path().join("log")).expect("readable")
+    }
+
+    /// Waits until the log contains `text`.
+    pub async fn logs(&self, text: &str) {
+        until(text, async || self.log().contains(text)).await;
+    }
+
+    /// Shuts the process down cleanly, and returns its log.
+    pub fn stop(mut self) -> String {
+        let id = self.child.id().to_string();
+        assert!(Command::new("kill").arg(id).status().expect("kill runs").success());
+        assert!(self.child.wait().expect("it exits").success());
+        self.log()
+    }
+}
+
+impl Drop for MirrorMaker {
+    fn drop(&mut self) {
+        // It may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if std::thread::panicking() {
+            println!(
+                "MirrorMaker's log:\n{}",
+                tooling::last_lines(&self.folder.path().join("log"), 200)
+            );
+        }
+    }
+}
+
+/// Returns a file that replicates from the single node at `a` to the single node at `b`, with short intervals.
+pub fn file(a: &str, b: &str, settings: &str) -> String {
+    format!(
+        "clusters=a, b\na.bootstrap.servers={a}\nb.bootstrap.servers={b}\na->b.enabled=true\n\
+         replication.factor=1\ncheckpoints.topic.replication.factor=1\nheartbeats.topic.replication.factor=1\n\
+         offset-syncs.topic.replication.factor=1\noffset.storage.replication.factor=1\n\
+         status.storage.replication.factor=1\nconfig.storage.replication.factor=1\n\
+         offset.storage.partitions=1\nstatus.storage.partitions=1\n\
+         b.offset.flush.interval.ms=100\nb.heartbeat.interval.ms=200\n\
+         b.scheduled.rebalance.max.delay.ms=0\nrefresh.topics.interval.seconds=1\n\
+         refresh.groups.interval.seconds=1\nemit.checkpoints.interval.seconds=1\n\
+         sync.topic.acls.interval.seconds=1\nsync.topic.configs.interval.seconds=1\n\
+         sync.group.offsets.enabled=true\nsync.group.offsets.interval.seconds=1\n{settings}\n"
+    )
+}
+
+/// Returns the settings of one of several exactly-once processes, and the address at which the others reach it.
+pub fn exactly_once_on(host: &str) -> (String, String) {
+    let free = TcpListener::bind((host, 0)).expect("a free port");
+    let address = free.local_addr().expect("bound").to_string();
+    let settings = format!(
+        "tasks.max=4\nemit.heartbeats.enabled=false\nb.exactly.once.source.support=enabled\n\
+         a.consumer.isolation.level=read_committed\ndedicated.mode.enable.internal.rest=true\n\
+         listeners=http://{address}\n"
+    );
+    (settings, address)
+}
+
+/// Returns whether `condition` became true within `timeout`.
+pub async fn within(timeout: Duration, mut condition: impl AsyncFnMut() -> bool) -> bool {
+    let begun = Instant::now();
+    let mut ticks = tokio::time::interval(Duration::from_millis(200));
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    while begun.elapsed() < timeout {
+        ticks.tick().await;
+        if condition().await {
+            return true;
+        }
+    }
+    false
+}
+
+/// Waits until `condition` is true.
+pub async fn until(description: &str, condition: impl AsyncFnMut() -> bool) {
+    assert!(within(TIMEOUT, condition).await, "timed out waiting for: {description}");
+}
+
+/// Returns a literal ACL of a topic, for any host.
+pub fn topic_acl(
+    topic: &str,
+    user: &str,
+    permission: AclPermission,
+    operation: AclOperation,
+) -> Acl {
+    Acl {
+        resource: ResourceType::Topic,
+        name: topic.into(),
+        pattern: PatternType::Literal,
+        principal: format!("User:{user}").into(),
+        host: "*".into(),
+        operation,
+        permission,
+    }
+}
+
+pub async fn create_acls(node: &Node, acls: &[Acl]) {
+    let created = node.admin().create_acls(acls).await.expect("answered");
+    assert!(created.iter().all(|(_, outcome)| outcome.is_ok()), "{created:?}");
+}
+
+pub async fn commit(node: &Node, group: &str, partition: &TopicPartition, offset: i64) {
+    let offsets =
+        [(partition.clone(), OffsetAndMetadata { offset, ..OffsetAndMetadata::default() })];
+    let altered = node.admin().alter_group_offsets(group, &offsets).await.expect("answered");
+    assert!(altered.iter().all(|(_, outcome)| outcome.is_ok()), "{altered:?}");
+}
+
+/// Returns a group's committed offset in a partition.
+pub async fn committed_offset(node: &Node, group: &str, partition: &TopicPartition) -> Option<i64> {
+    let listed = node.admin().list_group_offsets(group, None).await.ok()?;
+    let (_, committed) = listed.into_iter().find(|(listed, _)| listed == partition)?;
+    Some(committed.ok()??.offset)
+}

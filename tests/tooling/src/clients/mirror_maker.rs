@@ -1,0 +1,18 @@
+//! Apache's MirrorMaker, with the release of Kafka Connect that it was published for.
+
+use std::process::Command;
+
+use anyhow::Result;
+
+use super::Clients;
+
+impl Clients {
+    /// Returns the command that runs Apache's MirrorMaker. The caller adds the properties file.
+    pub fn mirror_maker(&self) -> Result<Command> {
+        let jars = self.jars_for("mirror-maker", "mirror-maker")?;
+        let mut command = Command::new("java");
+        command.args(["-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", &jars]);
+        command.arg("org.apache.kafka.connect.mirror.MirrorMaker");
+        Ok(command)
+    }
+}
