@@ -11,6 +11,7 @@
 //! - [`MongoSource`], [`MongoSink`] (`mongodb`): changes of MongoDB, and records as its documents
 //! - [`ClickHouseSink`] (`clickhouse`): records as rows of ClickHouse
 //! - `keys`, `instants`: kinds of keys that several connectors have; moments in ISO 8601
+//! - `zone`: time zones that settings name
 //! - `outbound`: TLS and back-off for the clients of all connectors
 //! - `cdc`: events, filters and settings that the sources for databases share
 //! - [`BinlogSource`] (`mysql`): tables of MySQL and MariaDB, and their changes
@@ -39,6 +40,7 @@ mod outbound;
 mod postgres;
 mod redis;
 mod s3;
+mod zone;
 
 pub use clickhouse::ClickHouseSink;
 pub use datagen::Datagen;

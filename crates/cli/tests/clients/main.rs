@@ -38,6 +38,7 @@ mod explained;
 mod group;
 mod http;
 mod https;
+mod jdbc;
 mod life;
 mod mirror;
 mod mongodb;

@@ -8,6 +8,7 @@
 //! - `signals`: signals and incremental snapshots
 
 mod jdbc;
+mod jdbc_times;
 mod life;
 mod protocol;
 mod signals;

@@ -2,7 +2,8 @@
 
 use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 
-const SECOND_US: i64 = 1_000_000;
+/// Microseconds of a second.
+pub const SECOND_US: i64 = 1_000_000;
 /// Microseconds of a day.
 pub const DAY_US: i64 = 86_400 * SECOND_US;
 /// Timestamps from which on milliseconds stand for infinity.
@@ -42,7 +43,7 @@ pub fn time_us(text: &str) -> Option<i64> {
     Some((hours * 3600 + minutes * 60 + seconds) * SECOND_US + fraction)
 }
 
-/// Microseconds since 1970 of a timestamp. Infinity is the first or last number.
+/// Microseconds since 1970 of a timestamp, which is in UTC unless it has an offset. Infinity is the first or last number.
 pub fn timestamp_us(text: &str) -> Option<i64> {
     match text {
         "infinity" => return Some(i64::MAX),
@@ -51,9 +52,29 @@ pub fn timestamp_us(text: &str) -> Option<i64> {
     }
     let (text, era) = text.strip_suffix(" BC").map_or((text, ""), |text| (text, " BC"));
     let (date, time) = text.split_once(' ').unwrap_or((text, "00:00:00"));
-    // The zone is UTC.
-    let time = time.split(['+', 'Z']).next().unwrap_or(time);
-    days(&format!("{date}{era}"))?.checked_mul(DAY_US)?.checked_add(time_us(time)?)
+    let (time, zone) = time.split_at(time.find(['+', '-', 'Z']).unwrap_or(time.len()));
+    let of_day_us = time_us(time)?.checked_sub(offset_us(zone)?)?;
+    days(&format!("{date}{era}"))?.checked_mul(DAY_US)?.checked_add(of_day_us)
+}
+
+/// Microseconds of an offset such as `+02`, `-03:30` or `+00:53:28`. An empty offset and `Z` are zero.
+fn offset_us(zone: &str) -> Option<i64> {
+    if zone.is_empty() || zone == "Z" {
+        return Some(0);
+    }
+    let mut parts = zone.strip_prefix(['+', '-'])?.split(':');
+    let mut next = || parts.next().map_or(Some(0), |part| part.parse::<u8>().ok().map(i64::from));
+    let us = (next()? * 3600 + next()? * 60 + next()?) * SECOND_US;
+    Some(if zone.starts_with('-') { -us } else { us })
+}
+
+/// Microseconds since 1970 of a string that is exactly `2024-02-29`, or that and a time such as `12:34:56.789` without an offset.
+/// Unlike [`timestamp_us`], it accepts any input, such as the field of a record.
+pub fn local_timestamp_us(text: &str) -> Option<i64> {
+    let text = text.trim();
+    let has_offset = text.get(10..)?.contains(['+', '-', 'Z', 'z', '[']);
+    let local = text.parse::<jiff::civil::DateTime>().ok().filter(|_| !has_offset)?;
+    Some(jiff::tz::Offset::UTC.to_timestamp(local).ok()?.as_microsecond())
 }
 
 /// Text of a timestamp as PostgreSQL reads it. The first and the last number are infinity, in milliseconds too.
@@ -123,13 +144,7 @@ fn clock(of_day_us: i64) -> String {
 pub fn zoned_time(text: &str) -> Option<String> {
     let at = text.rfind(['+', '-'])?;
     let (time, zone) = text.split_at(at);
-    let mut parts = zone[1..].split(':').map(|part| part.parse::<i64>().ok());
-    let hours = parts.next()??;
-    let minutes = parts.next().unwrap_or(Some(0))?;
-    let seconds = parts.next().unwrap_or(Some(0))?;
-    let offset = (hours * 3600 + minutes * 60 + seconds) * SECOND_US;
-    let offset = if zone.starts_with('-') { -offset } else { offset };
-    let us = (time_us(time)? - offset).rem_euclid(DAY_US);
+    let us = (time_us(time)? - offset_us(zone)?).rem_euclid(DAY_US);
     let fraction = format!("{:06}", us % SECOND_US);
     let fraction = fraction.trim_end_matches('0');
     let point = if fraction.is_empty() { "" } else { "." };

@@ -6,7 +6,11 @@ use ottla_connect_api::config::{
 };
 
 use crate::cdc::keys::no_classes;
+use crate::zone::Zone;
 use crate::{mysql, postgres};
+
+/// Setting for the time zone of columns that have none.
+pub const TIME_ZONE: &str = "db.timezone";
 
 const POSTGRES: &str = "PostgreSqlDatabaseDialect";
 const MYSQL: &str = "MySqlDatabaseDialect";
@@ -41,9 +45,11 @@ pub fn keys() -> [ConfigKey; 6] {
             .importance(Importance::Low)
             .or("")
             .check(|name, value| checks::one_of(name, value, &["", POSTGRES, MYSQL])),
-        text("db.timezone", "Time zone of dates and times.")
+        text(TIME_ZONE, "Time zone of the columns that store timestamps and times without a zone.")
             .or("UTC")
-            .check(|name, value| checks::one_of_any_case(name, value, &["UTC"])),
+            .check(|name, value| {
+                Zone::parse(name, &value.to_property().unwrap_or_default()).map(drop)
+            }),
         text("jdbc.credentials.provider.class", "Java class that logs in.")
             .importance(Importance::Low)
             .or("")

@@ -12,7 +12,8 @@ pub trait Dialect: Sized + Send + 'static {
     /// Character around names.
     const QUOTE: char;
 
-    /// Connects and logs in. Dates and times are in UTC from then on.
+    /// Connects and logs in. The session keeps the server's time zone, so that queries, views, defaults and triggers mean the
+    /// same as for the database's other clients.
     fn open(server: &Self::Server) -> impl Future<Output = Result<Self, ConnectError>> + Send;
 
     /// Runs a statement without parameters and rows.

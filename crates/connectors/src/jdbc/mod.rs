@@ -7,11 +7,13 @@
 //! - [`source`]: rows by repeated queries
 //! - `database`: the database that settings name, and the keys that sink and source share
 //! - `dialect`: a connection, its failures, and names in its SQL
+//! - `times`: pure: arithmetic for `db.timezone`
 
 mod database;
 mod dialect;
 pub mod sink;
 pub mod source;
+mod times;
 
 pub use dialect::{DatabaseError, Dialect, Quotes, TableName};
 pub use sink::{AivenJdbcSink, PostgresSink};

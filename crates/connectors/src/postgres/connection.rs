@@ -69,12 +69,14 @@ impl fmt::Debug for Connection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Queries,
+    /// Queries that involve the user's SQL. The session keeps the server's time zone and its order of day and month.
+    UserQueries,
     /// Queries, and commands of replication.
     Replication,
 }
 
 impl Connection {
-    /// Connects and logs in. Dates and times are in ISO form and UTC from then on.
+    /// Connects and logs in. Dates and times are in ISO form from then on, and in UTC except for [`Purpose::UserQueries`].
     pub async fn open(server: &Server, purpose: Purpose) -> Result<Connection, PgError> {
         let attempts = match server.host.starts_with('/') {
             // A socket of this machine needs no encryption.
@@ -111,6 +113,10 @@ impl Connection {
             let mut connection =
                 Connection { stream, input: BytesMut::new(), output: BytesMut::new() };
             connection.log_in(server, purpose).await?;
+            if purpose == Purpose::UserQueries {
+                // As a startup parameter, it would hide the order that is set for the database or role.
+                connection.query("SET DateStyle = ISO").await?;
+            }
             Ok(connection)
         };
         timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|_| {
@@ -124,14 +130,15 @@ impl Connection {
             ("database", server.database.as_str()),
             ("application_name", "ottla"),
             ("client_encoding", "UTF8"),
-            ("DateStyle", "ISO, MDY"),
             ("IntervalStyle", "postgres"),
-            ("TimeZone", "UTC"),
             ("extra_float_digits", "3"),
             ("bytea_output", "hex"),
             // Amounts have a decimal point then.
             ("lc_monetary", "C"),
         ];
+        if purpose != Purpose::UserQueries {
+            parameters.extend([("DateStyle", "ISO, MDY"), ("TimeZone", "UTC")]);
+        }
         parameters.retain(|(name, _)| !server.session.iter().any(|(given, _)| given == name));
         parameters.extend(server.session.iter().map(|(name, value)| (*name, value.as_str())));
         if purpose == Purpose::Replication {

@@ -11,7 +11,7 @@ use super::keys::CUSTOMER_KEY;
 use super::partitioner::Partitioner;
 use super::projection::Compatibility;
 use super::shape::Part;
-use super::time::Zone;
+use crate::zone::Zone;
 
 /// Fate of a record without a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl SinkConfig {
                 parts.push((part, Format::new(key, properties, settings)?));
             }
         }
-        let zone = Zone::named(&settings.string("timezone"))?;
+        let zone = Zone::from_setting(settings, "timezone")?;
         let partitioner = Partitioner::new(settings, &zone)?;
         let interval_ms = positive("rotate.interval.ms");
         let rotation = Rotation {

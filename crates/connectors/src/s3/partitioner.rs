@@ -1,15 +1,17 @@
 //! Pure. The folder of a record, and the beginning of the names in it.
 
-use ottla_connect_api::config::Settings;
+use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPlace};
 use ottla_java::calendar::DAY_MS;
 
-use super::time::{PathFormat, Zone, ms_of};
+use super::time::{PathFormat, ms_of};
+use crate::zone::Zone;
 
 /// Longest key of S3, less room for the offset and the extension.
 const PREFIX_BYTES_MAX: usize = 1024 - 140;
+const INVALID_FOLDER: &str = "a folder cannot be . or .., or contain control characters";
 const EXTRACTOR_CLASSES: &str = "io.confluent.connect.storage.partitioner.TimeBasedPartitioner$";
 
 pub struct Partitioner {
@@ -50,13 +52,12 @@ enum Extractor {
 
 impl Partitioner {
     pub fn new(settings: &Settings, zone: &Zone) -> Result<Self, ConnectError> {
-        let (top, folder_delimiter) =
-            (settings.string("topics.dir"), settings.string("directory.delim"));
+        let given_top = settings.string("topics.dir");
+        let folder_delimiter = settings.string("directory.delim");
+        let top = without_empty_folders(&given_top);
         let top = if top.is_empty() { top } else { top + &folder_delimiter };
         if !is_key(&format!("{top}topic")) {
-            return Err(ConnectError::config(
-                "topics.dir is folders such as a/b, without / at its beginning or end",
-            ));
+            return Err(ConnectError::config(invalid("topics.dir", &given_top, INVALID_FOLDER)));
         }
         let extractor = settings.string("timestamp.extractor");
         let extractor = match extractor
@@ -195,9 +196,18 @@ impl Folders {
             pattern.strip_suffix(delimiter).unwrap_or(&pattern),
             &settings.string("locale"),
         )?;
-        if duration_ms <= 0 || !format.format(0).is_some_and(|folder| is_key(&folder)) {
+        let example = without_empty_folders(&format.format(0, zone).unwrap_or_default());
+        if example.is_empty() {
             return Err(ConnectError::config(
-                "TimeBasedPartitioner needs partition.duration.ms, and path.format without an empty folder",
+                "path.format must name at least one folder for TimeBasedPartitioner",
+            ));
+        }
+        if !is_key(&example) {
+            return Err(ConnectError::config(invalid("path.format", &pattern, INVALID_FOLDER)));
+        }
+        if duration_ms <= 0 {
+            return Err(ConnectError::config(
+                "partition.duration.ms must be positive for TimeBasedPartitioner",
             ));
         }
         Ok(Self::Times(TimeFolders { duration_ms, format, zone: zone.clone(), last: None }))
@@ -206,10 +216,11 @@ impl Folders {
 
 impl TimeFolders {
     fn of(&mut self, time_ms: i64) -> Option<String> {
-        let local_ms = self.zone.local_ms(time_ms)?;
+        let local_ms = self.zone.local_us(time_ms.checked_mul(1000)?) / 1000;
         let start_ms = local_ms.checked_sub(local_ms.rem_euclid(self.duration_ms))?;
         if self.last.as_ref().is_none_or(|(last_ms, _)| *last_ms != start_ms) {
-            self.last = Some((start_ms, self.format.format(start_ms)?));
+            self.last =
+                Some((start_ms, without_empty_folders(&self.format.format(start_ms, &self.zone)?)));
         }
         self.last.as_ref().map(|(_, folder)| folder.clone())
     }
@@ -240,6 +251,12 @@ fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
         Value::Map(_) | Value::Null => Some(outer.entry(name).unwrap_or(NULL)),
         _ => None,
     })
+}
+
+/// Removes leading, trailing and repeated slashes. Confluent's sink keeps them as folders without a name, which the store's client
+/// and most query engines cannot address.
+fn without_empty_folders(path: &str) -> String {
+    path.split('/').filter(|folder| !folder.is_empty()).collect::<Vec<_>>().join("/")
 }
 
 /// True for a text that stores take as a key, and that names no other folder than it seems to.

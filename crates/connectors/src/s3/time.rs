@@ -1,51 +1,13 @@
 //! Pure. Times of records, and the folders that stand for them.
 
-use jiff::tz::{Offset, TimeZone};
+use jiff::tz::Offset;
 use jiff::{Timestamp, civil};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::invalid;
 use ottla_connect_api::data::Value;
-use ottla_java::calendar::DAY_MS;
-use ottla_java::date_pattern::{self, read_zone};
+use ottla_java::date_pattern;
 
-#[derive(Clone, Debug)]
-pub struct Zone(TimeZone);
-
-impl Zone {
-    /// The zone with a name or an offset such as `+01:00`; UTC for an empty text.
-    pub fn named(name: &str) -> Result<Self, ConnectError> {
-        let zone = match read_zone(name) {
-            _ if name.is_empty() => Some(TimeZone::UTC),
-            Some((date_pattern::Zone::Offset(ms), "")) => {
-                Offset::from_seconds((ms / 1000) as i32).ok().map(TimeZone::fixed)
-            }
-            _ => TimeZone::get(name).ok(),
-        };
-        zone.map(Self)
-            .ok_or_else(|| ConnectError::config(invalid("timezone", name, "there is no such zone")))
-    }
-
-    /// Milliseconds since 1970 as the clocks of the zone show them; `None` beyond the year 9999.
-    pub fn local_ms(&self, ms: i64) -> Option<i64> {
-        let offset = self.0.to_offset(Timestamp::from_millisecond(ms).ok()?);
-        Some(ms + i64::from(offset.seconds()) * 1000)
-    }
-
-    /// The next multiple of a period since midnight, or the next midnight if that comes first.
-    pub fn next_multiple_ms(&self, now_ms: i64, period_ms: i64) -> i64 {
-        let day = || {
-            let today =
-                Timestamp::from_millisecond(now_ms)?.to_zoned(self.0.clone()).start_of_day()?;
-            let tomorrow = today.tomorrow()?.start_of_day()?;
-            Ok::<_, jiff::Error>((
-                today.timestamp().as_millisecond(),
-                tomorrow.timestamp().as_millisecond(),
-            ))
-        };
-        let (start_ms, end_ms) = day().unwrap_or((now_ms, now_ms.saturating_add(DAY_MS)));
-        now_ms.saturating_add(period_ms - (now_ms - start_ms) % period_ms).min(end_ms)
-    }
-}
+use crate::zone::Zone;
 
 /// Milliseconds since 1970 in a number, or in a text of digits or of ISO 8601, which is in UTC unless it says otherwise.
 pub fn ms_of(value: &Value) -> Option<i64> {
@@ -73,6 +35,15 @@ enum Piece {
     /// With the least number of digits. Joda's weeks are those of ISO 8601, and `SimpleDateFormat`'s are not.
     Week(usize),
     YearOfWeek(usize),
+    Century(usize),
+    /// The first digits of the fraction of a second. `SimpleDateFormat` writes the number of milliseconds instead.
+    Fraction(usize),
+    /// `+0100` or `+01:00`.
+    Offset {
+        has_colon: bool,
+    },
+    ZoneName,
+    ZoneAbbreviation,
 }
 
 impl PathFormat {
@@ -84,24 +55,39 @@ impl PathFormat {
         while let Some(letter) = rest.chars().next() {
             let (run, behind) = rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
             is_quoted ^= letter == '\'' && run.len() % 2 == 1;
-            pieces.push(match (letter, run.len()) {
+            let piece = match (letter, run.len()) {
                 _ if is_quoted || !letter.is_ascii_alphabetic() => Piece::Simple(run.to_owned()),
-                ('E' | 'a', _) | ('M', 3..) if !is_english => {
+                ('E' | 'a' | 'G', _) | ('M', 3..) if !is_english => {
                     return Err(refused(
                         "names of months and days are English here, and locale is not",
                     ));
                 }
                 ('w', digits) => Piece::Week(digits),
                 ('x', digits) => Piece::YearOfWeek(digits),
+                ('C', digits) => Piece::Century(digits),
+                ('S', digits) => Piece::Fraction(digits),
+                ('Z', count @ ..=2) => Piece::Offset { has_colon: count == 2 },
+                ('Z', _) => Piece::ZoneName,
+                ('z', ..=3) => Piece::ZoneAbbreviation,
+                ('z', _) => {
+                    return Err(refused(
+                        "the long names of zones are not supported; ZZZ gives the zone's id",
+                    ));
+                }
+                ('G', _) => Piece::Simple("G".to_owned()),
                 ('Y', count) => Piece::Simple("y".repeat(count)),
                 ('e', count) => Piece::Simple("u".repeat(count)),
                 _ if "yMdDEaHhKkms".contains(letter) => Piece::Simple(run.to_owned()),
                 _ => {
                     return Err(refused(&format!(
-                        "the letter {letter} is not served; text stands in single quotes"
+                        "{letter} is not a pattern letter; put text in single quotes"
                     )));
                 }
-            });
+            };
+            match (pieces.last_mut(), piece) {
+                (Some(Piece::Simple(pattern)), Piece::Simple(more)) => pattern.push_str(&more),
+                (_, piece) => pieces.push(piece),
+            }
             rest = behind;
         }
         match is_quoted {
@@ -111,21 +97,46 @@ impl PathFormat {
     }
 
     /// The text for a time on the clocks of a zone; `None` beyond the year 9999.
-    pub fn format(&self, local_ms: i64) -> Option<String> {
-        let week =
-            Offset::UTC.to_datetime(Timestamp::from_millisecond(local_ms).ok()?).iso_week_date();
-        let piece = |piece: &Piece| match *piece {
-            Piece::Simple(ref text) => text.clone(),
-            Piece::Week(digits) => format!("{:0digits$}", week.week()),
-            Piece::YearOfWeek(2) => format!("{:02}", week.year() % 100),
-            Piece::YearOfWeek(digits) => format!("{:0digits$}", week.year()),
+    pub fn format(&self, local_ms: i64, zone: &Zone) -> Option<String> {
+        let local = Offset::UTC.to_datetime(Timestamp::from_millisecond(local_ms).ok()?);
+        let week = local.iso_week_date();
+        let instant_us = zone.instant_us(local_ms * 1000);
+        let offset = |colon: &str| {
+            let minutes = zone.offset_us(instant_us) / 60_000_000;
+            let sign = if minutes < 0 { '-' } else { '+' };
+            format!("{sign}{:02}{colon}{:02}", minutes.abs() / 60, minutes.abs() % 60)
         };
-        date_pattern::format(local_ms, &self.0.iter().map(piece).collect::<String>()).ok()
+        let or_offset = |name: Option<&str>| name.map_or_else(|| offset(":"), str::to_owned);
+        let piece = |piece: &Piece| {
+            Some(match *piece {
+                Piece::Simple(ref pattern) => date_pattern::format(local_ms, pattern).ok()?,
+                Piece::Week(digits) => format!("{:0digits$}", week.week()),
+                Piece::YearOfWeek(2) => format!("{:02}", week.year() % 100),
+                Piece::YearOfWeek(digits) => format!("{:0digits$}", week.year()),
+                Piece::Century(digits) => format!("{:0digits$}", local.year() / 100),
+                Piece::Fraction(digits) => {
+                    format!("{:0<digits$.digits$}", format!("{:03}", local.millisecond()))
+                }
+                Piece::Offset { has_colon } => offset(if has_colon { ":" } else { "" }),
+                Piece::ZoneName => or_offset(zone.name()),
+                Piece::ZoneAbbreviation => {
+                    let abbreviation = zone.abbreviation(instant_us);
+                    or_offset(
+                        abbreviation
+                            .as_deref()
+                            .filter(|name| name.starts_with(char::is_alphabetic)),
+                    )
+                }
+            })
+        };
+        self.0.iter().map(piece).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ottla_java::calendar::DAY_MS;
+
     use super::*;
 
     fn ms(text: &str) -> i64 {
@@ -142,20 +153,17 @@ mod tests {
 
     #[test]
     fn letters_are_those_of_joda() {
-        let format =
-            |pattern| PathFormat::new(pattern, "en-US").unwrap().format(ms("2021-01-03T07:08:09Z"));
+        let zone = Zone::named("America/St_Johns").unwrap();
+        let format = |pattern| {
+            PathFormat::new(pattern, "en-US").unwrap().format(ms("2021-01-03T07:08:09.045Z"), &zone)
+        };
+        assert_eq!(format("G/C/S/SS/SSS/SSSSS").unwrap(), "AD/20/0/04/045/04500");
+        assert_eq!(format("Z/ZZ/ZZZ/z").unwrap(), "-0330/-03:30/America/St_Johns/NST");
+        assert_eq!(format("'in'z'/at'HH").unwrap(), "inNST/at07");
         assert_eq!(format("'year'=YYYY/'week'=xxxx-ww-e").unwrap(), "year=2021/week=2020-53-7");
         assert_eq!(format("'it''s'/MMM/yyMMddHHmm").unwrap(), "it's/Jan/2101030708");
         for (pattern, locale) in [("year=YYYY", "en"), ("'open", "en"), ("MMMM", "de")] {
             assert!(PathFormat::new(pattern, locale).is_err(), "{pattern}");
         }
-    }
-
-    #[test]
-    fn schedule_counts_from_the_midnight_of_the_zone() {
-        let next =
-            |now| Zone::named("Europe/Berlin").unwrap().next_multiple_ms(ms(now), 7 * 3_600_000);
-        assert_eq!(next("2024-06-01T07:00:00+02:00"), ms("2024-06-01T14:00:00+02:00"));
-        assert_eq!(next("2024-06-01T22:00:00+02:00"), ms("2024-06-02T00:00:00+02:00"));
     }
 }

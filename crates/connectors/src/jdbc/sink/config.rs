@@ -8,9 +8,11 @@ use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
 };
 
+use super::zones::DatabaseZone;
 use crate::cdc::marks::{self, Marks, PLACEHOLDER};
-use crate::jdbc::database::{self, Maker};
+use crate::jdbc::database::{self, Maker, TIME_ZONE};
 use crate::jdbc::{Dialect, Quotes};
+use crate::zone::Zone;
 
 const MAPPING: &str = "topics.to.tables.mapping";
 
@@ -120,9 +122,13 @@ fn common_keys() -> Vec<ConfigKey> {
             "Stands for a large value that an update left as it was; its column is left alone.",
         )
         .or(PLACEHOLDER),
-        key("date.timezone", ConfigType::String, "Time zone of dates.")
-            .or("UTC")
-            .check(|name, value| checks::one_of(name, value, &["UTC", "DB_TIMEZONE"])),
+        key(
+            "date.timezone",
+            ConfigType::String,
+            "Time zone of dates: UTC, or DB_TIMEZONE for db.timezone.",
+        )
+        .or("UTC")
+        .check(|name, value| checks::one_of_any_case(name, value, &["UTC", "DB_TIMEZONE"])),
         key(
             "timestamp.fields.list",
             ConfigType::List,
@@ -171,6 +177,8 @@ pub struct SinkConfig {
     pub text_column: String,
     /// Fields with numbers that are timestamps, and the name of their type.
     pub timestamps: (Vec<String>, &'static str),
+    /// `None` for UTC.
+    pub zone: Option<DatabaseZone>,
     pub marks: Marks,
     /// `errors.tolerance=all`
     pub tolerates: bool,
@@ -196,7 +204,13 @@ impl SinkConfig {
             let items = settings.list(name).iter().filter(|item| !item.is_empty());
             items.cloned().collect::<Vec<String>>()
         };
+        let zone = Zone::from_setting(settings, TIME_ZONE)?;
         let config = SinkConfig {
+            zone: (!zone.is_utc()).then(|| DatabaseZone {
+                zone,
+                applies_to_dates: lower("date.timezone") == "db_timezone",
+                instant_fields: list("timestamp.fields.list"),
+            }),
             connector: properties.get("name").cloned().unwrap_or_default(),
             insert_mode: match lower("insert.mode").as_str() {
                 "upsert" => InsertMode::Upsert,

@@ -30,7 +30,11 @@ pub trait SinkDialect: Dialect {
         kind: &str,
     ) -> Result<Option<String>, ConnectError>;
 
-    /// A value as a column of this type takes it in a [`Run`]; `None` is null.
+    /// The kind of times that a column of this type stores.
+    fn times_of(kind: &str) -> ColumnTimes;
+
+    /// A value as a column of this type takes it in a [`Run`]; `None` is null. Times without an offset are in UTC, whatever the
+    /// session's zone is.
     fn parameter(
         value: &Value,
         schema: &Schema,
@@ -70,6 +74,16 @@ pub trait SinkDialect: Dialect {
         quotes: Quotes,
         run: &Run,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
+}
+
+/// The kind of times that a column, or the elements of an array column, store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ColumnTimes {
+    Instants,
+    /// Timestamps, dates or times without a zone.
+    Local,
+    /// The column has another type.
+    Other,
 }
 
 /// Effect of a record on its row.

@@ -5,6 +5,7 @@ use ottla_connect_api::ConnectError;
 use super::config::InsertMode;
 use super::dialect::{Action, Run, SinkDialect};
 use super::fields::{SinkColumn, keys_and_others};
+use super::zones::DatabaseZone;
 use crate::jdbc::Quotes;
 
 /// Action for a record with a row. `is_partial`: some of its columns are left alone.
@@ -94,12 +95,19 @@ pub(super) fn specification<D: SinkDialect>(
     quotes: Quotes,
     column: &SinkColumn,
     kind: &str,
+    zone: Option<&DatabaseZone>,
 ) -> Result<String, ConnectError> {
     let rest = match &column.schema.default {
-        Some(default) => match D::default_of(default, &column.schema, &kind.to_lowercase())? {
-            Some(default) => format!("DEFAULT {default}"),
-            None => "NULL".to_owned(),
-        },
+        Some(default) => {
+            let kind = kind.to_lowercase();
+            let converted = zone.and_then(|zone| {
+                zone.convert(&column.name, default, &column.schema, D::times_of(&kind))
+            });
+            match D::default_of(converted.as_ref().unwrap_or(default), &column.schema, &kind)? {
+                Some(default) => format!("DEFAULT {default}"),
+                None => "NULL".to_owned(),
+            }
+        }
         None if column.is_optional() => "NULL".to_owned(),
         None => "NOT NULL".to_owned(),
     };
@@ -137,7 +145,8 @@ mod tests {
             SinkColumn::example("a", Schema::optional(SchemaType::Float64), false),
             SinkColumn::example("b", Schema { default, ..Schema::new(SchemaType::String) }, false),
         ];
-        let specify = |column| specification::<Postgres>(quotes, column, "T").expect("a default");
+        let specify =
+            |column| specification::<Postgres>(quotes, column, "T", None).expect("a default");
         let all: Vec<String> = columns.iter().map(specify).collect();
         assert_eq!(
             alter("t", &all[1..]),

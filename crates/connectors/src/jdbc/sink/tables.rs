@@ -224,7 +224,12 @@ impl<D: SinkDialect> Definer<'_, D> {
                 ))
             })?;
             let quotes = self.config.quotes::<D>();
-            specifications.push(statements::specification::<D>(quotes, column, &kind)?);
+            specifications.push(statements::specification::<D>(
+                quotes,
+                column,
+                &kind,
+                self.config.zone.as_ref(),
+            )?);
             let existing =
                 Existing { kind: kind.to_lowercase(), is_required: column.is_required() };
             made.insert(column.name.clone(), existing);

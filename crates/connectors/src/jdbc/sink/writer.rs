@@ -248,7 +248,11 @@ impl<D: SinkDialect> Writer<D> {
             let value = fields::value(column, record);
             let default = column.schema.default.as_ref();
             let default = default.filter(|_| config.fills_defaults && value.is_null());
-            D::parameter(default.unwrap_or(&value), &column.schema, &column.kind)
+            let value = default.unwrap_or(&value);
+            let converted = config.zone.as_ref().and_then(|zone| {
+                zone.convert(&column.name, value, &column.schema, D::times_of(&column.kind))
+            });
+            D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)
         };
         let row = columns.iter().map(parameter).collect::<Result<Vec<_>, _>>()?;
         Ok(Some(Run { action, table, columns, rows: vec![row] }))

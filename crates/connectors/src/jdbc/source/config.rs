@@ -5,10 +5,12 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Settings, checks};
 
-use super::place::{Mode, Place};
+use super::mode::Mode;
+use super::place::Place;
 use super::tables::{Tables, table_types};
 use crate::cdc::attempts::now_ns;
-use crate::jdbc::database::{self, Database, Maker};
+use crate::jdbc::database::{self, Database, Maker, TIME_ZONE};
+use crate::zone::Zone;
 
 /// All keys.
 pub fn definition(maker: Maker) -> ConfigDef {
@@ -38,7 +40,11 @@ fn common_keys() -> Vec<ConfigKey> {
                 checks::one_of(name, value, &modes)
             },
         ),
-        text("incrementing.column.name", "Column that grows with each new row.").or(""),
+        text(
+            "incrementing.column.name",
+            "Column that grows with each new row; empty for the auto-incremented column.",
+        )
+        .or(""),
         text(
             "timestamp.column.name",
             "Column with the time of the last change; of several the first that is not null.",
@@ -47,6 +53,12 @@ fn common_keys() -> Vec<ConfigKey> {
         key("timestamp.delay.interval.ms", ConfigType::Long, "Age from which rows are read.")
             .or("0")
             .check(checks::at_least_zero),
+        low(
+            "validate.non.null",
+            ConfigType::Boolean,
+            "Fail if a table has rows that are never read because the columns of mode are null.",
+        )
+        .or("true"),
         key("table.whitelist", ConfigType::List, "Tables to read; empty for all.").or(""),
         key("table.blacklist", ConfigType::List, "Tables to leave out.").or(""),
         text("table.include.list", "Tables to read, as SCHEMA.TABLE: regular expressions.").or(""),
@@ -109,13 +121,26 @@ pub enum Numbers {
     All,
 }
 
+/// The beginning of a table that has no committed offset.
+#[derive(Clone, Copy, Debug)]
+pub enum Beginning {
+    Offset(Place),
+    /// `timestamp.initial=-1`, with the time on the worker's clock.
+    TaskStart {
+        at_us: i64,
+        incrementing: Option<i64>,
+    },
+}
+
 /// Settings of a task.
 pub struct SourceConfig {
     pub numbers: Numbers,
+    /// An empty name of the incrementing column stands for the auto-incremented column of each table.
     pub mode: Mode,
+    pub validates_non_null: bool,
+    pub zone: Zone,
     pub delay_ms: i64,
-    /// Place of a table that was never read.
-    pub begin: Place,
+    pub beginning: Beginning,
     pub tables: Tables,
     /// Query in place of tables.
     pub query: Option<String>,
@@ -142,20 +167,22 @@ impl SourceConfig {
         if numbers != Numbers::Decimals && matches!(database, Database::MySql(_)) {
             tracing::warn!("numeric.mapping has no effect: MySQL's DECIMAL columns stay decimals");
         }
-        let initial_us = match settings.number("timestamp.initial") {
-            Some(..0) => Some(now_ns() / 1000),
+        let incrementing = settings.number("incrementing.initial");
+        let beginning = match settings.number("timestamp.initial") {
+            Some(..0) => Beginning::TaskStart { at_us: now_ns() / 1000, incrementing },
             given => {
-                given.or(settings.number("timestamp.initial.ms")).map(|ms| ms.saturating_mul(1000))
+                let ms = given.or(settings.number("timestamp.initial.ms"));
+                let timestamp_us = ms.map(|ms| ms.saturating_mul(1000));
+                Beginning::Offset(Place { timestamp_us, incrementing })
             }
         };
         Ok(SourceConfig {
             numbers,
             mode: mode(settings)?,
             delay_ms: number("timestamp.delay.interval.ms"),
-            begin: Place {
-                timestamp_us: initial_us,
-                incrementing: settings.number("incrementing.initial"),
-            },
+            beginning,
+            validates_non_null: settings.flag("validate.non.null"),
+            zone: Zone::from_setting(settings, TIME_ZONE)?,
             tables: Tables::new(settings, database)?,
             query: ["query.masked", "query"]
                 .iter()
@@ -172,23 +199,17 @@ impl SourceConfig {
 
 fn mode(settings: &Settings) -> Result<Mode, ConnectError> {
     let kind = settings.string("mode");
-    let column = |mode: &str, key: &str| {
-        if !kind.contains(mode) {
-            return Ok(None);
+    let mut mode = Mode::default();
+    if kind.contains("timestamp") {
+        let names = settings.string("timestamp.column.name");
+        let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
+        mode.timestamps = names.map(str::to_owned).collect();
+        if mode.timestamps.is_empty() {
+            return Err(ConnectError::config(format!("mode={kind} needs timestamp.column.name")));
         }
-        let name = settings.string(key);
-        match name.is_empty() {
-            true => Err(ConnectError::config(format!("mode={kind} needs {key}"))),
-            false => Ok(Some(name)),
-        }
-    };
-    Ok(Mode {
-        timestamps: column("timestamp", "timestamp.column.name")?
-            .iter()
-            .flat_map(|names| names.split(',').map(str::trim))
-            .filter(|name| !name.is_empty())
-            .map(str::to_owned)
-            .collect(),
-        incrementing: column("incrementing", "incrementing.column.name")?,
-    })
+    }
+    if kind.contains("incrementing") {
+        mode.incrementing = Some(settings.string("incrementing.column.name"));
+    }
+    Ok(mode)
 }

@@ -11,13 +11,31 @@ use crate::jdbc::{Dialect, Quotes, TableName};
 /// Values of a row as the server has sent them; `None` is null.
 pub type Row = Vec<Option<Vec<u8>>>;
 
-/// Catalogue and types of a kind of database. Timestamps are texts such as `2024-02-29 12:34:56.789`, in both directions.
+/// Catalog and types of a kind of database. Local times are strings such as `2024-02-29 12:34:56.789`, in both directions.
 pub trait SourceDialect: Dialect {
     /// Form in which the server sends the values of a column.
     type Form: Send + Sync;
 
-    /// Time so many milliseconds ago, in SQL. No row that is written from now on has an earlier one.
-    fn time_ago(ms: i64) -> String;
+    /// The time of a row: the first of these columns that is not null.
+    fn row_time(columns: &[(&str, TimeKind)]) -> RowTime;
+
+    /// An instant in SQL, for comparison with a [`RowTime`].
+    fn instant(us: i64) -> String;
+
+    /// Reads the value of a [`RowTime`] that is an instant.
+    fn instant_us(text: &str) -> Option<i64>;
+
+    /// A condition that an index can serve and that all rows from an instant on satisfy, if comparing the row's time cannot use one.
+    fn index_condition(time: &RowTime, since_us: i64) -> Option<String>;
+
+    /// Asks the server for the time.
+    fn clock(&mut self) -> impl Future<Output = Result<Clock, Self::Error>> + Send;
+
+    /// Name of the first column whose numbers the server generates.
+    fn auto_increment_column(
+        &mut self,
+        origin: &Origin,
+    ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
     /// Reads a value, or says why it is none.
     fn value(column: &SourceColumn<Self::Form>, sent: &[u8]) -> Result<Value, String>;
@@ -71,4 +89,56 @@ pub struct SourceColumn<Form> {
     pub selected: String,
     pub schema: Arc<Schema>,
     pub form: Form,
+    pub role: ColumnRole,
+}
+
+/// The use that a mode can make of a column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ColumnRole {
+    /// A timestamp or date, which stores multiples of `resolution_us`.
+    Time {
+        kind: TimeKind,
+        resolution_us: i64,
+    },
+    Integer,
+    Other,
+}
+
+/// The meaning of a stored time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeKind {
+    /// A clock reading without a zone: MySQL's `DATETIME`, PostgreSQL's `timestamp`, and dates.
+    Local,
+    /// A point in time: MySQL's `TIMESTAMP` and PostgreSQL's `timestamptz`.
+    Instant,
+}
+
+/// The time of a row in SQL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowTime {
+    /// The expression that is selected and compared.
+    pub value: String,
+    /// An expression with the same order.
+    pub order: String,
+    pub kind: TimeKind,
+}
+
+impl RowTime {
+    /// The first of these expressions that is not null.
+    pub fn first_of(expressions: impl Iterator<Item = String>, kind: TimeKind) -> RowTime {
+        let expressions: Vec<String> = expressions.collect();
+        let value = match expressions.as_slice() {
+            [single] => single.clone(),
+            several => format!("COALESCE({})", several.join(", ")),
+        };
+        RowTime { order: value.clone(), value, kind }
+    }
+}
+
+/// The server's current time, in microseconds since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Clock {
+    pub instant_us: i64,
+    /// The same time in the session's zone.
+    pub local_us: i64,
 }

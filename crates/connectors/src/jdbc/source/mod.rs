@@ -5,18 +5,21 @@
 //! # Layout
 //! - `connector`: the connectors and their task
 //! - `config`: settings with Confluent's names; `tables`: pure: the tables that they choose
-//! - `reader`: queries, and rows as records
-//! - `place`: pure: offsets, and the condition for the rows behind one
+//! - `reader`: runs the queries; `rows`: pure: the query for a table, and its rows as records
+//! - `mode`: pure: the columns by which new rows are found, and the condition for them
+//! - `place`: pure: offsets
 //! - `dialect`: all that a kind of database adds
 
 mod config;
 mod connector;
 mod dialect;
+mod mode;
 mod place;
 mod reader;
+mod rows;
 mod tables;
 
 pub use config::Numbers;
 pub use connector::{AivenJdbcSource, JdbcSource};
-pub use dialect::{Origin, Row, SourceColumn, SourceDialect};
+pub use dialect::{Clock, ColumnRole, Origin, Row, RowTime, SourceColumn, SourceDialect, TimeKind};
 pub use tables::TableType;

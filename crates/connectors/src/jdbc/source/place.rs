@@ -1,30 +1,6 @@
-//! Offsets as Confluent's source has them, and the condition for the rows behind one. Pure.
+//! Offsets in the format of Confluent's source. Pure.
 
 use ottla_connect_api::json::Json;
-
-use super::dialect::SourceDialect;
-use crate::cdc::time;
-use crate::jdbc::Quotes;
-
-/// Columns by which new rows are found. Without any, all rows are read each time.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Mode {
-    /// The first of them that is not null counts.
-    pub timestamps: Vec<String>,
-    pub incrementing: Option<String>,
-}
-
-impl Mode {
-    /// Time of a row in SQL.
-    fn timestamp(&self, quotes: Quotes) -> Option<String> {
-        let names: Vec<String> = self.timestamps.iter().map(|name| quotes.name(name)).collect();
-        match names.as_slice() {
-            [] => None,
-            [name] => Some(name.clone()),
-            names => Some(format!("COALESCE({})", names.join(", "))),
-        }
-    }
-}
 
 /// Position after the rows that were read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,26 +31,9 @@ impl Place {
     }
 }
 
-/// Condition and order of the rows behind a place.
-pub fn condition<D: SourceDialect>(mode: &Mode, place: Place, delay_ms: i64) -> String {
-    let quotes = Quotes(Some(D::QUOTE));
-    let number = place.incrementing.unwrap_or(-1);
-    let since = format!("'{}'", time::timestamp_text(place.timestamp_us.unwrap_or(0)));
-    let end = D::time_ago(delay_ms);
-    match (mode.timestamp(quotes), mode.incrementing.as_deref().map(|name| quotes.name(name))) {
-        (None, None) => String::new(),
-        (None, Some(id)) => format!(" WHERE {id} > {number} ORDER BY {id}"),
-        (Some(at), None) => format!(" WHERE {at} > {since} AND {at} < {end} ORDER BY {at}"),
-        (Some(at), Some(id)) => format!(
-            " WHERE {at} < {end} AND (({at} = {since} AND {id} > {number}) OR {at} > {since}) ORDER BY {at}, {id}"
-        ),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::postgres::dialect::Postgres;
 
     #[test]
     fn places_are_those_of_confluent() {
@@ -83,25 +42,5 @@ mod tests {
         assert_eq!(place.timestamp_us, Some(1_709_210_096_123_456));
         assert_eq!(place.to_json().to_string(), json);
         assert_eq!(Place::default().to_json().to_string(), "{}");
-    }
-
-    #[test]
-    fn conditions_begin_behind_the_place() {
-        let mode = |timestamps: &str, incrementing: &str| {
-            let names = |names: &str| names.split_terminator(',').map(str::to_owned).collect();
-            let incrementing: Vec<String> = names(incrementing);
-            Mode { timestamps: names(timestamps), incrementing: incrementing.into_iter().next() }
-        };
-        let condition = condition::<Postgres>;
-        let changed = condition(&mode("changed,made", ""), Place::default(), 0);
-        assert!(changed.ends_with(r#"ORDER BY COALESCE("changed", "made")"#), "{changed}");
-        let place = Place { timestamp_us: Some(1_500_000), incrementing: Some(7) };
-        assert_eq!(condition(&mode("", ""), place, 0), "");
-        assert_eq!(condition(&mode("", "id"), place, 0), r#" WHERE "id" > 7 ORDER BY "id""#);
-        assert_eq!(
-            condition(&mode("at", ""), place, 10),
-            r#" WHERE "at" > '1970-01-01 00:00:01.500000' AND "at" < (now() - interval '10 ms') ORDER BY "at""#
-        );
-        assert!(condition(&mode("at", "id"), place, 0).contains(r#""id" > 7) OR "at" > '1970"#));
     }
 }

@@ -1,25 +1,21 @@
 //! Asks the database for new rows again and again, and turns them into records.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
-use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceOffsets, SourceRecord};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::config::SourceConfig;
-use super::dialect::{Origin, Row, SourceColumn, SourceDialect};
-use super::place::{Mode, Place, condition};
-use crate::cdc::naming::topic_name;
-use crate::cdc::time;
+use super::config::{Beginning, SourceConfig};
+use super::dialect::{Clock, Origin, SourceDialect};
+use super::place::Place;
+use super::rows::{QUERY, Rows, name_of};
+use crate::cdc::attempts::now_ns;
+use crate::cdc::time::SECOND_US;
 use crate::jdbc::{DatabaseError as _, Quotes};
 
-/// Name of the connector's query in offsets.
-const QUERY: &str = "query";
 /// Pause after the database could not be read.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
@@ -29,8 +25,11 @@ pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
 /// Reader of all tables of a connector.
 pub struct Reader {
     config: SourceConfig,
-    /// Place of each table, by schema and name.
-    places: BTreeMap<String, Place>,
+    /// The committed offsets when the task started, by schema and name of the table.
+    offsets: BTreeMap<String, Place>,
+    /// The position of each table that has been read since then.
+    positions: BTreeMap<String, Place>,
+    has_warned_of_zone: bool,
     out: mpsc::Sender<Batch>,
 }
 
@@ -45,7 +44,13 @@ impl Reader {
             let name = partition.get("table").or_else(|| partition.get(QUERY))?;
             Some((name.as_str()?.to_owned(), Place::from_json(&offset)))
         });
-        Reader { config, places: known.collect(), out }
+        Reader {
+            config,
+            offsets: known.collect(),
+            positions: BTreeMap::new(),
+            has_warned_of_zone: false,
+            out,
+        }
     }
 
     /// Reads until a failure that does not pass.
@@ -80,18 +85,71 @@ impl Reader {
             }
         };
         for origin in origins {
-            let columns = connection.columns(&origin, self.config.numbers).await;
-            let columns = columns.map_err(|error| match &origin {
-                Origin::Query(_) => error.of_task("cannot run the query"),
-                Origin::Table(table) => {
-                    error.of_task(&format!("cannot read table {}", table.full_name()))
-                }
-            })?;
-            let rows = Rows::new(&self.config, origin, columns)?;
+            let rows = self.describe(&mut connection, origin).await?;
+            if self.config.validates_non_null && matches!(rows.origin, Origin::Table(_)) {
+                check_nulls(&mut connection, &rows).await?;
+            }
             self.read_rows(&mut connection, &rows).await?;
         }
         connection.close().await;
         Ok(())
+    }
+
+    async fn describe<D: SourceDialect>(
+        &mut self,
+        connection: &mut D,
+        origin: Origin,
+    ) -> Result<Rows<D::Form>, ConnectError> {
+        let failed = |error: D::Error| match &origin {
+            Origin::Query(_) => error.of_task("cannot run the query"),
+            Origin::Table(table) => {
+                error.of_task(&format!("cannot read table {}", table.full_name()))
+            }
+        };
+        let columns = connection.columns(&origin, self.config.numbers).await.map_err(failed)?;
+        let mut mode = self.config.mode.clone();
+        if mode.incrementing.as_ref().is_some_and(String::is_empty) {
+            mode.incrementing = connection.auto_increment_column(&origin).await.map_err(failed)?;
+            if mode.incrementing.is_none() {
+                return Err(ConnectError::connect(format!(
+                    "{} has no auto-incremented column; hint: set incrementing.column.name",
+                    name_of(&origin)
+                )));
+            }
+        }
+        Rows::new::<D>(&self.config, &mode, origin, columns)
+    }
+
+    /// The position from which a table is read next.
+    fn position<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Place {
+        let zone = &self.config.zone;
+        if let Some(position) = self.positions.get(&rows.name) {
+            return *position;
+        }
+        match (self.offsets.get(&rows.name), &self.config.beginning) {
+            (Some(offset), _) | (None, Beginning::Offset(offset)) => {
+                rows.mode.position_of(*offset, zone)
+            }
+            (None, &Beginning::TaskStart { at_us, incrementing }) => {
+                let age_us = now_ns() / 1000 - at_us;
+                let timestamp_us = Some(rows.mode.earliest_time_us(clock, zone, age_us));
+                Place { timestamp_us, incrementing }
+            }
+        }
+    }
+
+    /// Warns once if local times are assumed to follow the server's clock, but are published as if they were in UTC.
+    fn warn_of_zone(&mut self, table: &str, clock: Clock) {
+        let offset_minutes = (clock.local_us - clock.instant_us) / (60 * SECOND_US);
+        if offset_minutes != 0 && self.config.zone.is_utc() && !self.has_warned_of_zone {
+            self.has_warned_of_zone = true;
+            tracing::warn!(
+                table,
+                offset_minutes,
+                "the database session is not in UTC, but db.timezone is, and the timestamp column has no time zone; \
+                 hint: set db.timezone to the zone of the column, or if that is UTC, set the session's zone to UTC in connection.url"
+            );
+        }
     }
 
     async fn read_rows<D: SourceDialect>(
@@ -100,13 +158,20 @@ impl Reader {
         rows: &Rows<D::Form>,
     ) -> Result<(), ConnectError> {
         let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
-        let source_record = |record, place: Place| SourceRecord {
+        let zone = self.config.zone.clone();
+        let source_record = |record, position: Place| SourceRecord {
             record,
             partition: rows.partition.clone(),
-            offset: place.to_json(),
+            offset: rows.mode.offset_of(position, &zone).to_json(),
         };
-        let mut complete = self.places.get(&rows.name).copied().unwrap_or(self.config.begin);
-        let sql = rows.select::<D>(&self.config, complete);
+        let clock = connection.clock().await.map_err(unread)?;
+        if rows.mode.is_local() {
+            self.warn_of_zone(&rows.name, clock);
+        }
+        let mut complete = self.position(rows, clock);
+        let delay_us = self.config.delay_ms.saturating_mul(1000);
+        let limit_us = rows.mode.earliest_time_us(clock, &zone, delay_us);
+        let sql = rows.select::<D>(complete, limit_us, &self.config.suffix);
         connection.select(&sql).await.map_err(unread)?;
         // A row's time is an offset only when no other row of that time follows: a record waits for the next one.
         let mut waiting: Option<(ConnectRecord, Place)> = None;
@@ -115,9 +180,9 @@ impl Reader {
             let is_end = fetched.is_empty();
             let mut batch = Vec::with_capacity(fetched.len() + 1);
             for row in fetched {
-                let next = rows.place(&row);
+                let next = rows.position::<D>(&row)?;
                 if let Some((record, place)) = waiting.replace((rows.record::<D>(&row)?, next)) {
-                    if rows.incrementing.is_some() || next.timestamp_us > place.timestamp_us {
+                    if rows.mode.is_unique() || next.timestamp_us > place.timestamp_us {
                         complete = place;
                     }
                     batch.push(source_record(record, complete));
@@ -131,7 +196,7 @@ impl Reader {
                 return std::future::pending().await;
             }
             // A connection that is lost from here on begins behind these rows.
-            self.places.insert(rows.name.clone(), complete);
+            self.positions.insert(rows.name.clone(), complete);
             if is_end {
                 return connection.run("COMMIT").await.map_err(unread);
             }
@@ -139,101 +204,24 @@ impl Reader {
     }
 }
 
-/// Rows to read, of a table or of the connector's query.
-struct Rows<Form> {
-    origin: Origin,
-    columns: Vec<SourceColumn<Form>>,
-    /// Indexes of the mode's columns.
-    timestamps: Vec<usize>,
-    incrementing: Option<usize>,
-    schema: Arc<Schema>,
-    partition: Json,
-    topic: String,
-    /// Name in messages, and of the place.
-    name: String,
-}
-
-impl<Form> Rows<Form> {
-    fn new(
-        config: &SourceConfig,
-        origin: Origin,
-        columns: Vec<SourceColumn<Form>>,
-    ) -> Result<Rows<Form>, ConnectError> {
-        let (name, title, partition) = match &origin {
-            Origin::Query(_) => (QUERY.to_owned(), None, Json::object([(QUERY, QUERY.into())])),
-            Origin::Table(table) => {
-                let full = table.full_name();
-                let members = [("protocol", "1".into()), ("table", Json::from(full.as_str()))];
-                (full, Some(table.name.clone()), Json::object(members))
-            }
-        };
-        for (index, column) in columns.iter().enumerate() {
-            if columns[..index].iter().any(|other| other.name == column.name) {
-                return Err(ConnectError::connect(format!(
-                    "{name} has two columns named {}: give one another name with AS",
-                    column.name
-                )));
-            }
+/// Fails if a table has rows that no query finds, because a column of the mode is null.
+async fn check_nulls<D: SourceDialect>(
+    connection: &mut D,
+    rows: &Rows<D::Form>,
+) -> Result<(), ConnectError> {
+    let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
+    let table = rows.origin.sql(Quotes(Some(D::QUOTE)));
+    for condition in rows.mode.null_conditions() {
+        let sql = format!("SELECT 1 FROM {table} WHERE {condition} LIMIT 1");
+        connection.select(&sql).await.map_err(unread)?;
+        if !connection.fetch(1).await.map_err(unread)?.is_empty() {
+            return Err(ConnectError::connect(format!(
+                "Cannot make incremental queries on {}: its rows where {condition} would not be read; \
+                 hint: make the column NOT NULL, or set validate.non.null=false to skip these rows",
+                rows.name
+            )));
         }
-        let position = |wanted: &String| {
-            let exact = columns.iter().position(|column| column.name == *wanted);
-            let alike =
-                || columns.iter().position(|column| column.name.eq_ignore_ascii_case(wanted));
-            exact.or_else(alike).ok_or_else(|| {
-                ConnectError::connect(format!("{name} has no column {wanted}, which mode needs"))
-            })
-        };
-        let timestamps = config.mode.timestamps.iter().map(position).collect::<Result<_, _>>()?;
-        let incrementing = config.mode.incrementing.as_ref().map(position).transpose()?;
-        let topic = format!("{}{}", config.prefix, title.as_deref().unwrap_or_default());
-        let fields =
-            columns.iter().map(|column| Field::new(&*column.name, Arc::clone(&column.schema)));
-        let schema = Arc::new(Schema { name: title, ..Schema::structure(fields.collect()) });
-        let topic = topic_name(&[&topic], "");
-        Ok(Rows { origin, columns, timestamps, incrementing, schema, partition, topic, name })
+        connection.run("COMMIT").await.map_err(unread)?;
     }
-
-    /// Query for the rows behind a place.
-    fn select<D: SourceDialect>(&self, config: &SourceConfig, place: Place) -> String {
-        let name = |index: &usize| self.columns[*index].name.clone();
-        let mode = Mode {
-            timestamps: self.timestamps.iter().map(name).collect(),
-            incrementing: self.incrementing.as_ref().map(name),
-        };
-        let selected: Vec<&str> = self.columns.iter().map(|column| &*column.selected).collect();
-        format!(
-            "SELECT {} FROM {}{} {}",
-            selected.join(", "),
-            self.origin.sql(Quotes(Some(D::QUOTE))),
-            condition::<D>(&mode, place, config.delay_ms),
-            config.suffix
-        )
-    }
-
-    fn place(&self, row: &Row) -> Place {
-        let text = |index: &usize| std::str::from_utf8(row.get(*index)?.as_deref()?).ok();
-        Place {
-            timestamp_us: self.timestamps.iter().find_map(text).and_then(time::timestamp_us),
-            incrementing: self
-                .incrementing
-                .as_ref()
-                .and_then(text)
-                .and_then(|text| text.parse().ok()),
-        }
-    }
-
-    fn record<D: SourceDialect<Form = Form>>(
-        &self,
-        row: &Row,
-    ) -> Result<ConnectRecord, ConnectError> {
-        let mut values = Vec::with_capacity(row.len());
-        for (column, sent) in self.columns.iter().zip(row) {
-            let value = sent.as_ref().map_or(Ok(Value::Null), |sent| D::value(column, sent));
-            values.push(value.map_err(|reason| {
-                ConnectError::data(format!("column {}.{}: {reason}", self.name, column.name))
-            })?);
-        }
-        let value = Value::Struct(Struct { schema: Arc::clone(&self.schema), values });
-        Ok(ConnectRecord::new(&self.topic, SchemaAndValue::new(Arc::clone(&self.schema), value)))
-    }
+    Ok(())
 }

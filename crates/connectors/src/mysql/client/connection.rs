@@ -28,8 +28,7 @@ const KEEPALIVE: Duration = Duration::from_secs(30);
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
 
 /// Settings of each session. The server waits an hour for a reader that is held up, not a minute.
-const SESSION: &str =
-    "SET NAMES utf8mb4, time_zone = '+00:00', autocommit = 1, net_write_timeout = 3600";
+const SESSION: &str = "SET NAMES utf8mb4, autocommit = 1, net_write_timeout = 3600";
 
 /// An open connection. After an error of the network it is of no more use.
 ///
@@ -69,6 +68,17 @@ enum Part {
 impl Connection {
     /// Connects and logs in. From then on texts are in UTF-8, times in UTC, and each statement commits.
     pub async fn open(server: &Server) -> Result<Connection, MySqlError> {
+        let opening = async {
+            let mut connection = Connection::connect(server).await?;
+            connection.execute("SET time_zone = '+00:00'").await?;
+            Ok(connection)
+        };
+        let limit = server.connect_timeout;
+        timeout(limit, opening).await.map_err(|_| silent(limit))?
+    }
+
+    /// As [`open`](Self::open), but keeps the time zone of the server or of the user's session variables.
+    pub async fn open_in_default_zone(server: &Server) -> Result<Connection, MySqlError> {
         let limit = server.connect_timeout;
         timeout(limit, Connection::connect(server)).await.map_err(|_| silent(limit))?
     }

@@ -42,7 +42,7 @@ pub struct Server {
     pub socket_timeout: Option<Duration>,
     /// True if TCP tries a quiet connection.
     pub keeps_alive: bool,
-    /// Assignments that each session begins with: `a=1,b='x'`. Character sets, time zone and autocommit are set behind them.
+    /// Assignments that each session begins with: `a=1,b='x'`. Character sets and autocommit are set after them.
     pub session_variables: String,
     /// File with the server's RSA key, for logins without TLS.
     pub public_key_file: Option<String>,

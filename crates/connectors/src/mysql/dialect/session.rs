@@ -24,7 +24,7 @@ impl Dialect for MySql {
 
     async fn open(server: &Server) -> Result<MySql, ConnectError> {
         let place = format!("cannot connect to database {} on {}", server.database, server.host);
-        let connection = Connection::open(server).await.map_err(failed(&place))?;
+        let connection = Connection::open_in_default_zone(server).await.map_err(failed(&place))?;
         Ok(MySql { connection, has_rows: false })
     }
 

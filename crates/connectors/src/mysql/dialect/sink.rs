@@ -8,13 +8,19 @@ use ottla_connect_api::data::{Schema, Value};
 use super::session::{MySql, cell};
 use super::{literals, types};
 use crate::jdbc::sink::{
-    Action, Existing, Failure, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect, statements,
+    Action, ColumnTimes, Existing, Failure, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect,
+    statements,
 };
 use crate::jdbc::{Dialect as _, Quotes, TableName};
 use crate::mysql::client::{Flavor, MySqlError, Row};
 
 /// Code for a table that is not there.
 const NO_SUCH_TABLE: u16 = 1146;
+
+/// Statements that replace the session's time zone by its current offset, such as `+02:00`, and undo that.
+const USE_CURRENT_OFFSET: &str = "SET @ottla_zone = @@time_zone, time_zone = \
+    CONCAT(IF(NOW() < UTC_TIMESTAMP(), '', '+'), TIME_FORMAT(TIMEDIFF(NOW(), UTC_TIMESTAMP()), '%H:%i'))";
+const RESTORE_ZONE: &str = "SET time_zone = @ottla_zone";
 
 /// Places in the rows of `SHOW FULL COLUMNS`.
 const NAME: usize = 0;
@@ -60,6 +66,14 @@ impl SinkDialect for MySql {
         // A default that MySQL does not have, such as infinity, must not keep all rows out.
         let default = literals::literal(value, schema, kind).ok().flatten();
         Ok(default.map(|sql| if types::is_large(kind) { format!("({sql})") } else { sql }))
+    }
+
+    fn times_of(kind: &str) -> ColumnTimes {
+        match types::base(kind) {
+            "timestamp" => ColumnTimes::Instants,
+            "datetime" | "date" | "time" => ColumnTimes::Local,
+            _ => ColumnTimes::Other,
+        }
     }
 
     fn parameter(
@@ -131,6 +145,23 @@ impl SinkDialect for MySql {
     }
 
     async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+        let is_instant =
+            |column: &SinkColumn| Self::times_of(&column.kind) == ColumnTimes::Instants;
+        if !run.columns.iter().any(is_instant) {
+            return self.write_rows(quotes, run).await;
+        }
+        // In a zone with daylight saving time, no string stands for an instant in the repeated hour. The zone's current offset has
+        // no such hour, and gives `NOW()` in defaults and triggers the same value.
+        let broken = |error| Failure::broken(error, "cannot set the session's time zone");
+        self.run(USE_CURRENT_OFFSET).await.map_err(broken)?;
+        let written = self.write_rows(quotes, run).await;
+        let restored = self.run(RESTORE_ZONE).await.map_err(broken);
+        written.and(restored)
+    }
+}
+
+impl MySql {
+    async fn write_rows(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
         // A statement has the values of rows, which do not belong in a status.
         let refused = |error: MySqlError| {
             Failure::refused(error, &format!("cannot write to {}", quotes.table(&run.table)))
@@ -153,9 +184,7 @@ impl SinkDialect for MySql {
         }
         Ok(())
     }
-}
 
-impl MySql {
     /// True if the row of a key is there. It stays until the end of the transaction.
     async fn has_row(
         &mut self,

@@ -1,5 +1,9 @@
 //! MySQL and MariaDB for the source: their tables, and columns with the types that Confluent's source gives them.
+//!
+//! The server sends and compares `TIMESTAMP` values in the session's zone, where the hour before a clock change is ambiguous.
+//! They are therefore read and compared as `UNIX_TIMESTAMP(column)`, which is the stored number.
 
+use std::ops::Range;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -8,20 +12,69 @@ use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
 
 use super::session::{MySql, cell};
 use crate::cdc::forms::decimal_schema;
-use crate::cdc::time;
-use crate::jdbc::source::{Numbers, Origin, Row, SourceColumn, SourceDialect, TableType};
+use crate::cdc::time::{self, DAY_US, SECOND_US};
+use crate::jdbc::source::{
+    Clock, ColumnRole, Numbers, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
+    TimeKind,
+};
 use crate::jdbc::{Dialect as _, Quotes, TableName};
 use crate::mysql::binlog::{Date, DateTime};
 use crate::mysql::client::{self, Column, ColumnType, MySqlError};
 
 const QUOTES: Quotes = Quotes(Some(MySql::QUOTE));
+/// Seconds since 1970 that `FROM_UNIXTIME` converts on every server, with a margin of one day.
+const CONVERTIBLE_SECONDS: Range<i64> = 86_400..i32::MAX as i64 - 86_400;
 
 impl SourceDialect for MySql {
     type Form = ColumnType;
 
-    fn time_ago(ms: i64) -> String {
-        // In whole seconds: a column without fractions gives the present second to rows that are yet to come.
-        format!("(NOW() - INTERVAL {} SECOND)", ms.unsigned_abs().div_ceil(1000))
+    fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
+        let names = columns.iter().map(|(name, _)| QUOTES.name(name));
+        if columns.iter().any(|(_, kind)| *kind == TimeKind::Local) {
+            return RowTime::first_of(names, TimeKind::Local);
+        }
+        let seconds = names.map(|name| format!("UNIX_TIMESTAMP({name})"));
+        let mut time = RowTime::first_of(seconds, TimeKind::Instant);
+        if let [(name, _)] = columns {
+            time.order = QUOTES.name(name);
+        }
+        time
+    }
+
+    fn instant(us: i64) -> String {
+        let us = us.max(0);
+        format!("{}.{:06}", us / SECOND_US, us % SECOND_US)
+    }
+
+    fn instant_us(text: &str) -> Option<i64> {
+        let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+        format!("{seconds}{fraction:0<6.6}").parse().ok()
+    }
+
+    fn index_condition(time: &RowTime, since_us: i64) -> Option<String> {
+        let seconds = since_us / SECOND_US;
+        // The second term is the earlier one if clocks are set back within three hours.
+        (time.order != time.value && CONVERTIBLE_SECONDS.contains(&seconds)).then(|| {
+            format!(
+                "{} >= LEAST(FROM_UNIXTIME({seconds}), FROM_UNIXTIME({seconds} + 10800) - INTERVAL 3 HOUR)",
+                time.order
+            )
+        })
+    }
+
+    async fn clock(&mut self) -> Result<Clock, MySqlError> {
+        let rows = self.connection.query("SELECT UTC_TIMESTAMP(), NOW()").await?;
+        let us = |index| time::timestamp_us(cell(rows.first()?, index));
+        let clock = us(0).zip(us(1)).map(|(instant_us, local_us)| Clock { instant_us, local_us });
+        clock.ok_or_else(|| MySqlError::protocol("the server returned an invalid current time"))
+    }
+
+    async fn auto_increment_column(
+        &mut self,
+        origin: &Origin,
+    ) -> Result<Option<String>, MySqlError> {
+        let columns = self.describe(origin).await?;
+        Ok(columns.into_iter().find(Column::is_auto_increment).map(|column| column.name))
     }
 
     fn value(column: &SourceColumn<ColumnType>, sent: &[u8]) -> Result<Value, String> {
@@ -50,18 +103,22 @@ impl SourceDialect for MySql {
         origin: &Origin,
         _numbers: Numbers,
     ) -> Result<Vec<SourceColumn<ColumnType>>, MySqlError> {
-        let sql = format!("SELECT * FROM {} LIMIT 0", origin.sql(QUOTES));
-        let all = self.connection.select(&sql).await?;
-        while self.connection.next_row().await?.is_some() {}
+        let all = self.describe(origin).await?;
         let known = all.into_iter().filter_map(|column| {
             let schema = Schema { optional: column.is_nullable(), ..schema_of(&column)? };
             let selected = match column.kind {
                 // The server writes six digits of a FLOAT.
                 ColumnType::Float => format!("{} + 0e0", QUOTES.name(&column.name)),
                 ColumnType::Bit => format!("{} + 0", QUOTES.name(&column.name)),
+                // MariaDB converts the zero timestamp to null.
+                ColumnType::Timestamp if !column.is_nullable() => {
+                    format!("COALESCE(UNIX_TIMESTAMP({}), 0)", QUOTES.name(&column.name))
+                }
+                ColumnType::Timestamp => format!("UNIX_TIMESTAMP({})", QUOTES.name(&column.name)),
                 _ => QUOTES.name(&column.name),
             };
             Some(SourceColumn {
+                role: role_of(&column),
                 name: column.name,
                 selected,
                 schema: Arc::new(schema),
@@ -87,6 +144,32 @@ impl SourceDialect for MySql {
             }
         }
         Ok(rows)
+    }
+}
+
+impl MySql {
+    async fn describe(&mut self, origin: &Origin) -> Result<Vec<Column>, MySqlError> {
+        let sql = format!("SELECT * FROM {} LIMIT 0", origin.sql(QUOTES));
+        let columns = self.connection.select(&sql).await?;
+        while self.connection.next_row().await?.is_some() {}
+        Ok(columns)
+    }
+}
+
+fn role_of(column: &Column) -> ColumnRole {
+    // `NOW()` has whole seconds even when it is written to a column with fractions.
+    let time = |kind| ColumnRole::Time { kind, resolution_us: SECOND_US };
+    match column.kind {
+        ColumnType::Timestamp => time(TimeKind::Instant),
+        ColumnType::DateTime => time(TimeKind::Local),
+        ColumnType::Date => ColumnRole::Time { kind: TimeKind::Local, resolution_us: DAY_US },
+        ColumnType::Tiny
+        | ColumnType::Short
+        | ColumnType::Medium
+        | ColumnType::Long
+        | ColumnType::LongLong => ColumnRole::Integer,
+        ColumnType::Decimal if column.decimals == 0 => ColumnRole::Integer,
+        _ => ColumnRole::Other,
     }
 }
 
@@ -148,7 +231,11 @@ fn read(form: ColumnType, schema: &Schema, sent: &[u8]) -> Option<Value> {
             let ms = time::time_us(text.trim_start_matches('-'))? / 1000;
             Value::Date(if text.starts_with('-') { -ms } else { ms })
         }
-        (ColumnType::DateTime | ColumnType::Timestamp, _) => {
+        (ColumnType::Timestamp, _) => {
+            let us = MySql::instant_us(std::str::from_utf8(sent).ok()?)?;
+            date((us != 0).then_some(us / 1000))
+        }
+        (ColumnType::DateTime, _) => {
             date(DateTime::parse(sent)?.epoch_us().map(|us| us.div_euclid(1000)))
         }
         (_, SchemaType::Int8) => Value::Int8(number(sent)?),

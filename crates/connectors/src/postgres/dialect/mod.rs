@@ -2,9 +2,10 @@
 //!
 //! # Layout
 //! - `session`: the connection and its failures
-//! - `sink`: statements and the catalogue; `values`, `semantic`: pure: types and texts of values, and of Debezium's
+//! - `sink`: statements and the catalogue; `values`, `semantic`, `literals`: pure: types and texts of values, and of Debezium's
 //! - `source`: tables, and columns with Kafka Connect's types
 
+mod literals;
 mod semantic;
 mod session;
 mod sink;

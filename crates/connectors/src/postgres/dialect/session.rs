@@ -23,7 +23,7 @@ impl Dialect for Postgres {
     async fn open(server: &Server) -> Result<Postgres, ConnectError> {
         let place = format!("cannot connect to database {} on {}", server.database, server.host);
         let connection =
-            Connection::open(server, Purpose::Queries).await.map_err(failed(&place))?;
+            Connection::open(server, Purpose::UserQueries).await.map_err(failed(&place))?;
         Ok(Postgres { connection, types: PgTypes::new() })
     }
 

@@ -7,7 +7,7 @@ use ottla_connect_api::data::{Schema, Value};
 
 use super::{Postgres, values};
 use crate::jdbc::sink::{
-    Action, Existing, Failure, Run, SinkColumn, SinkConfig, SinkDialect, statements,
+    Action, ColumnTimes, Existing, Failure, Run, SinkColumn, SinkConfig, SinkDialect, statements,
 };
 use crate::jdbc::{Dialect as _, Quotes, TableName};
 use crate::postgres::connection::Row;
@@ -37,6 +37,10 @@ impl SinkDialect for Postgres {
         Ok(values::text(value, schema, "")?.as_deref().map(literal))
     }
 
+    fn times_of(kind: &str) -> ColumnTimes {
+        values::times_of(kind)
+    }
+
     fn parameter(
         value: &Value,
         schema: &Schema,
@@ -50,8 +54,10 @@ impl SinkDialect for Postgres {
     }
 
     async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, Existing>, PgError> {
+        // A domain over a time is reported as its base type, which decides how the time is written.
         let sql = format!(
-            "SELECT attname, format_type(atttypid, -1), attnotnull AND NOT atthasdef AND attidentity = '' FROM pg_attribute \
+            "SELECT attname, format_type(CASE WHEN typtype = 'd' AND typcategory = 'D' THEN typbasetype ELSE atttypid END, -1), \
+             attnotnull AND NOT atthasdef AND attidentity = '' FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
              WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped",
             literal(table)
         );

@@ -5,8 +5,13 @@ use std::sync::Arc;
 use ottla_connect_api::data::{Schema, Value};
 
 use super::Postgres;
-use crate::jdbc::TableName;
-use crate::jdbc::source::{Numbers, Origin, Row, SourceColumn, SourceDialect, TableType};
+use super::values::in_utc;
+use crate::cdc::time::{self, DAY_US};
+use crate::jdbc::source::{
+    Clock, ColumnRole, Numbers, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
+    TimeKind,
+};
+use crate::jdbc::{Dialect as _, Quotes, TableName};
 use crate::postgres::error::PgError;
 use crate::postgres::source::catalog;
 use crate::postgres::source::types::{
@@ -20,8 +25,45 @@ const TIMESTAMPTZ: u32 = 1184;
 impl SourceDialect for Postgres {
     type Form = Kind;
 
-    fn time_ago(ms: i64) -> String {
-        format!("(now() - interval '{ms} ms')")
+    fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
+        let has_instant = columns.iter().any(|(_, kind)| *kind == TimeKind::Instant);
+        let kind = if has_instant { TimeKind::Instant } else { TimeKind::Local };
+        RowTime::first_of(columns.iter().map(|(name, _)| catalog::identifier(name)), kind)
+    }
+
+    fn instant(us: i64) -> String {
+        format!("'{}'", in_utc(&time::timestamp_text(us)))
+    }
+
+    fn instant_us(text: &str) -> Option<i64> {
+        time::timestamp_us(text)
+    }
+
+    fn index_condition(_time: &RowTime, _since_us: i64) -> Option<String> {
+        None
+    }
+
+    async fn clock(&mut self) -> Result<Clock, PgError> {
+        let rows = self.connection.query("SELECT now(), localtimestamp").await?;
+        let us = |index: usize| time::timestamp_us(rows.first()?.get(index)?.as_deref()?);
+        let clock = us(0).zip(us(1)).map(|(instant_us, local_us)| Clock { instant_us, local_us });
+        clock.ok_or_else(|| PgError::protocol("the server returned an invalid current time"))
+    }
+
+    async fn auto_increment_column(&mut self, origin: &Origin) -> Result<Option<String>, PgError> {
+        let rows = format!("SELECT * FROM {}", origin.sql(Quotes(Some(Self::QUOTE))));
+        for column in self.connection.describe(&rows).await? {
+            let (table, number) = column.origin;
+            let sql = format!(
+                "SELECT 1 FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
+                 WHERE a.attrelid = {table} AND a.attnum = {number} \
+                 AND (a.attidentity <> '' OR pg_get_expr(d.adbin, d.adrelid) LIKE 'nextval(%')"
+            );
+            if !self.connection.query(&sql).await?.is_empty() {
+                return Ok(Some(column.name));
+            }
+        }
+        Ok(None)
     }
 
     fn value(column: &SourceColumn<Kind>, sent: &[u8]) -> Result<Value, String> {
@@ -65,6 +107,7 @@ impl SourceDialect for Postgres {
             let schema = Arc::new(Schema { optional: !column.is_required, ..plain(&kind.schema) });
             let form = kind.within(Arc::clone(&schema));
             Some(SourceColumn {
+                role: role_of(&self.types, column.type_id, column.modifier),
                 selected: catalog::identifier(&column.name),
                 name: column.name,
                 schema,
@@ -84,6 +127,21 @@ impl SourceDialect for Postgres {
         Ok(rows
             .map(|row| row.into_iter().map(|text| text.map(String::into_bytes)).collect())
             .collect())
+    }
+}
+
+fn role_of(types: &PgTypes, id: u32, modifier: i32) -> ColumnRole {
+    let Some(found) = types.get(&id) else { return ColumnRole::Other };
+    // The modifier of a timestamp is its number of fractional digits.
+    let resolution_us = u32::try_from(modifier).map_or(1, |digits| 10_i64.pow(6 - digits.min(6)));
+    match found.name.as_str() {
+        _ if found.base.0 != 0 => role_of(types, found.base.0, found.base.1),
+        "timestamp" => ColumnRole::Time { kind: TimeKind::Local, resolution_us },
+        "timestamptz" => ColumnRole::Time { kind: TimeKind::Instant, resolution_us },
+        "date" => ColumnRole::Time { kind: TimeKind::Local, resolution_us: DAY_US },
+        "int2" | "int4" | "int8" | "oid" => ColumnRole::Integer,
+        "numeric" if numeric(modifier).is_none_or(|(_, scale)| scale <= 0) => ColumnRole::Integer,
+        _ => ColumnRole::Other,
     }
 }
 

@@ -4,8 +4,9 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
 
-use super::semantic;
+use super::{literals, semantic};
 use crate::cdc::time;
+use crate::jdbc::sink::ColumnTimes;
 
 /// Type of a new column.
 pub fn type_of(schema: &Schema) -> Option<String> {
@@ -33,12 +34,56 @@ pub fn type_of(schema: &Schema) -> Option<String> {
     Some(name.to_owned())
 }
 
+/// The kind of times in a column, by the name of its type in the catalog or in [`type_of`].
+pub fn times_of(column: &str) -> ColumnTimes {
+    match column.trim_end_matches("[]") {
+        "timestamp with time zone" | "timestamptz" | "time with time zone" | "timetz" => {
+            ColumnTimes::Instants
+        }
+        "timestamp without time zone"
+        | "timestamp"
+        | "time without time zone"
+        | "time"
+        | "date" => ColumnTimes::Local,
+        _ => ColumnTimes::Other,
+    }
+}
+
+/// Adds the offset of UTC to a timestamp, date or time without an offset. PostgreSQL would read it in the session's zone.
+pub fn in_utc(text: &str) -> String {
+    let (time, era) = text.strip_suffix(" BC").map_or((text, ""), |time| (time, " BC"));
+    if time.ends_with("infinity") { text.to_owned() } else { format!("{time} +00{era}") }
+}
+
 /// A value as a column of this type reads it; `None` is null.
 ///
 /// # Errors
-/// The value has no place in a column.
+/// The value cannot be stored in a column.
 pub fn text(value: &Value, schema: &Schema, column: &str) -> Result<Option<String>, ConnectError> {
-    if let Some(text) = semantic::text(value, schema, column) {
+    let Some(text) = plain_text(value, schema, column)? else { return Ok(None) };
+    if times_of(column) != ColumnTimes::Instants {
+        return Ok(Some(text));
+    }
+    let is_time_of_day = || text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b':' | b'.'));
+    let lacks_offset = match value {
+        Value::Array(_) => false,
+        // The string is not the user's if a number was converted to it.
+        Value::String(given) if *given == text || schema.is("io.debezium.time.ZonedTimestamp") => {
+            time::local_timestamp_us(&text).is_some() || is_time_of_day()
+        }
+        _ => true,
+    };
+    Ok(Some(if lacks_offset { in_utc(&text) } else { text }))
+}
+
+fn plain_text(
+    value: &Value,
+    schema: &Schema,
+    column: &str,
+) -> Result<Option<String>, ConnectError> {
+    if let Some(text) =
+        literals::text(value, schema, column).or_else(|| semantic::text(value, schema, column))
+    {
         return Ok(Some(text));
     }
     // Without the microseconds, which it does not have.

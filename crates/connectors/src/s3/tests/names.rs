@@ -12,6 +12,16 @@ async fn offsets_are_committed_up_to_the_end_of_uploaded_objects() {
 }
 
 #[tokio::test]
+async fn extra_slashes_in_the_settings_make_no_empty_folders() {
+    let mut sink = Sink::new(&format!(
+        "{PARTITIONER}.TimeBasedPartitioner partition.duration.ms=3600000 timestamp.extractor=Record \
+         topics.dir=/raw//zone/ path.format=/YYYY//HH.SSSZ/ timezone=Asia/Kolkata"
+    ));
+    sink.put((0..3).map(|id| ConnectRecord { timestamp: Some(0), ..record(id, 1, "a") })).await;
+    assert_eq!(sink.store.keys(), ["raw/zone/t/1970/05.000+0530/t+0+0000000000.json"]);
+}
+
+#[tokio::test]
 async fn files_of_a_partition_end_together_and_bad_folders_are_refused() {
     let mut sink = Sink::new(&format!("{PARTITIONER}.FieldPartitioner partition.field.name=kind"));
     let kinds = ["a", "b", "x/../..", "a", "b", "c"];

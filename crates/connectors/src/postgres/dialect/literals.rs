@@ -1,0 +1,79 @@
+//! Values for columns of `hstore` and of bit strings, whose text differs from that of the field's type. Pure.
+
+use ottla_connect_api::data::{Schema, Value};
+use ottla_connect_api::json::Json;
+
+/// The longest bit string that PostgreSQL can declare. Debezium gives a larger length to one without a limit.
+const BITS_MAX: usize = 83_886_080;
+
+/// The text of a value for a column of this type; `None` if the value goes there as it is.
+pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
+    // The catalog quotes `bit`, and names the schema of an extension that is not on the search path.
+    match (column.rsplit('.').next()?.trim_matches('"'), value) {
+        ("bit" | "bit varying", Value::Boolean(flag)) => Some(u8::from(*flag).to_string()),
+        ("bit" | "bit varying", Value::Bytes(bytes)) if schema.is("io.debezium.data.Bits") => {
+            Some(bits(bytes, schema))
+        }
+        ("hstore", Value::String(json)) => {
+            let Json::Object(members) = Json::parse(json.as_bytes()).ok()? else { return None };
+            hstore(members.iter().map(|(key, value)| {
+                (value.is_null() || value.as_str().is_some())
+                    .then(|| (key.as_str(), value.as_str()))
+            }))
+        }
+        ("hstore", Value::Map(entries)) => hstore(entries.iter().map(|(key, value)| {
+            let key = key.as_str()?;
+            (value.is_null() || value.as_str().is_some()).then(|| (key, value.as_str()))
+        })),
+        _ => None,
+    }
+}
+
+/// Debezium has the lowest byte first, and leaves out leading zeros.
+fn bits(bytes: &[u8], schema: &Schema) -> String {
+    let digits: String = bytes.iter().rev().map(|byte| format!("{byte:08b}")).collect();
+    let digits = digits.trim_start_matches('0');
+    let length = schema.parameters.iter().find(|(name, _)| name == "length");
+    let length = length
+        .and_then(|(_, length)| length.parse::<usize>().ok())
+        .filter(|length| *length <= BITS_MAX);
+    "0".repeat(length.unwrap_or(1).saturating_sub(digits.len())) + digits
+}
+
+/// Joins keys and values; `None` if one of the pairs is not made of strings.
+fn hstore<'a>(pairs: impl Iterator<Item = Option<(&'a str, Option<&'a str>)>>) -> Option<String> {
+    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+    let pairs = pairs.map(|pair| {
+        let (key, value) = pair?;
+        Some(format!("{}=>{}", quoted(key), value.map_or_else(|| "NULL".to_owned(), quoted)))
+    });
+    Some(pairs.collect::<Option<Vec<String>>>()?.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::SchemaType;
+
+    use super::*;
+
+    #[test]
+    fn json_objects_become_hstores_and_bits_become_digits() {
+        let mut schema = Schema::new(SchemaType::Bytes).named("io.debezium.data.Bits");
+        schema.parameters.push(("length".to_owned(), "13".to_owned()));
+        let string = |text: &str| Value::String(text.to_owned());
+        for (value, column, expected) in [
+            (string(r#"{"a":"\"","b c":null}"#), "hstore", Some(r#""a"=>"\"","b c"=>NULL"#)),
+            (
+                Value::Map(vec![(string("a"), string("1"))]),
+                "extensions.hstore",
+                Some(r#""a"=>"1""#),
+            ),
+            (string("a=>1"), "hstore", None),
+            (Value::Boolean(true), "\"bit\"", Some("1")),
+            (Value::Bytes(vec![5, 1].into()), "\"bit\"", Some("0000100000101")),
+            (Value::Bytes(vec![5].into()), "bytea", None),
+        ] {
+            assert_eq!(text(&value, &schema, column).as_deref(), expected, "{value}");
+        }
+    }
+}
