@@ -56,6 +56,13 @@ pub trait Connector: Send + Sync {
         None
     }
 
+    /// Errors that validation reports in addition to those of single settings, each with the name of a setting of
+    /// [`config`](Self::config). It is called only if every setting is valid by itself, and must not block.
+    fn validate(&self, config: &Properties) -> Vec<(String, String)> {
+        let _ = config;
+        Vec::new()
+    }
+
     /// Configurations of its tasks, at most `tasks_max`.
     ///
     /// # Errors

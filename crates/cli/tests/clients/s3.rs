@@ -202,3 +202,22 @@ fn each_record_is_stored_once_over_crashes_a_bad_record_and_changing_schemas() {
     platform.write("rows", rows(300..310));
     expect_rows(&bucket, 310);
 }
+
+#[test]
+fn validation_accepts_the_folders_of_confluent_and_reports_invalid_ones() {
+    let platform = Platform::start(&[]);
+    let base = "connector.class=io.confluent.connect.s3.S3SinkConnector
+        topics=t\ns3.bucket.name=bucket\nflush.size=1\npartition.duration.ms=1000
+        format.class=io.confluent.connect.s3.format.json.JsonFormat
+        partitioner.class=io.confluent.connect.storage.partitioner.TimeBasedPartitioner";
+    for (settings, error_count) in [
+        ("topics.dir=raw/\npath.format=/YYYY/ss.SSSZ", 0),
+        ("topics.dir=raw/..\npath.format=YYYY", 1),
+        ("path.format=year=YYYY", 1),
+    ] {
+        let body = json("s3", &format!("{base}\n{settings}"));
+        let path = "/connector-plugins/S3Sink/config/validate";
+        let (_, answer) = platform.worker().send("PUT", path, Some(&body));
+        assert!(answer.contains(&format!(r#""error_count":{error_count},"#)), "{settings}");
+    }
+}

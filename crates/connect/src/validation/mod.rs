@@ -125,7 +125,14 @@ pub fn validate(
     }
     validation.add_steps(plugins, config, &TRANSFORMS);
     validation.add_steps(plugins, config, &PREDICATE_STEPS);
-    validation.keys.extend(own.validate(config));
+    let own_keys = own.validate(config);
+    let is_each_valid = own_keys.iter().all(|key| key.errors.is_empty());
+    validation.keys.extend(own_keys);
+    if is_each_valid {
+        for (name, error) in plugin.connector().validate(config) {
+            validation.add_error(&name, error);
+        }
+    }
     for side in ["header", "key", "value"] {
         validation.add_converter(plugins, config, side);
     }

@@ -43,6 +43,17 @@ impl Connector for S3Sink {
         name == CUSTOMER_KEY
     }
 
+    fn validate(&self, properties: &Properties) -> Vec<(String, String)> {
+        let Err(error) = self.task_configs(properties, 1) else { return Vec::new() };
+        // Each message names its setting: after Kafka's words for an invalid value, or else before any other setting.
+        let message = error.message;
+        let named = message.split_once(" for configuration ").map_or(&*message, |(_, rest)| rest);
+        let keys = definition().keys;
+        let positions = keys.iter().filter_map(|key| Some((named.find(&*key.name)?, &*key.name)));
+        let name = positions.min().map_or("s3.bucket.name", |(_, name)| name).to_owned();
+        vec![(name, message)]
+    }
+
     fn task_configs(
         &self,
         properties: &Properties,

@@ -31,6 +31,29 @@ fn settings_that_cannot_be_kept_are_refused_by_name() {
 }
 
 #[test]
+fn validation_reports_each_error_at_its_setting() {
+    let by_time = format!("{PARTITIONER}.TimeBasedPartitioner partition.duration.ms=1000");
+    let names = |settings: &str| {
+        let errors = S3Sink::new(Environment::default()).validate(&properties(settings));
+        errors.into_iter().map(|(name, _)| name).collect::<Vec<_>>().join(",")
+    };
+    for (settings, expected) in [
+        ("topics.dir=/raw/", ""),
+        ("topics.dir=timezone/..", "topics.dir"),
+        ("timezone=Atlantis", "timezone"),
+        ("timestamp.extractor=Other", "timestamp.extractor"),
+        (&by_time, "path.format"),
+        (&format!("{by_time} path.format=/YYYY/SSS/Z/"), ""),
+        (&format!("{by_time} path.format=year=YYYY"), "path.format"),
+        (&format!("{by_time} path.format=MMM locale=de"), "path.format"),
+        (&format!("{PARTITIONER}.TimeBasedPartitioner path.format=YYYY"), "partition.duration.ms"),
+        (&format!("{PARTITIONER}.FieldPartitioner"), "partition.field.name"),
+    ] {
+        assert_eq!(names(settings), expected, "{settings}");
+    }
+}
+
+#[test]
 fn keys_about_encryption_reach_the_store() {
     let encryption = |settings| {
         let properties = properties(settings);
