@@ -34,6 +34,7 @@ mod connect;
 mod console;
 mod consumer;
 mod consumer_protocol;
+mod dns;
 mod explained;
 mod group;
 mod http;

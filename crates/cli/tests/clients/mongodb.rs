@@ -1,5 +1,8 @@
 //! The connectors for MongoDB against mongod.
 
+mod large_events;
+mod srv;
+
 use ottla_client::ConsumerRecord;
 use ottla_connect::api::config::{Properties, Settings};
 use ottla_connectors::mongodb::bson::{Bson, Document, Style};

@@ -1,5 +1,7 @@
 //! The sink for Redis against redis-server, read back by redis-cli.
 
+mod failover;
+
 use std::process::Command;
 
 use ottla_client::producer::ProducerRecord;

@@ -1,5 +1,6 @@
 //! Connections over TCP, with or without TLS, for clients of protocols other than HTTP.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -15,7 +16,7 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
 
 /// Host and port of a server.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
     /// A name, or an IP address without brackets.
     pub host: String,
@@ -41,7 +42,25 @@ impl Address {
     /// # Errors
     /// The server does not answer, or TLS refuses the connection.
     pub async fn connect(&self, tls: Option<&ClientTls>) -> io::Result<Box<dyn Socket>> {
-        let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
+        self.connect_to(&[], tls).await
+    }
+
+    /// As [`connect`](Self::connect), to IP addresses that the caller has resolved. Without any, the system resolves the host.
+    ///
+    /// # Errors
+    /// As [`connect`](Self::connect).
+    pub async fn connect_to(
+        &self,
+        resolved: &[IpAddr],
+        tls: Option<&ClientTls>,
+    ) -> io::Result<Box<dyn Socket>> {
+        let stream = if resolved.is_empty() {
+            TcpStream::connect((self.host.as_str(), self.port)).await?
+        } else {
+            let targets: Vec<SocketAddr> =
+                resolved.iter().map(|ip| SocketAddr::new(*ip, self.port)).collect();
+            TcpStream::connect(targets.as_slice()).await?
+        };
         stream.set_nodelay(true)?;
         match tls {
             Some(tls) => Ok(Box::new(tls.connect(&self.host, stream).await?)),

@@ -6,12 +6,28 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
+use redis::{Cmd, cmd};
 
 use super::config::{SinkConfig, TIME_TO_LIVE, Target};
-use super::protocol::Commands;
 use crate::cdc::marks::{Marks, PLACEHOLDER};
 
 type Text<'a> = Cow<'a, [u8]>;
+
+/// The commands for one record, which all write the same key.
+pub struct Commands {
+    pub key: Vec<u8>,
+    pub list: Vec<Cmd>,
+}
+
+impl Commands {
+    fn push(&mut self, name: &str, arguments: &[&[u8]]) {
+        let mut command = cmd(name);
+        for argument in arguments {
+            command.arg(*argument);
+        }
+        self.list.push(command);
+    }
+}
 
 /// Commands for a record; none for one that changes nothing.
 ///
@@ -22,8 +38,8 @@ pub fn commands(
     marks: &Marks,
     record: &ConnectRecord,
 ) -> Result<Commands, ConnectError> {
-    let mut commands = Commands::default();
     let key = key(config, record)?;
+    let mut commands = Commands { key: key.clone(), list: Vec::new() };
     let (key, value): (&[u8], _) = (&key, &record.value.value);
     if value.is_null() || config.target == Target::Deletion {
         match config.target {
@@ -210,7 +226,8 @@ mod tests {
             .and_then(|settings| SinkConfig::new(&properties, &settings));
         match config.and_then(|config| commands(&config, &Marks::new(PLACEHOLDER), &record)) {
             Ok(commands) => {
-                let bytes = String::from_utf8(commands.bytes).expect("text");
+                let bytes = commands.list.iter().flat_map(Cmd::get_packed_command).collect();
+                let bytes = String::from_utf8(bytes).expect("text");
                 let is_size = |line: &&str| line.len() > 1 && line.starts_with(['*', '$']);
                 bytes.lines().filter(|line| !is_size(line)).collect::<Vec<_>>().join(" ")
             }
@@ -254,7 +271,7 @@ mod tests {
             ("type=TIMESERIES", text("k"), Value::Int64(1), "milliseconds"),
             ("", Value::Null, Value::Map(Vec::new()), "a field that is not null"),
             ("type=SET command=SET", text("k"), text("v"), "contradict"),
-            ("cluster=true", text("k"), row(), "Redis Cluster is not served"),
+            ("cluster=true multiexec=true", text("k"), row(), "one slot"),
         ] {
             let message = words(settings, key, value);
             assert!(message.contains(reason), "{settings}: {message}");

@@ -5,7 +5,6 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, Properties, Settings, checks,
-    invalid,
 };
 
 use super::server::{Server, URI};
@@ -79,13 +78,9 @@ fn server_keys() -> Vec<ConfigKey> {
         ConfigKey::new("redis.timeout", ConfigType::Long, "Longest wait for the server, in seconds.")
             .or("60")
             .check(checks::at_least_one),
-        flag("redis.cluster", "Must be false: Redis Cluster is not served.").check(|name, value| {
-            let reason = "Redis Cluster is not served: a task writes all keys to one server";
-            match value {
-                ConfigValue::Boolean(true) => Err(invalid(name, "true", reason)),
-                _ => Ok(()),
-            }
-        }),
+        flag("redis.cluster", "Write to a Redis Cluster, which is found through the nodes in redis.uri, or redis.host."),
+        text("redis.sentinel.username", "User of the sentinels, with redis-sentinel:// in redis.uri.").or(""),
+        text("redis.sentinel.password", "Password of the sentinels, if they require one.").or(""),
         flag("redis.tls", "Encrypt the connection, as rediss:// does."),
         flag("redis.insecure", "Accept any certificate of the server."),
         text("redis.cacert", "File with trusted certificates in PEM; without it, the system's count.").or(""),
@@ -166,6 +161,11 @@ impl SinkConfig {
         let keyspace = ("redis.keyspace", settings.string("redis.keyspace"));
         let older_keyspace = ("redis.key", settings.text("redis.key").map(str::to_owned));
         let timeout = Duration::from_secs(number("redis.timeout").unsigned_abs());
+        if settings.flag("redis.cluster") && settings.flag("redis.multiexec") {
+            return Err(ConnectError::config(
+                "redis.multiexec cannot be used with redis.cluster: a transaction in a cluster is limited to the keys of one slot",
+            ));
+        }
         Ok(SinkConfig {
             server: Server::new(properties.get(URI).map_or("", |uri| uri.trim()), settings)?,
             timeout,

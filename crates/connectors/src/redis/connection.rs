@@ -1,101 +1,129 @@
-//! A connection to Redis. After any error it is dropped, as replies may be left in it.
+//! One authenticated connection to a server or sentinel. It never reconnects, so `WAIT` covers all that was written through it.
 
-use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use ottla_connect_api::ConnectError;
 use ottla_tls::ClientTls;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use parking_lot::Mutex;
+use redis::aio::MultiplexedConnection;
+use redis::{
+    AsyncConnectionConfig, Cmd, ErrorKind, Pipeline, RedisConnectionInfo, RedisError, Value, cmd,
+};
+use tokio::task::JoinSet;
 
-use super::protocol::{Cause, Commands, Reply, cause, decode};
-use super::server::Server;
-use crate::outbound::{Socket, connection_failure, within};
+use super::errors::{Cause, cause, error_of};
+use super::server::Credentials;
+use super::stream::{LimitedStream, StreamState};
+use crate::outbound::{Address, within};
 
-/// Room for one read.
-const READ_BYTES: usize = 16 * 1024;
+/// Largest size of the replies to a pipeline, plus [`BYTES_PER_REPLY`] for each command. The largest reply is a cluster's slot map.
+const REPLY_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Replies to the sink's writes are numbers, ids and error messages.
+const BYTES_PER_REPLY: usize = 1024;
 
-/// A connection that is logged in and has chosen its database.
+/// The settings that all connections of a task share.
+#[derive(Clone)]
+pub struct Transport {
+    pub tls: Option<ClientTls>,
+    /// Longest wait for a connection or for the replies to a pipeline.
+    pub timeout: Duration,
+}
+
+/// A connection that is authenticated and has selected its database.
 pub struct Connection {
-    /// The server, as messages name it.
-    name: String,
-    socket: Box<dyn Socket>,
-    received: BytesMut,
-    patience: Duration,
+    pub address: Address,
+    inner: MultiplexedConnection,
+    stream: Arc<Mutex<StreamState>>,
+    /// Reads and writes the socket until the connection is dropped.
+    _driver: JoinSet<()>,
 }
 
 impl Connection {
-    /// Connects and logs in. `patience` is the longest wait for any step.
+    /// Connects, authenticates and selects the database.
     ///
     /// # Errors
-    /// The server is away, or refuses the login or the database.
+    /// The server is unreachable, or rejects the credentials or the database.
     pub async fn open(
-        server: &Server,
-        tls: Option<&ClientTls>,
-        patience: Duration,
+        transport: &Transport,
+        address: &Address,
+        credentials: &Credentials,
+        database: u32,
     ) -> Result<Connection, ConnectError> {
-        let name = format!("Redis at {}", server.address);
-        let socket = within(&name, patience, server.address.connect(tls)).await?;
-        let mut connection = Connection { name, socket, received: BytesMut::new(), patience };
-        let mut greeting = Commands::default();
-        match (server.user.as_bytes(), server.password.reveal().as_bytes()) {
-            ([], []) => {}
-            ([], password) => greeting.push("AUTH", &[password]),
-            (user, password) => greeting.push("AUTH", &[user, password]),
+        let name = format!("Redis at {address}");
+        let socket =
+            within(&name, transport.timeout, address.connect(transport.tls.as_ref())).await?;
+        let state = Arc::new(Mutex::new(StreamState {
+            allowance: REPLY_BYTES_MAX,
+            ..StreamState::default()
+        }));
+        let stream = LimitedStream { socket, state: Arc::clone(&state) };
+        let info = RedisConnectionInfo::default().set_skip_set_lib_name();
+        let config = AsyncConnectionConfig::new().set_response_timeout(Some(transport.timeout));
+        let (inner, driver) =
+            MultiplexedConnection::new_with_config(&info, stream, config).await.map_err(
+                |error| ConnectError::retriable(format!("connection to {name} failed: {error}")),
+            )?;
+        let mut drivers = JoinSet::new();
+        drivers.spawn(driver);
+        let connection =
+            Connection { address: address.clone(), inner, stream: state, _driver: drivers };
+        // The crate's own AUTH and SELECT drop the error code, which tells a temporary failure from a permanent one.
+        let Credentials { user, password } = credentials;
+        if !user.is_empty() {
+            connection.run(cmd("AUTH").arg(user).arg(password.reveal())).await?;
+        } else if !password.reveal().is_empty() {
+            connection.run(cmd("AUTH").arg(password.reveal())).await?;
         }
-        if server.database != 0 {
-            greeting.push("SELECT", &[server.database.to_string().as_bytes()]);
-        }
-        // Records follow only behind the replies: without its login or database a command would write elsewhere.
-        connection.send(&greeting).await?;
-        for _ in 0..greeting.count {
-            connection.success().await?;
+        if database != 0 {
+            connection.run(cmd("SELECT").arg(database)).await?;
         }
         Ok(connection)
     }
 
-    /// Sends commands without waiting for their replies, which the server keeps meanwhile.
-    ///
-    /// # Errors
-    /// The connection is lost.
-    pub async fn send(&mut self, commands: &Commands) -> Result<(), ConnectError> {
-        within(&self.name, self.patience, self.socket.write_all(&commands.bytes)).await?;
-        within(&self.name, self.patience, self.socket.flush()).await
-    }
-
-    /// Waits for the next reply.
+    /// Sends commands at once, and returns one reply for each, errors included.
     ///
     /// # Errors
     /// The connection is lost, or the server is not Redis.
-    pub async fn receive(&mut self) -> Result<Reply, ConnectError> {
-        loop {
-            if let Some(reply) = decode(&mut self.received).map_err(|_| self.malformed())? {
-                return Ok(reply);
-            }
-            self.received.reserve(READ_BYTES);
-            let read = self.socket.read_buf(&mut self.received);
-            if within(&self.name, self.patience, read).await? == 0 {
-                return Err(connection_failure(&self.name, &io::ErrorKind::UnexpectedEof.into()));
-            }
+    pub async fn send(&self, pipeline: &Pipeline) -> Result<Vec<Value>, ConnectError> {
+        let count = pipeline.len();
+        if count == 0 {
+            return Ok(Vec::new());
         }
+        self.stream.lock().allowance = REPLY_BYTES_MAX + count * BYTES_PER_REPLY;
+        let mut inner = self.inner.clone();
+        let replies = inner.send_packed_commands(pipeline, 0, count).await;
+        let replies = replies.map_err(|error| self.connection_error(&error))?;
+        if replies.len() == count { Ok(replies) } else { Err(self.malformed()) }
     }
 
-    /// Waits for the reply to a command that is no record's.
+    /// Sends one command, and returns its reply, even if that is an error.
     ///
     /// # Errors
-    /// As [`receive`](Self::receive), or the reply is an error.
-    pub async fn success(&mut self) -> Result<Reply, ConnectError> {
-        match self.receive().await? {
-            Reply::Error(error) => Err(self.failure(&error)),
-            reply => Ok(reply),
+    /// As [`send`](Self::send).
+    pub async fn request(&self, command: &Cmd) -> Result<Value, ConnectError> {
+        self.stream.lock().allowance = REPLY_BYTES_MAX;
+        let mut inner = self.inner.clone();
+        inner.send_packed_command(command).await.map_err(|error| self.connection_error(&error))
+    }
+
+    /// Runs a command that belongs to no record.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send), or the reply is an error.
+    pub async fn run(&self, command: &Cmd) -> Result<Value, ConnectError> {
+        let reply = self.request(command).await?;
+        match error_of(&reply) {
+            Some(error) => Err(self.server_error(&error)),
+            None => Ok(reply),
         }
     }
 
-    /// An error of the server as that of the task.
-    pub fn failure(&self, error: &str) -> ConnectError {
-        let message = format!("{} answered: {error}", self.name);
+    /// Converts an error of the server to an error of the task.
+    pub fn server_error(&self, error: &str) -> ConnectError {
+        let message = format!("Redis at {} answered: {error}", self.address);
         match cause(error) {
-            Cause::Passing => ConnectError::retriable(message),
+            Cause::Transient => ConnectError::retriable(message),
             Cause::Settings(hint) => ConnectError::connect(format!("{message}; hint: {hint}")),
             Cause::Command => ConnectError::connect(message),
         }
@@ -104,6 +132,65 @@ impl Connection {
     /// The error for a reply that Redis would not give.
     pub fn malformed(&self) -> ConnectError {
         let hint = "hint: the port may be one with TLS, or that of another program";
-        ConnectError::connect(format!("{} sent an invalid reply; {hint}", self.name))
+        ConnectError::connect(format!("Redis at {} sent an invalid reply; {hint}", self.address))
+    }
+
+    fn connection_error(&self, error: &RedisError) -> ConnectError {
+        let address = &self.address;
+        let stream = self.stream.lock();
+        if let Some(failure) = &stream.tls_failure {
+            ConnectError::connect(format!("TLS with Redis at {address} failed: {failure}"))
+        } else if stream.is_exceeded || error.kind() == ErrorKind::Parse {
+            self.malformed()
+        } else {
+            ConnectError::retriable(format!("connection to Redis at {address} failed: {error}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The error of a command to which a server replies with these bytes. It then closes the connection or keeps it open.
+    async fn error_after(reply: Vec<u8>, closes: bool) -> ConnectError {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address =
+            Address { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
+        let mut server = JoinSet::new();
+        server.spawn(async move {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            socket.read_exact(&mut [0; b"*1\r\n$4\r\nPING\r\n".len()]).await.unwrap();
+            // The client may give up before the end.
+            let _ = socket.write_all(&reply).await;
+            if !closes {
+                std::future::pending::<()>().await;
+            }
+        });
+        let transport = Transport { tls: None, timeout: Duration::from_secs(120) };
+        let connection = Connection::open(&transport, &address, &Credentials::default(), 0).await;
+        connection.unwrap().run(&cmd("PING")).await.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn foreign_and_endless_replies_fail_the_task() {
+        let endless = |start: &str| [start.as_bytes(), &vec![b'a'; REPLY_BYTES_MAX]].concat();
+        let foreign = ["HTTP/1.1 400\r\n", ":x\r\n", "*9223372036854775807\r\nx"].map(Vec::from);
+        for reply in foreign.into_iter().chain([endless("+"), endless("$9223372036854775807\r\n")])
+        {
+            let error = error_after(reply, false).await;
+            assert!(error.message.contains("invalid reply") && !error.is_retriable(), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_is_closed_within_a_reply_is_retried() {
+        for reply in ["", "+PO", "$4\r\nPO"] {
+            let error = error_after(reply.into(), true).await;
+            assert!(error.is_retriable(), "{reply}: {error}");
+        }
     }
 }

@@ -7,63 +7,109 @@ use ottla_connect_api::config::{HIDDEN, Secret, Settings, invalid};
 use ottla_tls::ClientTls;
 use percent_encoding::percent_decode_str;
 
+use crate::keys::mistake;
 use crate::outbound::{Address, client_tls};
 
 pub const URI: &str = "redis.uri";
 const USUAL_PORT: u16 = 6379;
+const SENTINEL_PORT: u16 = 26379;
+const FORMS: &str = "Expected redis://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE], \
+    or redis-sentinel://[[USER:]PASSWORD@]HOST[:PORT][,HOST[:PORT]…][/DATABASE]#PRIMARY";
 
-/// The server that a task writes to.
+/// The servers that a task writes to.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Server {
-    pub address: Address,
+    /// The server, some nodes of the cluster, or the sentinels.
+    pub addresses: Vec<Address>,
+    pub topology: Topology,
     pub is_encrypted: bool,
-    /// Empty for the user `default`.
-    pub user: String,
-    /// Empty for no login.
-    pub password: Secret,
+    pub credentials: Credentials,
     pub database: u32,
 }
 
+/// The way in which the server for a key is found.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Topology {
+    Standalone,
+    Sentinel(Sentinel),
+    Cluster,
+}
+
+/// The settings for asking sentinels.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Sentinel {
+    pub primary_name: String,
+    pub credentials: Credentials,
+}
+
+/// A user and password. Both are empty if the server requires no authentication.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Credentials {
+    /// Empty for the user `default`.
+    pub user: String,
+    pub password: Secret,
+}
+
 impl Server {
-    /// Reads `redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE][?database=DATABASE]`.
+    /// Reads a URI in the syntax of Lettuce, the client of Redis's own sink.
     ///
     /// # Errors
-    /// Kafka's sentence about an invalid value.
+    /// Kafka's message about an invalid value.
     pub fn of_uri(uri: &str) -> Result<Server, String> {
         let refused = |reason: &str| invalid(URI, HIDDEN, reason);
-        let malformed = || refused("Expected redis://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE]");
+        let malformed = || refused(FORMS);
         let (scheme, rest) = uri.split_once("://").ok_or_else(malformed)?;
-        let is_encrypted = match scheme {
-            "redis" => false,
-            "rediss" | "redis+ssl" => true,
+        let (is_encrypted, is_sentinel) = match scheme {
+            "redis" => (false, false),
+            "rediss" | "redis+ssl" => (true, false),
+            "redis-sentinel" => (false, true),
+            "rediss-sentinel" => (true, true),
             _ => {
                 return Err(refused(
-                    "redis:// and rediss:// are served, Sentinel and sockets are not",
+                    "The scheme must be redis, rediss, redis-sentinel or rediss-sentinel",
                 ));
             }
         };
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         let (user, password) = login.split_once(':').unwrap_or(("", login));
+        let (rest, mut primary_name) = rest.split_once('#').unwrap_or((rest, ""));
         let (rest, parameters) = rest.split_once('?').unwrap_or((rest, ""));
-        let (address, mut database) = rest.split_once('/').unwrap_or((rest, ""));
+        let (addresses, mut database) = rest.split_once('/').unwrap_or((rest, ""));
         for parameter in parameters.split('&').filter(|parameter| !parameter.is_empty()) {
             match parameter.split_once('=') {
                 Some(("database" | "db", number)) => database = number,
-                // Neither changes the data, and `redis.timeout` goes before the first in the original too.
+                Some(("sentinelMasterId", name)) => primary_name = name,
+                // Neither changes the data, and `redis.timeout` overrides the first in the original too.
                 Some(("timeout" | "clientName", _)) => {}
                 _ => {
                     return Err(refused(
-                        "Parameters other than database, timeout and clientName are not served",
+                        "The supported parameters are database, sentinelMasterId, timeout and clientName",
                     ));
                 }
             }
         }
+        if is_sentinel == primary_name.is_empty() {
+            return Err(malformed());
+        }
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let (topology, usual_port) = if is_sentinel {
+            let sentinel = Sentinel {
+                primary_name: decoded(primary_name),
+                credentials: Credentials::default(),
+            };
+            (Topology::Sentinel(sentinel), SENTINEL_PORT)
+        } else {
+            (Topology::Standalone, USUAL_PORT)
+        };
+        let addresses = addresses.split(',').map(|address| Address::parse(address, usual_port));
         Ok(Server {
-            address: Address::parse(address, USUAL_PORT).ok_or_else(malformed)?,
+            addresses: addresses.collect::<Option<_>>().ok_or_else(malformed)?,
+            topology,
             is_encrypted,
-            user: decoded(user),
-            password: Secret::new(decoded(password)),
+            credentials: Credentials {
+                user: decoded(user),
+                password: Secret::new(decoded(password)),
+            },
             database: if database.is_empty() {
                 0
             } else {
@@ -72,36 +118,58 @@ impl Server {
         })
     }
 
-    /// Reads the URI, or host and port if it is empty. Keys for login, database and TLS go before the URI.
+    /// Reads the URI, or host and port if it is empty. The settings for credentials, database and TLS override the URI.
     ///
     /// # Errors
-    /// The address is invalid.
+    /// An address is invalid, or the URI contradicts `redis.cluster`.
     pub fn new(uri: &str, settings: &Settings) -> Result<Server, ConnectError> {
         let mut server = if uri.is_empty() {
             let port = settings.number("redis.port").unwrap_or_default();
             let port = u16::try_from(port).map_err(|_| {
                 ConnectError::config(invalid("redis.port", &port.to_string(), "Not a port"))
             })?;
-            let address = Address { host: settings.string("redis.host"), port };
-            let (user, password) = (String::new(), Secret::default());
-            Server { address, is_encrypted: false, user, password, database: 0 }
+            Server {
+                addresses: vec![Address { host: settings.string("redis.host"), port }],
+                topology: Topology::Standalone,
+                is_encrypted: false,
+                credentials: Credentials::default(),
+                database: 0,
+            }
         } else {
             Server::of_uri(uri).map_err(ConnectError::config)?
         };
         server.is_encrypted |= settings.flag("redis.tls");
-        let (user, password) =
-            (settings.string("redis.username"), settings.secret("redis.password"));
+        let user = settings.string("redis.username");
         if !user.is_empty() {
-            server.user = user;
+            server.credentials.user = user;
         }
+        let password = settings.secret("redis.password");
         if !password.reveal().is_empty() {
-            server.password = password;
+            server.credentials.password = password;
         }
         if let Some(number) = settings.number("redis.database") {
             server.database = u32::try_from(number).map_err(|_| {
                 let reason = "Value must be at least 0";
                 ConnectError::config(invalid("redis.database", &number.to_string(), reason))
             })?;
+        }
+        let is_cluster = settings.flag("redis.cluster");
+        match &mut server.topology {
+            Topology::Sentinel(_) if is_cluster => {
+                return Err(mistake(URI, "Sentinels cannot be used with redis.cluster=true"));
+            }
+            Topology::Sentinel(sentinel) => {
+                sentinel.credentials.user = settings.string("redis.sentinel.username");
+                sentinel.credentials.password = settings.secret("redis.sentinel.password");
+            }
+            topology if is_cluster => *topology = Topology::Cluster,
+            _ if server.addresses.len() > 1 => {
+                return Err(mistake(
+                    URI,
+                    "Several hosts need redis.cluster=true or redis-sentinel://",
+                ));
+            }
+            _ => {}
         }
         Ok(server)
     }
@@ -152,11 +220,17 @@ mod tests {
             ("rediss://ann:p%40s:s@h:1/2", "h:1 true ann p@s:s 2"),
             ("redis://pass@[::1]:7/?db=3&timeout=5s", "[::1]:7 false  pass 3"),
             ("redis://:a@b/c@h", "h:6379 false  a@b/c 0"),
+            ("rediss-sentinel://a#b@h,i:1/2#main", "h:26379,i:1 true  a#b 2"),
+            ("redis-sentinel://h?sentinelMasterId=main", "h:26379 false   0"),
         ] {
-            let Server { address, is_encrypted, user, password, database } =
+            let Server { addresses, is_encrypted, credentials, database, .. } =
                 Server::of_uri(uri).expect(uri);
-            let password = password.reveal();
-            assert_eq!(format!("{address} {is_encrypted} {user} {password} {database}"), expected);
+            let addresses: Vec<String> = addresses.iter().map(Address::to_string).collect();
+            let login = format!("{} {}", credentials.user, credentials.password.reveal());
+            assert_eq!(
+                format!("{} {is_encrypted} {login} {database}", addresses.join(",")),
+                expected
+            );
         }
     }
 

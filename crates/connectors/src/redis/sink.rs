@@ -1,5 +1,6 @@
-//! The connector, and its task: a batch is one pipeline, and counts as written when all its replies are read.
+//! The connector, and its task: a batch is one pipeline for each server, and is written when all replies have been read.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_connect_api::config::{ConfigDef, Properties};
@@ -7,21 +8,18 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
 };
-use ottla_tls::ClientTls;
 
+use super::batch::{Refused, Write};
 use super::commands::commands;
 use super::config::{SinkConfig, definition};
-use super::connection::Connection;
-use super::protocol::{Cause, Commands, Reply, cause};
+use super::connection::Transport;
+use super::deployment::Deployment;
 use super::server::URI;
 use crate::cdc::marks::{Marks, PLACEHOLDER};
-use crate::outbound::Backoff;
+use crate::outbound::{Address, Backoff};
 
 /// Pause after the first failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-
-/// Records that were not written, by their index in the batch.
-type Refused = Vec<(usize, ConnectError)>;
 
 /// Redis's `RedisSinkConnector`.
 pub struct RedisSink;
@@ -67,10 +65,14 @@ impl SinkConnector for RedisSink {
             let settings = definition().parse(properties)?;
             let config = SinkConfig::new(properties, &settings)?;
             let task = RedisTask {
-                tls: config.server.tls(&settings)?,
+                transport: Transport {
+                    tls: config.server.tls(&settings)?,
+                    timeout: config.timeout.saturating_add(config.replicas_timeout),
+                },
                 config,
                 marks: Marks::new(PLACEHOLDER),
-                connection: None,
+                deployment: None,
+                known_nodes: BTreeSet::new(),
                 backoff: Backoff::new(FIRST_PAUSE, None),
                 refused: Vec::new(),
                 awaits_replicas: false,
@@ -82,12 +84,13 @@ impl SinkConnector for RedisSink {
 
 struct RedisTask {
     config: SinkConfig,
-    tls: Option<ClientTls>,
+    transport: Transport,
     marks: Marks,
-    connection: Option<Connection>,
+    deployment: Option<Deployment>,
+    known_nodes: BTreeSet<Address>,
     backoff: Backoff,
     refused: Refused,
-    /// True while the batch is written over this connection, and only replicas are missing. Writing it at each attempt
+    /// True while the batch is written over the open connections, and only replicas are missing. Writing it at each attempt
     /// would fill streams and lists with copies.
     awaits_replicas: bool,
 }
@@ -122,127 +125,36 @@ impl SinkTask for RedisTask {
 
 impl RedisTask {
     async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
-        let (config, marks) = (&self.config, &self.marks);
+        let config = &self.config;
         let is_written = std::mem::take(&mut self.awaits_replicas);
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
+        let mut deployment = match self.deployment.take() {
+            Some(deployment) => deployment,
             None => {
-                let patience = config.timeout.saturating_add(config.replicas_timeout);
-                Connection::open(&config.server, self.tls.as_ref(), patience).await?
+                Deployment::connect(&self.transport, &config.server, &mut self.known_nodes).await?
             }
         };
         if !is_written {
-            self.refused = write_batch(&mut connection, config, marks, records).await?;
+            let mut writes = Vec::new();
+            let mut refused = Vec::new();
+            for (index, record) in records.iter().enumerate() {
+                match commands(config, &self.marks, record) {
+                    Ok(commands) => writes.push(Write { index, commands }),
+                    Err(error) => refused.push((index, error)),
+                }
+            }
+            refused.extend(deployment.write(&self.transport, config, writes).await?);
+            refused.sort_by_key(|(index, _)| *index);
+            self.refused = refused;
         }
-        let replicas = count_replicas(&mut connection, config).await?;
-        self.connection = Some(connection);
-        if replicas < config.replicas {
+        let lacking = deployment.await_replicas(config).await?;
+        self.deployment = Some(deployment);
+        if let Some((address, replicas)) = lacking {
             self.awaits_replicas = true;
             return Err(ConnectError::retriable(format!(
-                "{replicas} replicas of Redis at {} have the records, and redis.wait.replicas is {}",
-                config.server.address, config.replicas
+                "{replicas} replicas of Redis at {address} have the records, and redis.wait.replicas is {}",
+                config.replicas
             )));
         }
         Ok(())
-    }
-}
-
-async fn write_batch(
-    connection: &mut Connection,
-    config: &SinkConfig,
-    marks: &Marks,
-    records: &[ConnectRecord],
-) -> Result<Refused, ConnectError> {
-    let (mut batch, mut refused) = (Vec::new(), Vec::new());
-    for (index, record) in records.iter().enumerate() {
-        match commands(config, marks, record) {
-            Ok(commands) => batch.push((index, commands)),
-            Err(error) => refused.push((index, error)),
-        }
-    }
-    if config.is_transactional {
-        refused.extend(write_transaction(connection, batch).await?);
-    } else {
-        let mut pipeline = Commands::default();
-        batch.iter().for_each(|(_, commands)| pipeline.append(commands));
-        connection.send(&pipeline).await?;
-        refused.extend(read_replies(connection, &batch).await?);
-    }
-    refused.sort_by_key(|(index, _)| *index);
-    Ok(refused)
-}
-
-/// Writes between MULTI and EXEC. A command that the server refuses before EXEC discards all, which are then sent again
-/// without it; one that fails during EXEC fails alone.
-async fn write_transaction(
-    connection: &mut Connection,
-    mut batch: Vec<(usize, Commands)>,
-) -> Result<Refused, ConnectError> {
-    let mut refused = Vec::new();
-    loop {
-        let mut pipeline = Commands::default();
-        pipeline.push("MULTI", &[]);
-        batch.iter().for_each(|(_, commands)| pipeline.append(commands));
-        pipeline.push("EXEC", &[]);
-        connection.send(&pipeline).await?;
-        connection.success().await?;
-        let unqueued = read_replies(connection, &batch).await?;
-        match (connection.receive().await?, unqueued.is_empty()) {
-            (Reply::Array, true) => {
-                refused.extend(read_replies(connection, &batch).await?);
-                return Ok(refused);
-            }
-            (Reply::Error(error), true) => return Err(connection.failure(&error)),
-            (Reply::Error(_), false) => {
-                batch.retain(|(index, _)| {
-                    unqueued.binary_search_by_key(index, |one| one.0).is_err()
-                });
-                refused.extend(unqueued);
-            }
-            _ => return Err(connection.malformed()),
-        }
-    }
-}
-
-/// Reads the replies to the commands of records. An error that is not a record's own ends the attempt.
-async fn read_replies(
-    connection: &mut Connection,
-    batch: &[(usize, Commands)],
-) -> Result<Refused, ConnectError> {
-    let mut refused = Vec::new();
-    for (index, commands) in batch {
-        let mut refusal = None;
-        for _ in 0..commands.count {
-            match connection.receive().await? {
-                Reply::Error(error) if cause(&error) == Cause::Command => {
-                    refusal = refusal.or(Some(error))
-                }
-                Reply::Error(error) => return Err(connection.failure(&error)),
-                Reply::Array => return Err(connection.malformed()),
-                Reply::Success | Reply::Integer(_) => {}
-            }
-        }
-        let refusal = refusal.map(|error| format!("Redis refused the record: {error}"));
-        refused.extend(refusal.map(|message| (*index, ConnectError::data(message))));
-    }
-    Ok(refused)
-}
-
-/// Waits for the replicas that the settings ask for, and counts those with all writes of this connection.
-async fn count_replicas(
-    connection: &mut Connection,
-    config: &SinkConfig,
-) -> Result<i64, ConnectError> {
-    if config.replicas == 0 {
-        return Ok(0);
-    }
-    let (wanted, ms) =
-        (config.replicas.to_string(), config.replicas_timeout.as_millis().to_string());
-    let mut wait = Commands::default();
-    wait.push("WAIT", &[wanted.as_bytes(), ms.as_bytes()]);
-    connection.send(&wait).await?;
-    match connection.success().await? {
-        Reply::Integer(count) => Ok(count),
-        _ => Err(connection.malformed()),
     }
 }

@@ -1,6 +1,7 @@
 //! One socket, with one command at a time as `OP_MSG`. It is dropped after any error but a server's answer.
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
@@ -33,14 +34,16 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Connects to the `resolved` IP addresses, or lets the system resolve the host if there are none.
     pub(super) async fn open(
         address: &Address,
+        resolved: &[IpAddr],
         tls: Option<&ClientTls>,
         patience: Duration,
         common: Document,
     ) -> Result<Connection, ConnectError> {
         let name = format!("MongoDB at {address}");
-        let socket = within(&name, patience, address.connect(tls)).await?;
+        let socket = within(&name, patience, address.connect_to(resolved, tls)).await?;
         Ok(Connection { name, patience, common, socket })
     }
 

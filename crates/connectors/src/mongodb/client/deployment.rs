@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::config::{ConfigKey, Properties, Settings};
+use ottla_connect_api::config::{ConfigKey, Properties, Settings, invalid};
 use ottla_tls::ClientTls;
 
+use super::dns::Resolver;
 use super::login::log_in;
+use super::srv;
 use super::uri::{URI, USUAL_PORT};
 use super::{Connection, MongoError, Uri};
 use crate::keys::{flag, given, refused, text};
@@ -16,6 +18,8 @@ use crate::outbound::{Address, client_tls};
 /// Keys that no table lists: answers about a configuration would show their values.
 pub const SECRET_KEYS: [&str; 3] =
     [URI, "connection.ssl.truststorePassword", "connection.ssl.keystorePassword"];
+
+const DNS_SERVERS: &str = "connection.dns.servers";
 
 /// Most servers that one search asks. A replica set has up to 50 members.
 const SERVERS_MAX: usize = 100;
@@ -31,6 +35,21 @@ pub fn connection_keys() -> Vec<ConfigKey> {
             "connection.ssl.keystore",
             "File with the client's own key and certificate; its password is connection.ssl.keystorePassword.",
         ),
+        text(
+            DNS_SERVERS,
+            "DNS servers to ask instead of the system's, as IP or IP:PORT, separated by commas.",
+        )
+        .check(|name, value| {
+            match value
+                .to_property()
+                .filter(|list| !list.is_empty() && Resolver::parse(list).is_none())
+            {
+                Some(list) => {
+                    Err(invalid(name, &list, "Expected IP or IP:PORT, separated by commas"))
+                }
+                None => Ok(()),
+            }
+        }),
         text("server.api.version", "Version of the Stable API that each command declares."),
         flag("server.api.strict", "Have the server refuse commands outside that version."),
         flag(
@@ -48,6 +67,8 @@ pub fn connection_keys() -> Vec<ConfigKey> {
 pub struct Deployment {
     pub uri: Uri,
     tls: Option<ClientTls>,
+    /// `None` for the system's servers.
+    resolver: Option<Resolver>,
     /// Fields that declare the Stable API.
     api: Document,
 }
@@ -64,21 +85,29 @@ impl Deployment {
                 .with("apiStrict", settings.flag("server.api.strict"))
                 .with("apiDeprecationErrors", settings.flag("server.api.deprecation.errors"))
         });
-        Ok(Deployment { tls: tls(&uri, properties)?, uri, api: api.unwrap_or_default() })
+        let resolver = given(settings, DNS_SERVERS).and_then(Resolver::parse);
+        Ok(Deployment { tls: tls(&uri, properties)?, uri, resolver, api: api.unwrap_or_default() })
     }
 
-    /// Asks the servers of the string, and the members that they name, until one is the primary. Logs in there.
+    /// Asks the servers of the string, and the members that they name, until one is the primary. Logs in there. The DNS
+    /// records of `mongodb+srv://` are looked up each time, so a task follows a deployment to other hosts.
     ///
     /// # Errors
     /// None is the primary, or it refuses the login. The error is retriable if that of any server is.
     pub async fn connect(&self) -> Result<Connection, MongoError> {
-        let (mut servers, mut failures) = (self.uri.seeds.clone(), Vec::new());
+        let uri = match (&self.uri.srv, &self.resolver) {
+            (None, _) => self.uri.clone(),
+            (Some(name), Some(resolver)) => srv::resolve(&self.uri, name, resolver).await?,
+            (Some(name), None) => srv::resolve(&self.uri, name, &Resolver::of_system()?).await?,
+        };
+        let mut servers = uri.seeds.clone();
+        let mut failures = Vec::new();
         while let Some(address) = servers.get(failures.len()).cloned() {
-            match self.greet(&address).await {
+            match self.greet_as(&uri, &address).await {
                 Ok((mut connection, hello)) if hello.flag("isWritablePrimary") => {
                     connection.patience = self.uri.socket_timeout;
                     if !self.uri.user.is_empty() {
-                        log_in(&mut connection, &self.uri, &hello).await?;
+                        log_in(&mut connection, &uri, &hello).await?;
                     }
                     return Ok(connection);
                 }
@@ -106,9 +135,22 @@ impl Deployment {
     /// # Errors
     /// It does not answer, or is in another replica set.
     pub async fn greet(&self, address: &Address) -> Result<(Connection, Document), MongoError> {
-        let (uri, api) = (&self.uri, self.api.clone());
+        self.greet_as(&self.uri, address).await
+    }
+
+    async fn greet_as(
+        &self,
+        uri: &Uri,
+        address: &Address,
+    ) -> Result<(Connection, Document), MongoError> {
+        let resolved = match &self.resolver {
+            Some(resolver) => resolver.addresses(&address.host).await?,
+            None => Vec::new(),
+        };
+        let api = self.api.clone();
         let mut connection =
-            Connection::open(address, self.tls.as_ref(), uri.connect_timeout, api).await?;
+            Connection::open(address, &resolved, self.tls.as_ref(), uri.connect_timeout, api)
+                .await?;
         let mut command = Document::of("hello", 1);
         if !uri.user.is_empty() {
             command.set("saslSupportedMechs", &*format!("{}.{}", uri.login_database, uri.user));

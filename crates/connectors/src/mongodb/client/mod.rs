@@ -2,6 +2,7 @@
 //!
 //! # Layout
 //! - `uri`: pure: the connection string
+//! - `srv`: the hosts and options of `mongodb+srv://`; `dns`: queries for its records
 //! - `deployment`: TLS, and the search for the primary
 //! - `connection`: one socket, and the messages on it
 //! - `login`: SCRAM
@@ -11,8 +12,10 @@
 mod connection;
 mod cursor;
 mod deployment;
+mod dns;
 mod error;
 mod login;
+mod srv;
 mod uri;
 
 pub use connection::Connection;

@@ -12,7 +12,7 @@ use crate::outbound::Address;
 
 pub const URI: &str = "connection.uri";
 pub const USUAL_PORT: u16 = 27017;
-const FORM: &str = "Expected mongodb://[USER:PASSWORD@]HOST[:PORT][,…][/[DATABASE][?OPTIONS]], with reserved characters percent-encoded";
+const FORM: &str = "Expected mongodb://[USER:PASSWORD@]HOST[:PORT][,…][/[DATABASE][?OPTIONS]] or the same with mongodb+srv://, with reserved characters percent-encoded";
 
 /// Options that change neither the data nor their protection. Reads always go to the primary.
 const IDLE: [&str; 19] = [
@@ -38,11 +38,13 @@ const IDLE: [&str; 19] = [
 ];
 
 /// Servers, and the way to talk to them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Uri {
     /// Hosts as they are written, sorted. Offsets are kept under them.
     pub hosts: Vec<String>,
+    /// Empty for `mongodb+srv://` until its records are resolved.
     pub seeds: Vec<Address>,
+    pub srv: Option<Srv>,
     /// Empty for no login.
     pub user: String,
     pub password: Secret,
@@ -59,6 +61,32 @@ pub struct Uri {
     pub socket_timeout: Duration,
 }
 
+/// The parts of a `mongodb+srv://` string that DNS lookups need.
+#[derive(Clone, Debug)]
+pub struct Srv {
+    /// In lower case, without a dot at its end.
+    pub host: String,
+    pub service_name: String,
+    /// Zero for no limit.
+    pub hosts_max: usize,
+    /// The options of the string in lower case. They override those of the TXT record.
+    pub given_options: Vec<String>,
+}
+
+impl Srv {
+    fn new(host: &str) -> Result<Srv, &'static str> {
+        if host.contains([',', ':', '[']) {
+            return Err("mongodb+srv:// takes exactly one host name, without a port");
+        }
+        Ok(Srv {
+            host: host.trim_end_matches('.').to_ascii_lowercase(),
+            service_name: "mongodb".to_owned(),
+            hosts_max: 0,
+            given_options: Vec::new(),
+        })
+    }
+}
+
 impl Uri {
     /// Reads a connection string.
     ///
@@ -69,23 +97,24 @@ impl Uri {
     }
 
     fn read(text: &str) -> Result<Uri, &'static str> {
-        if text.starts_with("mongodb+srv://") {
-            return Err(
-                "mongodb+srv:// is not served: write mongodb:// with the hosts of the SRV record, the options of the TXT record and tls=true",
-            );
-        }
-        let rest = text.strip_prefix("mongodb://").ok_or(FORM)?;
+        let (is_srv, rest) = match text.split_once("://") {
+            Some(("mongodb", rest)) => (false, rest),
+            Some(("mongodb+srv", rest)) => (true, rest),
+            _ => return Err(FORM),
+        };
         let (rest, options) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
         let (login, hosts) = authority.rsplit_once('@').unwrap_or((":", authority));
         let (user, password) = login.split_once(':').ok_or(FORM)?;
+        let srv = is_srv.then(|| Srv::new(hosts)).transpose()?;
         let mut hosts: Vec<String> = hosts.split(',').map(str::to_owned).collect();
         let seeds = hosts.iter().map(|host| Address::parse(host, USUAL_PORT));
         let seeds = seeds.collect::<Option<_>>().filter(|_| !database.contains('@')).ok_or(FORM)?;
         hosts.sort();
         let mut uri = Uri {
             hosts,
-            seeds,
+            seeds: if is_srv { Vec::new() } else { seeds },
+            srv,
             user: decoded(user),
             password: Secret::new(decoded(password)),
             login_database: decoded(if database.is_empty() { "admin" } else { database }),
@@ -100,12 +129,25 @@ impl Uri {
         };
         for option in options.split(['&', ';']).filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once('=').ok_or(FORM)?;
-            uri.set(&name.to_ascii_lowercase(), &decoded(value))?;
+            let name = name.to_ascii_lowercase();
+            uri.set(&name, &decoded(value))?;
+            if let Some(srv) = &mut uri.srv {
+                srv.given_options.push(name);
+            }
+        }
+        if let Some(srv) = &uri.srv {
+            if uri.is_direct {
+                return Err("directConnection cannot be used with mongodb+srv://");
+            }
+            uri.is_encrypted |=
+                !srv.given_options.iter().any(|name| name == "tls" || name == "ssl");
         }
         Ok(uri)
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+    /// Sets an option, whose name is in lower case.
+    pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+        const NEEDS_SRV: &str = "srvServiceName and srvMaxHosts need mongodb+srv://";
         let flag = || value.to_ascii_lowercase().parse().or(Err("An option is not true or false"));
         let number = || value.parse::<u32>().or(Err("A time-out is no number"));
         // Zero stands for no limit, with which a task would wait for ever for a server that is gone.
@@ -120,6 +162,13 @@ impl Uri {
                 self.mechanism = Some(Mechanism::named(value).ok_or(reason)?);
             }
             "replicaset" => self.replica_set = Some(value.to_owned()),
+            "srvservicename" => self.srv.as_mut().ok_or(NEEDS_SRV)?.service_name = value.to_owned(),
+            "srvmaxhosts" => {
+                let count = value.parse().or(Err("srvMaxHosts is not a number"))?;
+                self.srv.as_mut().ok_or(NEEDS_SRV)?.hosts_max = count;
+            }
+            "loadbalanced" if flag()? => return Err("loadBalanced=true is not supported"),
+            "loadbalanced" => {}
             "directconnection" => self.is_direct = flag()?,
             "tls" | "ssl" => self.is_encrypted |= flag()?,
             "tlsinsecure" | "tlsallowinvalidhostnames" | "sslinvalidhostnameallowed" => {
@@ -137,7 +186,7 @@ impl Uri {
             _ if IDLE.contains(&name) => {}
             _ => {
                 return Err(
-                    "An option is not served; those with an effect are authSource, authMechanism, replicaSet, directConnection, tls, tlsAllowInvalidHostnames, w, journal, wtimeoutMS, connectTimeoutMS and socketTimeoutMS",
+                    "An option is not served; those with an effect are authSource, authMechanism, replicaSet, directConnection, srvServiceName, srvMaxHosts, tls, tlsAllowInvalidHostnames, w, journal, wtimeoutMS, connectTimeoutMS and socketTimeoutMS",
                 );
             }
         }
@@ -172,7 +221,10 @@ mod tests {
     #[test]
     fn refusals_do_not_quote_the_string() {
         for (text, reason) in [
-            ("mongodb+srv://ann:xyzzy@h", "SRV record"),
+            ("mongodb+srv://ann:xyzzy@h,i", "exactly one host"),
+            ("mongodb+srv://ann:xyzzy", "without a port"),
+            ("mongodb+srv://ann:xyzzy@h/?directConnection=true", "directConnection"),
+            ("mongodb://ann:xyzzy@h/?srvMaxHosts=1", "need mongodb+srv"),
             ("mongodb://ann:xyzzy@h/?authMechanism=PLAIN", "SCRAM"),
             ("mongodb://ann:xyzzy@h/?w=0", "lost"),
             ("mongodb://h/?xyzzy=1", "not served"),

@@ -7,6 +7,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
 use ottla_connect_api::json::Json;
 
+use super::fragments::SPLIT_STAGE;
 use crate::instants::read_instant;
 use crate::keys::{duration, given, is};
 use crate::mongodb::bson::{Bson, Document};
@@ -26,6 +27,7 @@ pub struct SourceConfig {
     pub tolerates_gaps: bool,
     pipeline: Vec<Document>,
     /// Options of the stage `$changeStream`.
+    splits_events: bool,
     options: Document,
     collation: Document,
     start_time: Option<Bson>,
@@ -42,7 +44,8 @@ pub struct CopyConfig {
 pub fn partition(uri: &Uri, settings: &Settings) -> Json {
     let names = [given(settings, "database"), given(settings, "collection")];
     let namespace = names.into_iter().flatten().collect::<Vec<_>>().join(".");
-    let usual = format!("mongodb://{}/{namespace}", uri.hosts.join(","));
+    let scheme = if uri.srv.is_some() { "mongodb+srv" } else { "mongodb" };
+    let usual = format!("{scheme}://{}/{namespace}", uri.hosts.join(","));
     Json::object([("ns", given(settings, "offset.partition.name").unwrap_or(&usual).into())])
 }
 
@@ -67,6 +70,7 @@ impl SourceConfig {
             await_time: duration(settings, "poll.await.time.ms"),
             tolerates_gaps: is(settings, "mongo.errors.tolerance", "all"),
             pipeline: objects(settings, "pipeline")?,
+            splits_events: false,
             options: stream_options(settings)?,
             collation: object(settings, "collation")?,
             start_time: start_time(settings)?,
@@ -78,6 +82,22 @@ impl SourceConfig {
     /// Forgets the time to start at, which the oplog no longer has.
     pub fn start_now(&mut self) {
         self.start_time = None;
+    }
+
+    /// Makes the server split events above its size limit into fragments. False if the pipeline already does that.
+    pub fn split_large_events(&mut self) -> bool {
+        let is_new = self.pipeline.iter().all(|stage| stage.get(SPLIT_STAGE).is_none());
+        is_new && !std::mem::replace(&mut self.splits_events, true)
+    }
+
+    /// Undoes [`split_large_events`](Self::split_large_events), for a server that cannot do it.
+    pub fn stop_splitting_events(&mut self) {
+        self.splits_events = false;
+    }
+
+    /// True if the events are fragments that the connector has asked for. Those of the user's pipeline are published as they are.
+    pub fn splits_events(&self) -> bool {
+        self.splits_events
     }
 
     /// Database and command that open the change stream behind a resume token. The first batch is empty, and has a token.
@@ -93,7 +113,10 @@ impl SourceConfig {
         }
         let target =
             if self.collection.is_empty() { 1.into() } else { self.collection.as_str().into() };
-        let stages = [&[Document::of("$changeStream", options)], &self.pipeline[..]].concat();
+        let mut stages = [&[Document::of("$changeStream", options)], &self.pipeline[..]].concat();
+        if self.splits_events {
+            stages.push(Document::of(SPLIT_STAGE, Document::default()));
+        }
         let mut command = aggregate(target, stages, 0);
         if !self.collation.0.is_empty() {
             command.set("collation", self.collation.clone());

@@ -9,6 +9,7 @@ use ottla_connect_api::ConnectError;
 
 use super::config::SourceConfig;
 use super::copy::Copying;
+use super::fragments::{Fragments, SPLIT_STAGE};
 use crate::mongodb::bson::Document;
 use crate::mongodb::client::{Connection, Cursor, Deployment, MongoError};
 use crate::outbound::Backoff;
@@ -19,6 +20,8 @@ const COPY_PATIENCE: Duration = Duration::from_secs(600);
 const HISTORY_LOST: i64 = 286;
 /// Code for a resume token that the oplog does not have, and for a pipeline that changes the tokens.
 const STREAM_FATAL: i64 = 280;
+const EVENT_TOO_LARGE: i64 = 10334;
+const UNKNOWN_STAGE: i64 = 40324;
 
 /// Events, and the place behind them.
 pub struct Batch {
@@ -39,6 +42,7 @@ pub struct Reader {
     token: Option<Document>,
     copy: Option<Copying>,
     stream: Option<Cursor>,
+    fragments: Fragments,
 }
 
 impl Reader {
@@ -50,7 +54,16 @@ impl Reader {
         may_copy: bool,
     ) -> Reader {
         let (backoff, copy) = (Backoff::new(FIRST_PAUSE, None), may_copy.then(Copying::default));
-        Reader { config, deployment, backoff, connection: None, token, copy, stream: None }
+        Reader {
+            config,
+            deployment,
+            backoff,
+            connection: None,
+            token,
+            copy,
+            stream: None,
+            fragments: Fragments::default(),
+        }
     }
 
     /// Waits for the next batch, which may be empty. Must not be dropped meanwhile.
@@ -65,9 +78,7 @@ impl Reader {
                 Ok(batch)
             }
             Err(failure) => {
-                let is_gap = failure.code == HISTORY_LOST
-                    || failure.code == STREAM_FATAL && failure.error.message.contains("not found");
-                let error = if is_gap { self.after_gap(failure.error) } else { failure.error };
+                let error = self.recover(failure);
                 Err(self.backoff.failed(error))
             }
         }
@@ -118,27 +129,63 @@ impl Reader {
                 stream.next(connection, options).await?
             }
             None => {
+                self.fragments = Fragments::default();
                 let (database, command) = self.config.watch(self.token.as_ref());
                 Cursor::open(connection, database, command).await?
             }
         };
-        let events = std::mem::take(&mut stream.batch);
+        let mut events = std::mem::take(&mut stream.batch);
+        if self.config.splits_events() {
+            events = self.fragments.join(events).ok_or_else(|| connection.malformed())?;
+        }
+        let of_batch = stream.resume_token.take().filter(|_| !self.fragments.is_pending());
         let of_last = || events.last()?.document("_id").cloned();
-        self.token = stream.resume_token.take().or_else(of_last).or(self.token.take());
+        self.token = of_batch.or_else(of_last).or(self.token.take());
         // The server ends the stream of a collection that is dropped or renamed. A new one begins behind that.
         self.stream = Some(stream).filter(|stream| !stream.is_exhausted());
         Ok(events)
     }
 
-    /// Begins anew where that is allowed, and returns the error for the worker.
-    fn after_gap(&mut self, cause: ConnectError) -> ConnectError {
-        let message = "changes are missing: MongoDB's oplog no longer has the offset";
+    /// Prepares the next attempt after a failure, and returns the error for the worker.
+    fn recover(&mut self, failure: MongoError) -> ConnectError {
+        let MongoError { code, error } = failure;
+        // The offset of an event that was split can only be resumed by a stream that splits it again.
+        let needs_split =
+            code == EVENT_TOO_LARGE || code == STREAM_FATAL && error.message.contains(SPLIT_STAGE);
+        if needs_split && self.copy.is_none() && self.config.split_large_events() {
+            let message = "a change event is larger than 16 MiB; reopening the change stream to read it in fragments";
+            return ConnectError::retriable(message).caused_by(error);
+        }
+        if code == HISTORY_LOST || code == STREAM_FATAL && error.message.contains("not found") {
+            let message = "changes are missing: MongoDB's oplog no longer has the offset";
+            return self.after_gap(message, "reset the connector's offsets", error);
+        }
+        if code == EVENT_TOO_LARGE && self.copy.is_some() {
+            let message = "a document is too large to be copied as an event of at most 16 MiB; \
+                hint: remove its large fields with startup.mode.copy.existing.pipeline";
+            return ConnectError::connect(message).caused_by(error);
+        }
+        let cannot_split = code == UNKNOWN_STAGE && self.config.splits_events();
+        if code == EVENT_TOO_LARGE || cannot_split {
+            if cannot_split {
+                self.config.stop_splitting_events();
+            }
+            let message = "a change event is larger than 16 MiB, and MongoDB cannot split it";
+            let hint = r#"remove fields from events, such as with pipeline=[{"$unset": "updateDescription"}]"#;
+            return self.after_gap(message, hint, error);
+        }
+        error
+    }
+
+    /// Starts again by `startup.mode` where that is allowed, and returns the error for the worker.
+    fn after_gap(&mut self, message: &str, hint: &str, cause: ConnectError) -> ConnectError {
         if !self.config.tolerates_gaps {
-            let hint = "hint: reset the connector's offsets, or set mongo.errors.tolerance=all";
+            let hint = format!("hint: {hint}, or set mongo.errors.tolerance=all");
             return ConnectError::connect(format!("{message}; {hint}")).caused_by(cause);
         }
         self.config.start_now();
-        (self.token, self.copy) = (None, Some(Copying::default()));
+        self.token = None;
+        self.copy = Some(Copying::default());
         ConnectError::retriable(format!("{message}; beginning anew by startup.mode"))
             .caused_by(cause)
     }

@@ -1,0 +1,166 @@
+//! The servers that a task writes to: a single server, the primary that sentinels name, or a cluster.
+
+use std::collections::BTreeSet;
+
+use futures_util::StreamExt as _;
+use futures_util::future::try_join_all;
+use futures_util::stream::FuturesUnordered;
+use ottla_connect_api::ConnectError;
+use redis::{Value, cmd};
+
+use super::batch::{Refused, Write, write_pipeline, write_transaction};
+use super::cluster::Cluster;
+use super::config::SinkConfig;
+use super::connection::{Connection, Transport};
+use super::server::{Sentinel, Server, Topology};
+use crate::outbound::Address;
+
+/// Open connections. They are dropped after any error, and the servers are then looked up again.
+pub enum Deployment {
+    Single(Connection),
+    Cluster(Cluster),
+}
+
+impl Deployment {
+    /// Finds the servers. `known_nodes` remembers the nodes of a cluster, for the time when those in the settings are gone.
+    ///
+    /// # Errors
+    /// No server is reachable, or it rejects the connection.
+    pub async fn connect(
+        transport: &Transport,
+        server: &Server,
+        known_nodes: &mut BTreeSet<Address>,
+    ) -> Result<Deployment, ConnectError> {
+        let addresses = server.addresses.iter();
+        let open =
+            |address| Connection::open(transport, address, &server.credentials, server.database);
+        match &server.topology {
+            Topology::Standalone => {
+                first_success(addresses.map(open)).await.map(Deployment::Single)
+            }
+            Topology::Sentinel(sentinel) => {
+                let primaries =
+                    addresses.map(|address| primary(transport, server, sentinel, address));
+                first_success(primaries).await.map(Deployment::Single)
+            }
+            Topology::Cluster => {
+                let mut nodes = known_nodes.clone();
+                nodes.extend(addresses.cloned());
+                let maps = nodes.into_iter().map(|address| discover(transport, server, address));
+                let cluster = first_success(maps).await?;
+                known_nodes.clone_from(&cluster.nodes);
+                Ok(Deployment::Cluster(cluster))
+            }
+        }
+    }
+
+    /// Writes records, and returns those that a server has rejected.
+    ///
+    /// # Errors
+    /// A connection is lost, or a server replies with an error that is not caused by a record.
+    pub async fn write(
+        &mut self,
+        transport: &Transport,
+        config: &SinkConfig,
+        writes: Vec<Write>,
+    ) -> Result<Refused, ConnectError> {
+        match self {
+            Deployment::Single(connection) if config.is_transactional => {
+                write_transaction(connection, writes).await
+            }
+            Deployment::Single(connection) => write_pipeline(connection, &writes).await,
+            Deployment::Cluster(cluster) => cluster.write(transport, &config.server, writes).await,
+        }
+    }
+
+    /// Waits for the replicas that the settings ask for. Returns a primary at which too few have the last batch, and their number.
+    ///
+    /// # Errors
+    /// A connection is lost, or a server is no longer a primary.
+    pub async fn await_replicas(
+        &self,
+        config: &SinkConfig,
+    ) -> Result<Option<(Address, i64)>, ConnectError> {
+        let connections = match self {
+            _ if config.replicas == 0 => return Ok(None),
+            Deployment::Single(connection) => vec![connection],
+            Deployment::Cluster(cluster) => cluster.written(),
+        };
+        let waits: Vec<_> =
+            connections.into_iter().map(|connection| count_replicas(connection, config)).collect();
+        Ok(try_join_all(waits).await?.into_iter().find(|(_, count)| *count < config.replicas))
+    }
+}
+
+async fn count_replicas(
+    connection: &Connection,
+    config: &SinkConfig,
+) -> Result<(Address, i64), ConnectError> {
+    let timeout_ms = config.replicas_timeout.as_millis().to_string();
+    match connection.run(cmd("WAIT").arg(config.replicas).arg(timeout_ms)).await? {
+        Value::Int(count) => Ok((connection.address.clone(), count)),
+        _ => Err(connection.malformed()),
+    }
+}
+
+async fn discover(
+    transport: &Transport,
+    server: &Server,
+    address: Address,
+) -> Result<Cluster, ConnectError> {
+    let connection =
+        Connection::open(transport, &address, &server.credentials, server.database).await?;
+    Cluster::discover(connection).await
+}
+
+/// Connects to the primary that the sentinel at `address` names, as Redis's specification for Sentinel clients describes.
+async fn primary(
+    transport: &Transport,
+    server: &Server,
+    sentinel: &Sentinel,
+    address: &Address,
+) -> Result<Connection, ConnectError> {
+    let name = &sentinel.primary_name;
+    let asked = Connection::open(transport, address, &sentinel.credentials, 0).await?;
+    let reply = asked.run(cmd("SENTINEL").arg("get-master-addr-by-name").arg(name)).await?;
+    if reply == Value::Nil {
+        return Err(ConnectError::connect(format!(
+            "the sentinel at {address} does not monitor the primary that redis.uri names; hint: SENTINEL MASTERS lists the names"
+        )));
+    }
+    let (host, port) =
+        redis::from_redis_value::<(String, u16)>(reply).map_err(|_| asked.malformed())?;
+    let address = Address { host, port };
+    let connection =
+        Connection::open(transport, &address, &server.credentials, server.database).await?;
+    // A sentinel may not know of a failover yet. If the user may not run ROLE, the first write to a replica shows it.
+    let role = connection.request(&cmd("ROLE")).await?;
+    match role.as_sequence() {
+        Some([Value::BulkString(role), ..]) if role != b"master" => {
+            Err(ConnectError::retriable(format!("Redis at {address} is no longer the primary")))
+        }
+        _ => Ok(connection),
+    }
+}
+
+/// Runs attempts concurrently, so that a server that does not respond delays no other. The error is retriable if any attempt's is.
+fn first_success<T>(
+    attempts: impl Iterator<Item = impl Future<Output = Result<T, ConnectError>>>,
+) -> impl Future<Output = Result<T, ConnectError>> {
+    let mut attempts: FuturesUnordered<_> = attempts.collect();
+    async move {
+        let mut errors = Vec::new();
+        while let Some(result) = attempts.next().await {
+            match result {
+                Ok(found) => return Ok(found),
+                Err(error) => errors.push(error),
+            }
+        }
+        let messages: Vec<&str> = errors.iter().map(|error| error.message.as_str()).collect();
+        if errors.iter().any(ConnectError::is_retriable) {
+            Err(ConnectError::retriable(messages.join("; ")))
+        } else {
+            Err(ConnectError::connect(messages.join("; ")))
+        }
+    }
+}
