@@ -10,6 +10,9 @@ use super::config::CdcConfig;
 /// First pause before another attempt; it doubles.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
 
+/// Number of consecutive snapshots that may fail with the same error before the task fails.
+const SAME_SNAPSHOT_FAILURES_MAX: u32 = 5;
+
 /// Time of now in nanoseconds since 1970.
 pub fn now_ns() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -54,5 +57,55 @@ impl Attempts {
         self.pause = (self.pause * 2).min(config.retry_pause.max(RETRY_PAUSE_MIN));
         self.begun = Instant::now();
         Ok(())
+    }
+}
+
+/// Consecutive snapshots that failed with the same error.
+///
+/// Each attempt locks tables and writes rows again, so an error that only looks temporary must not be retried forever.
+#[derive(Default)]
+pub struct SnapshotFailures {
+    message: String,
+    count: u32,
+}
+
+impl SnapshotFailures {
+    /// Returns the outcome of a snapshot, with an error that is no longer retriable once it has occurred too often.
+    pub fn check(&mut self, outcome: Result<(), ConnectError>) -> Result<(), ConnectError> {
+        let Err(error) = outcome else {
+            *self = SnapshotFailures::default();
+            return Ok(());
+        };
+        if error.message != self.message {
+            *self = SnapshotFailures { message: error.message.clone(), count: 0 };
+        }
+        self.count += 1;
+        if self.count < SAME_SNAPSHOT_FAILURES_MAX || !error.is_retriable() {
+            return Err(error);
+        }
+        Err(ConnectError::connect(format!(
+            "the initial snapshot has failed {} times in a row with the same error: {}; hint: exempt the connector's user from \
+             whatever ends long queries, and restart the task",
+            self.count, error.message
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_snapshot_failure_in_a_row_ends_the_retries() {
+        let mut failures = SnapshotFailures::default();
+        let mut is_retried = |message: &str| {
+            failures
+                .check(Err(ConnectError::retriable(message)))
+                .is_err_and(|error| error.is_retriable())
+        };
+        assert!(["a", "a", "a", "a", "b", "a", "a", "a", "a"].into_iter().all(&mut is_retried));
+        assert!(!is_retried("a"));
+        assert!(failures.check(Ok(())).is_ok());
+        assert_eq!(failures.count, 0);
     }
 }

@@ -3,16 +3,26 @@
 //! # Layout
 //! - `alterations`: random changes of columns
 //! - `copies`: copies that are broken off
+//! - `failover`: offsets of another server, and servers that are behind the offset
 //! - `golden`: events, offsets and history beside those that Debezium has written
 //! - `lasting`: Debezium's tutorial, over crashes
+//! - `migrations`: online schema changes during snapshots
+//! - `transactions`: rollbacks, large transactions and XA
 //! - `troubles`: tables that are unknown, logs that are gone, and unusual tables
+//! - `values`: character sets, labels and JSON
 
 mod alterations;
 mod copies;
+mod failover;
 mod golden;
 mod lasting;
+mod migrations;
+mod transactions;
 mod troubles;
+mod values;
 
+use std::collections::BTreeSet;
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use ottla_client::{Consumer, ConsumerConfig};
@@ -24,6 +34,23 @@ use crate::node::Node;
 
 /// Longest wait for events.
 const PATIENCE: Duration = Duration::from_secs(40);
+
+impl Database {
+    /// Starts statements in a session of their own, without waiting for them.
+    fn start_sql(&self, statements: &str) -> Child {
+        let mut client = self.client("inventory");
+        client.args(["--execute", statements]).stdin(Stdio::null()).stderr(Stdio::null());
+        client.spawn().expect("the client starts")
+    }
+
+    /// Returns the ID of a session that meets a condition on the process list.
+    fn session(&self, condition: &str) -> Option<String> {
+        let id = self.sql(&format!(
+            "SELECT id FROM information_schema.processlist WHERE {condition} LIMIT 1"
+        ));
+        Some(id).filter(|id| !id.is_empty())
+    }
+}
 
 /// Configuration of a connector whose name is the prefix of its topics.
 fn config(database: &Database, node: &Node, name: &str, more: &[(&str, &str)]) -> Json {
@@ -108,6 +135,19 @@ impl Events {
                 ]));
             }
         }
+    }
+
+    /// Reads until a row has the ID `last`, and returns the distinct IDs of all rows in ascending order.
+    async fn ids_until(&mut self, worker: &Worker, last: i64) -> Vec<i64> {
+        let ids = |events: &Events| -> BTreeSet<i64> {
+            events
+                .all
+                .iter()
+                .filter_map(|event| at(event, "value.payload.after.id").as_i64())
+                .collect()
+        };
+        self.until(worker, |events| ids(events).contains(&last)).await;
+        ids(self).into_iter().collect()
     }
 
     /// Reads until each of these is the [`summary`] of an event.

@@ -48,10 +48,30 @@ const COMPRESSED_QUERY: u8 = 165;
 /// Stop, values and files for statements, group replication, a second form of heartbeats, checkpoints, and encryption.
 const WITHOUT_MEANING: [u8; 13] = [3, 5, 9, 11, 13, 14, 17, 28, 36, 37, 41, 161, 164];
 
+/// Events that delimit transactions and files, or that may change a table's definition. No reader can continue without them.
+const STRUCTURAL: [u8; 12] = [
+    QUERY,
+    COMPRESSED_QUERY,
+    ROTATE,
+    XID,
+    XA_PREPARE,
+    INCIDENT,
+    GTID,
+    ANONYMOUS_GTID,
+    TAGGED_GTID,
+    MARIADB_GTID,
+    PREVIOUS_GTIDS,
+    MARIADB_GTID_LIST,
+];
+/// First version of MySQL whose table maps have a sign bit for `YEAR` columns.
+const YEAR_SIGN_VERSION: [u32; 3] = [8, 0, 22];
+
 /// Reader of a log's events in their order. It remembers the format of the file, and table maps.
 pub struct Decoder {
     flavor: Flavor,
     has_checksums: bool,
+    /// The server that wrote the current file logs a sign bit for `YEAR` columns.
+    year_has_sign: bool,
     /// Maps with their bytes, by their numbers.
     tables: HashMap<u64, (Vec<u8>, Arc<TableMap>)>,
     /// The compressed transaction that is being read, with its header.
@@ -61,13 +81,19 @@ pub struct Decoder {
 impl Decoder {
     /// A reader that expects checksums until a format description says otherwise.
     pub fn new(flavor: Flavor) -> Decoder {
-        Decoder { flavor, has_checksums: true, tables: HashMap::new(), payload: None }
+        Decoder {
+            flavor,
+            has_checksums: true,
+            year_has_sign: true,
+            tables: HashMap::new(),
+            payload: None,
+        }
     }
 
     /// Decodes an event. Of a compressed transaction it returns the first event, and [`unpack`](Self::unpack) the others.
     ///
     /// # Errors
-    /// The event is damaged, or of an unknown type that may not be skipped.
+    /// The event is damaged. Rows that are malformed and events of an unknown type are [`Body::Unreadable`] instead.
     pub fn decode(&mut self, mut event: Bytes) -> Result<Event, MySqlError> {
         let (kind, header) = read_header(&event)?;
         if kind == FORMAT_DESCRIPTION {
@@ -104,13 +130,16 @@ impl Decoder {
     }
 
     fn event(&mut self, kind: u8, header: Header, bytes: &Bytes) -> Result<Event, MySqlError> {
-        match self.body(kind, header, bytes) {
-            Ok(Some(body)) => Ok(Event { header, body }),
-            Ok(None) => Err(unreadable(kind, header, "its type is unknown")),
-            Err(Malformed) => {
-                Err(unreadable(kind, header, "it is malformed, or lacks its table map"))
-            }
+        let reason = match self.body(kind, header, bytes) {
+            Ok(Some(body)) => return Ok(Event { header, body }),
+            Ok(None) => "its type is unknown",
+            Err(Malformed) => "it is malformed, or lacks its table map",
+        };
+        let error = unreadable(kind, header, reason);
+        if STRUCTURAL.contains(&kind) {
+            return Err(error);
         }
+        Ok(Event { header, body: Body::Unreadable(error.to_string()) })
     }
 
     fn body(&mut self, kind: u8, header: Header, bytes: &Bytes) -> Result<Option<Body>, Malformed> {
@@ -138,7 +167,14 @@ impl Decoder {
             PREVIOUS_GTIDS => Body::PreviousGtids(GtidSet::read(cursor)?),
             MARIADB_GTID_LIST => Body::PreviousGtids(mariadb_gtid_list(cursor)?),
             ROTATE => Body::Rotate { position: cursor.u64()?, file: text(cursor.0) },
-            FORMAT_DESCRIPTION => Body::FormatDescription,
+            FORMAT_DESCRIPTION => {
+                let _format = cursor.u16()?;
+                let version = text(cursor.terminated());
+                let numbers = version.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
+                self.year_has_sign =
+                    self.flavor == Flavor::MariaDb || numbers.ge(YEAR_SIGN_VERSION);
+                Body::FormatDescription
+            }
             HEARTBEAT => {
                 Body::Heartbeat { file: text(bytes), position: header.next_position.into() }
             }
@@ -160,7 +196,9 @@ impl Decoder {
             None if self.tables.len() >= TABLES_MAX => return Err(Malformed),
             _ => {}
         }
-        let map = Arc::new(TableMap::read(bytes, self.flavor)?);
+        // If the new map is malformed, its rows must not be decoded with the previous one.
+        self.tables.remove(&id);
+        let map = Arc::new(TableMap::read(bytes, self.flavor, self.year_has_sign)?);
         self.tables.insert(id, (bytes.to_vec(), Arc::clone(&map)));
         Ok(map)
     }

@@ -71,6 +71,8 @@ pub enum Body {
         file: String,
         position: u64,
     },
+    /// An intact event whose content cannot be decoded, with the reason. The events after it can be read.
+    Unreadable(String),
     /// An event without meaning for a reader of rows, by its type.
     Other(u8),
 }

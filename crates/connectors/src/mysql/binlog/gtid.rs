@@ -160,6 +160,11 @@ impl GtidSet {
         self.domains.get(&domain).is_some_and(|last| last.1 >= sequence)
     }
 
+    /// Returns true if the set has a transaction of the MariaDB domain with this number.
+    pub fn has_domain(&self, domain: &str) -> bool {
+        domain.parse().is_ok_and(|domain| self.domains.contains_key(&domain))
+    }
+
     /// Keeps the transactions whose source is wanted: a server's UUID, or the number of a domain.
     pub fn retain(&mut self, mut is_wanted: impl FnMut(&str) -> bool) {
         self.ranges.retain(|(source, _), _| is_wanted(&Uuid(source).to_string()));

@@ -1,4 +1,8 @@
-//! MySQL's binary JSON, as the text that Debezium gives for it: without spaces, keys in the server's order.
+//! MySQL's binary JSON, as text without spaces and with the keys in the server's order.
+//!
+//! Times and bytes are printed as the server prints them, so that a value is the same in a snapshot and in a change.
+
+mod diff;
 
 use std::fmt::{self, Write as _};
 
@@ -7,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_java::json::Json;
 use ottla_java::number::double_text;
 
+pub use self::diff::patched_json_text;
 use super::time::{SECOND_US, binary_clock_us};
 use super::{Charset, Date, DateTime, Decimal};
 use crate::mysql::client::cursor::{Cursor, Malformed};
@@ -16,6 +21,9 @@ use crate::mysql::client::{ColumnType, MySqlError};
 const DEPTH_MAX: usize = 128;
 /// Most characters for a byte, which the digits of tiny doubles come near. Offsets that overlap would give more.
 const GROWTH_MAX: usize = 128;
+
+/// Number of bytes that the server prints in one line of Base64.
+const BASE64_LINE_BYTES: usize = 57;
 
 /// Types of values.
 const SMALL_OBJECT: u8 = 0;
@@ -42,8 +50,49 @@ pub fn json_text(bytes: &[u8]) -> Result<String, MySqlError> {
     let Some((kind, rest)) = bytes.split_first() else { return Ok("null".to_owned()) };
     let bytes_max = bytes.len().saturating_mul(GROWTH_MAX);
     let mut printer = Printer { text: String::with_capacity(bytes.len()), bytes_max };
-    printer.value(*kind, Cursor(rest), 0)?;
+    printer.value(Binary { kind: *kind, bytes: rest }, 0)?;
     Ok(printer.text)
+}
+
+/// A value in binary form. `bytes` may extend beyond its end.
+#[derive(Clone, Copy)]
+struct Binary<'a> {
+    kind: u8,
+    bytes: &'a [u8],
+}
+
+/// Visits the members of an object with their keys, or the elements of an array.
+///
+/// A container has a count, a size, entries for the keys, entries for the values, and the data to which their offsets point.
+fn for_each_entry<'a>(
+    container: Binary<'a>,
+    mut visit: impl FnMut(Option<&'a [u8]>, Binary<'a>) -> Result<(), Malformed>,
+) -> Result<(), Malformed> {
+    let is_object = matches!(container.kind, SMALL_OBJECT | LARGE_OBJECT);
+    let width = if matches!(container.kind, SMALL_OBJECT | SMALL_ARRAY) { 2 } else { 4 };
+    let at = |offset: u64| container.bytes.get(offset as usize..).ok_or(Malformed);
+    let mut entries = Cursor(container.bytes);
+    let count = entries.number(width)? as usize;
+    let _size = entries.number(width)?;
+    let key_bytes = if is_object { count.saturating_mul(width + 2) } else { 0 };
+    let mut keys = Cursor(entries.take(key_bytes)?);
+    for _ in 0..count {
+        let key = if is_object {
+            let offset = keys.number(width)?;
+            Some(Cursor(at(offset)?).take(keys.u16()?.into())?)
+        } else {
+            None
+        };
+        let kind = entries.u8()?;
+        let entry = entries.take(width)?;
+        let bytes = match kind {
+            LITERAL | INT16 | UINT16 => entry,
+            INT32 | UINT32 if width == 4 => entry,
+            _ => at(Cursor(entry).number(width)?)?,
+        };
+        visit(key, Binary { kind, bytes })?;
+    }
+    Ok(())
 }
 
 struct Printer {
@@ -52,13 +101,14 @@ struct Printer {
 }
 
 impl Printer {
-    fn value(&mut self, kind: u8, mut cursor: Cursor<'_>, depth: usize) -> Result<(), Malformed> {
+    fn value(&mut self, value: Binary<'_>, depth: usize) -> Result<(), Malformed> {
         if depth > DEPTH_MAX || self.text.len() > self.bytes_max {
             return Err(Malformed);
         }
-        match kind {
+        let mut cursor = Cursor(value.bytes);
+        match value.kind {
             SMALL_OBJECT | LARGE_OBJECT | SMALL_ARRAY | LARGE_ARRAY => {
-                self.container(kind, cursor.0, depth)?;
+                self.container(value, depth)?;
             }
             LITERAL => {
                 let word = ["null", "true", "false"].get(usize::from(cursor.u8()?));
@@ -72,41 +122,33 @@ impl Printer {
             UINT64 => self.put(cursor.u64()?),
             DOUBLE => self.double(f64::from_bits(cursor.u64()?)),
             STRING => self.string(counted(&mut cursor)?),
-            OPAQUE => self.opaque(ColumnType::of(cursor.u8()?), counted(&mut cursor)?)?,
+            OPAQUE => self.opaque(cursor.u8()?, counted(&mut cursor)?)?,
             _ => return Err(Malformed),
         }
         Ok(())
     }
 
-    /// Prints an object or array: count, size, entries of keys, entries of values, and what their offsets point to.
-    fn container(&mut self, kind: u8, bytes: &[u8], depth: usize) -> Result<(), Malformed> {
-        let is_object = matches!(kind, SMALL_OBJECT | LARGE_OBJECT);
-        let width = if matches!(kind, SMALL_OBJECT | SMALL_ARRAY) { 2 } else { 4 };
-        let at = |offset: u64| bytes.get(offset as usize..).map(Cursor).ok_or(Malformed);
-        let mut entries = Cursor(bytes);
-        let (count, _size) = (entries.number(width)? as usize, entries.number(width)?);
-        let key_bytes = if is_object { count.saturating_mul(width + 2) } else { 0 };
-        let mut keys = Cursor(entries.take(key_bytes)?);
+    fn container(&mut self, container: Binary<'_>, depth: usize) -> Result<(), Malformed> {
+        let is_object = matches!(container.kind, SMALL_OBJECT | LARGE_OBJECT);
         self.text.push(if is_object { '{' } else { '[' });
-        for index in 0..count {
-            if index > 0 {
-                self.text.push(',');
-            }
-            if is_object {
-                let (offset, length) = (keys.number(width)?, keys.u16()?);
-                self.string(at(offset)?.take(length.into())?);
-                self.text.push(':');
-            }
-            let (kind, mut entry) = (entries.u8()?, Cursor(entries.take(width)?));
-            let place = match kind {
-                LITERAL | INT16 | UINT16 => entry,
-                INT32 | UINT32 if width == 4 => entry,
-                _ => at(entry.number(width)?)?,
-            };
-            self.value(kind, place, depth + 1)?;
-        }
+        let mut is_first = true;
+        for_each_entry(container, |key, value| {
+            self.begin_entry(std::mem::take(&mut is_first), key);
+            self.value(value, depth + 1)
+        })?;
         self.text.push(if is_object { '}' } else { ']' });
         Ok(())
+    }
+
+    /// Prints the comma and the key that precede a value in a container.
+    fn begin_entry(&mut self, is_first: bool, key: Option<&[u8]>) {
+        if !is_first {
+            self.text.push(',');
+        }
+        if let Some(key) = key {
+            self.string(key);
+            self.text.push(':');
+        }
     }
 
     fn double(&mut self, number: f64) {
@@ -129,7 +171,8 @@ impl Printer {
     }
 
     /// Prints a value of one of SQL's types.
-    fn opaque(&mut self, kind: ColumnType, bytes: &[u8]) -> Result<(), Malformed> {
+    fn opaque(&mut self, code: u8, bytes: &[u8]) -> Result<(), Malformed> {
+        let kind = ColumnType::of(code);
         let mut cursor = Cursor(bytes);
         if kind == ColumnType::Decimal {
             let (precision, scale) = (cursor.u8()?, cursor.u8()?);
@@ -141,7 +184,11 @@ impl Printer {
             ColumnType::Date | ColumnType::Time | ColumnType::DateTime | ColumnType::Timestamp => {
                 self.temporal(kind, cursor.u64()? as i64);
             }
-            _ => self.put(STANDARD.encode(bytes)),
+            _ => {
+                let lines: Vec<String> =
+                    bytes.chunks(BASE64_LINE_BYTES).map(|line| STANDARD.encode(line)).collect();
+                self.put(format_args!("base64:type{code}:{}", lines.join("\\n")));
+            }
         }
         self.text.push('"');
         Ok(())
@@ -165,14 +212,11 @@ impl Printer {
     fn clock(&mut self, time_us: i64) {
         let (seconds, fraction_us) = (time_us / SECOND_US, time_us % SECOND_US);
         self.put(format_args!(
-            "{:02}:{:02}:{:02}",
+            "{:02}:{:02}:{:02}.{fraction_us:06}",
             seconds / 3600,
             seconds / 60 % 60,
             seconds % 60
         ));
-        if fraction_us > 0 {
-            self.put(format!(".{fraction_us:06}").trim_end_matches('0'));
-        }
     }
 
     fn put(&mut self, value: impl fmt::Display) {

@@ -29,7 +29,7 @@ pub use decimal::Decimal;
 pub use decoder::Decoder;
 pub use event::{Body, Event, Header, Transaction};
 pub use gtid::{Gtid, GtidSet};
-pub use json::json_text;
+pub use json::{json_text, patched_json_text};
 pub use query::Query;
 pub use rows::{Change, Images, Rows};
 pub use stream::{Dump, Start, Stream};

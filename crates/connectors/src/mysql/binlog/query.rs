@@ -62,11 +62,11 @@ impl Query {
         Ok(query)
     }
 
-    /// Text of the statement. One in a character set that is not served is read as UTF-8, which keeps its ASCII.
+    /// Text of the statement. A statement in an unknown character set is read as UTF-8, which keeps its ASCII.
     pub fn text(&self) -> Cow<'_, str> {
         // No client can have a character set of two or four bytes.
         match self.collation.map(Charset::of_collation) {
-            Some(Ok(Charset::Latin1)) => Charset::Latin1.decode(&self.statement),
+            Some(Ok(charset @ Charset::Legacy(_))) => charset.decode(&self.statement),
             _ => Charset::Utf8.decode(&self.statement),
         }
     }

@@ -10,6 +10,9 @@ use super::{TableMap, Value};
 use crate::mysql::client::cursor::{Cursor, Malformed};
 use crate::mysql::client::{ColumnType, MySqlError};
 
+/// Option of an after image whose JSON values may be partial updates.
+const PARTIAL_JSON: u64 = 1;
+
 /// Kind of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
@@ -41,6 +44,8 @@ pub struct Images<'a> {
     /// Bitmap and number of the columns in the next image, and in the one behind it.
     shapes: [(&'a [u8], usize); 2],
     is_within_update: bool,
+    /// The before image of the current row, if the after image may refer to it.
+    before: Vec<Value<'a>>,
 }
 
 impl Rows {
@@ -58,7 +63,22 @@ impl Rows {
         let shapes = [first, second]
             .map(|bitmap| (bitmap, (0..count).filter(|index| has_bit(bitmap, *index)).count()));
         let cursor = Cursor(self.images.get(offset..).unwrap_or_default());
-        Images { rows: self, cursor, shapes, is_within_update: false }
+        Images { rows: self, cursor, shapes, is_within_update: false, before: Vec::new() }
+    }
+
+    /// Returns the size of the rows in bytes, after decompression.
+    pub fn size(&self) -> usize {
+        self.images.len()
+    }
+
+    /// Returns a copy that does not keep the connection's read buffer alive.
+    pub fn detached(&self) -> Rows {
+        Rows {
+            table: Arc::clone(&self.table),
+            present: Bytes::copy_from_slice(&self.present),
+            images: Bytes::copy_from_slice(&self.images),
+            ..*self
+        }
     }
 
     #[cold]
@@ -69,9 +89,6 @@ impl Rows {
             _ => None,
         });
         let reason = match unknown {
-            _ if self.is_partial => {
-                "they have parts of JSON values; hint: set binlog_row_value_options=''".to_owned()
-            }
             Some(COMPRESSED_BLOB | COMPRESSED_VARCHAR) => {
                 "COMPRESSED columns are not served".to_owned()
             }
@@ -99,10 +116,18 @@ impl<'a> Images<'a> {
             return Ok(false);
         }
         // Rows without any column would never end.
-        if self.rows.is_partial || self.shapes[0].1 + self.shapes[1].1 == 0 {
+        if self.shapes[0].1 + self.shapes[1].1 == 0 {
             return Err(self.rows.failure());
         }
-        self.read_image(values).map_err(|_| self.rows.failure())?;
+        let read = if self.rows.is_partial && self.is_within_update {
+            self.read_partial_image(values)
+        } else {
+            self.read_image(values)
+        };
+        read.map_err(|_| self.rows.failure())?;
+        if self.rows.is_partial && !self.is_within_update {
+            self.before.clone_from(values);
+        }
         self.shapes.swap(0, 1);
         self.is_within_update = self.rows.change == Change::Update && !self.is_within_update;
         Ok(true)
@@ -111,6 +136,29 @@ impl<'a> Images<'a> {
     /// Bytes that are read.
     pub fn offset(&self) -> usize {
         self.rows.images.len() - self.cursor.0.len()
+    }
+
+    /// Reads an after image that starts with options and a bitmap, which has a bit for each JSON column of the table.
+    fn read_partial_image(&mut self, values: &mut Vec<Value<'a>>) -> Result<(), Malformed> {
+        if self.cursor.packed()? & PARTIAL_JSON == 0 {
+            return self.read_image(values);
+        }
+        let columns = &self.rows.table.columns;
+        let json_columns =
+            (0..columns.len()).filter(|index| columns[*index].kind == ColumnType::Json);
+        let partial = self.cursor.take(json_columns.clone().count().div_ceil(8))?;
+        self.read_image(values)?;
+        for (bit, index) in json_columns.enumerate() {
+            if has_bit(partial, bit)
+                && let Value::Json(diff) = values[index]
+            {
+                values[index] = match self.before.get(index) {
+                    Some(Value::Json(before)) => Value::JsonDiff { before, diff },
+                    _ => Value::Absent,
+                };
+            }
+        }
+        Ok(())
     }
 
     fn read_image(&mut self, values: &mut Vec<Value<'a>>) -> Result<(), Malformed> {

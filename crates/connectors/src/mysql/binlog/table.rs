@@ -74,7 +74,11 @@ impl TableMap {
         self.columns.iter().all(|column| column.name.is_some())
     }
 
-    pub(super) fn read(body: &[u8], flavor: Flavor) -> Result<TableMap, Malformed> {
+    pub(super) fn read(
+        body: &[u8],
+        flavor: Flavor,
+        year_has_sign: bool,
+    ) -> Result<TableMap, Malformed> {
         let mut cursor = Cursor(body);
         let (id, _flags) = (cursor.number(6)?, cursor.u16()?);
         let (database, _zero) = (text(cursor.counted(1)?), cursor.u8()?);
@@ -94,7 +98,7 @@ impl TableMap {
             map.columns.push(column);
         }
         while is_understood && !cursor.is_empty() {
-            map.read_field(cursor.u8()?, Cursor(cursor.string()?), flavor)?;
+            map.read_field(cursor.u8()?, Cursor(cursor.string()?), flavor, year_has_sign)?;
         }
         Ok(map)
     }
@@ -104,6 +108,7 @@ impl TableMap {
         field: u8,
         mut value: Cursor<'_>,
         flavor: Flavor,
+        year_has_sign: bool,
     ) -> Result<(), Malformed> {
         if field == KEY || field == KEY_WITH_PREFIXES {
             while !value.is_empty() {
@@ -118,8 +123,11 @@ impl TableMap {
             }
             return Ok(());
         }
-        let mut columns: Vec<&mut TableColumn> =
-            self.columns.iter_mut().filter(|column| is_about(field, column.kind, flavor)).collect();
+        let mut columns: Vec<&mut TableColumn> = self
+            .columns
+            .iter_mut()
+            .filter(|column| is_about(field, column.kind, flavor, year_has_sign))
+            .collect();
         let has_usual = field == USUAL_COLLATION || field == USUAL_LABEL_COLLATION;
         let usual = if has_usual { Some(value.packed_as()?) } else { None };
         for (index, column) in columns.iter_mut().enumerate() {
@@ -215,15 +223,11 @@ impl TableColumn {
 }
 
 /// True if a field of the optional metadata has an entry for columns of this type.
-fn is_about(field: u8, kind: ColumnType, flavor: Flavor) -> bool {
+fn is_about(field: u8, kind: ColumnType, flavor: Flavor, year_has_sign: bool) -> bool {
     use ColumnType::*;
     match field {
-        SIGNS => {
-            matches!(
-                kind,
-                Tiny | Short | Medium | Long | LongLong | Float | Double | Decimal | Year
-            )
-        }
+        SIGNS if kind == Year => year_has_sign,
+        SIGNS => matches!(kind, Tiny | Short | Medium | Long | LongLong | Float | Double | Decimal),
         USUAL_COLLATION | COLLATIONS => match kind {
             Char | VarChar | Blob | Vector | Other(COMPRESSED_BLOB | COMPRESSED_VARCHAR) => true,
             Geometry => flavor == Flavor::MariaDb,

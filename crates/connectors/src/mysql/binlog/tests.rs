@@ -36,6 +36,7 @@ fn decoded(events: &[(u8, Vec<u8>)]) -> Result<Vec<String>, MySqlError> {
     for (kind, body) in events {
         let rows = match decoder.decode(event(*kind, body))?.body {
             Body::Rows(rows) => rows,
+            Body::Unreadable(reason) => return Err(MySqlError::protocol(reason)),
             other => {
                 shown.push(format!("{other:?}"));
                 continue;
@@ -59,7 +60,7 @@ fn decoded(events: &[(u8, Vec<u8>)]) -> Result<Vec<String>, MySqlError> {
 
 #[test]
 fn table_map_has_names_signs_collations_labels_and_key() {
-    let map = TableMap::read(&bytes(MAP), Flavor::MySql).expect("valid");
+    let map = TableMap::read(&bytes(MAP), Flavor::MySql, true).expect("valid");
     let names: String = map.columns.iter().filter_map(|column| column.name.as_deref()).collect();
     assert_eq!((&names[..], &map.primary_key[..]), ("ybusgcejvdx", &[2, 5][..]));
     assert_eq!((map.columns[2].is_unsigned, map.columns[3].is_unsigned), (Some(true), Some(false)));
@@ -98,7 +99,7 @@ fn damage_and_forms_that_are_not_served_are_named() {
     for (events, words) in [
         (vec![(99, vec![])], "type is unknown"),
         (vec![(30, bytes(ROWS))], "lacks its table map"),
-        (vec![(19, bytes(MAP)), (39, partial)], "binlog_row_value_options"),
+        (vec![(19, bytes(MAP)), (39, partial)], "rows of i.t"),
         (vec![(19, bytes(MAP)), (30, bytes(&ROWS.replacen("0bffff", "0b0000", 1)))], "rows of i.t"),
     ] {
         let error = decoded(&events).expect_err(words).to_string();
@@ -108,7 +109,33 @@ fn damage_and_forms_that_are_not_served_are_named() {
         decoded(&[(26, b"\x01\0\x04lost".to_vec())]).expect("valid"),
         [r#"Incident("lost")"#]
     );
-    assert!(Charset::of_collation(28).expect_err("not served").to_string().contains("gbk"));
+    assert!(Charset::of_collation(999).expect_err("unknown").to_string().contains("999"));
+}
+
+#[test]
+fn decoding_continues_after_unreadable_rows_but_not_after_a_malformed_commit() {
+    let mut decoder = Decoder::new(Flavor::MySql);
+    let mut body = |kind, body: &[u8]| decoder.decode(event(kind, body)).map(|event| event.body);
+    assert!(matches!(body(19, &bytes(MAP)), Ok(Body::TableMap(_))));
+    assert!(matches!(body(19, &bytes(MAP)[..12]), Ok(Body::Unreadable(_))));
+    assert!(matches!(body(30, &bytes(ROWS)), Ok(Body::Unreadable(_))));
+    assert!(matches!(body(16, &[0; 8]), Ok(Body::Xid(0))));
+    assert!(body(16, &[0; 3]).is_err());
+}
+
+#[test]
+fn year_has_no_sign_bit_before_mysql_8_0_22() {
+    // `(y YEAR, n SMALLINT UNSIGNED)`, followed by the bitmap of signs.
+    for (version, signs) in [("8.0.21-log", "80"), ("8.0.22", "40")] {
+        let mut decoder = Decoder::new(Flavor::MySql);
+        let format = [&[4, 0], version.as_bytes(), &[0, 1]].concat();
+        decoder.decode(event(15, &format)).expect("valid");
+        let map = bytes(&format!("0100000000000000016400017400020d0200030101{signs}"));
+        let Body::TableMap(map) = decoder.decode(event(19, &map)).expect("valid").body else {
+            panic!("expected a table map");
+        };
+        assert_eq!(map.columns[1].is_unsigned, Some(true), "{version}");
+    }
 }
 
 #[test]

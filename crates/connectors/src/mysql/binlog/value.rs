@@ -36,6 +36,11 @@ pub enum Value<'a> {
     Set(u64),
     /// For [`json_text`](super::json_text).
     Json(&'a [u8]),
+    /// A partial update of a JSON value, for [`patched_json_text`](super::patched_json_text).
+    JsonDiff {
+        before: &'a [u8],
+        diff: &'a [u8],
+    },
     Geometry {
         srid: u32,
         wkb: &'a [u8],

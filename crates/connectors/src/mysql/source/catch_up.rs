@@ -56,11 +56,12 @@ impl Reader {
             return Err(ConnectError::connect("the schema history has nothing before them"));
         }
         let mut stream = self.open(self.connect().await?).await?;
-        let (mut log, mut is_at_end) = (Log::default(), false);
-        while log.transaction.is_some() || !(is_at_end || self.position.has_passed(end)) {
+        let mut log = Log::new(self.dialect());
+        let mut is_at_end = false;
+        while !log.assembler.is_idle() || !(is_at_end || self.position.has_passed(end)) {
             let event = stream.next().await.map_err(|error| self.interrupted(error))?;
             // The end may lie behind events of no transaction, which do not move the reader's place.
-            is_at_end |= log.file == end.file
+            is_at_end |= log.assembler.file() == end.file
                 && u64::from(event.header.next_position) >= end.pos
                 && !matches!(event.body, Body::Rotate { .. });
             self.apply(&mut log, event).await?;

@@ -6,61 +6,106 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::Value;
 
+use super::catalog::SchemaChange;
 use super::config::{Handling, SnapshotMode};
 use super::ddl::Statement;
 use super::definition::{Definition, TableName};
-use super::events::{Source, Table};
+use super::events::{Source, Table, UNSUPPORTED_COLUMN};
 use super::position::{self, Position};
 use super::reader::Reader;
 use super::stream::Log;
-use super::{server, table_map};
+use super::transaction::{Content, Item, Transaction};
+use super::{keys, server, table_map};
 use crate::cdc::attempts::now_ns;
 use crate::cdc::envelope::Operation;
 use crate::mysql::binlog::{Change, Header, Rows, TableMap};
-use crate::mysql::client::{MySqlError, failed};
+use crate::mysql::client::failed;
 
 /// Tables by database and name, with their last map and their events; none for one that is not read.
 pub type Tables = BTreeMap<String, BTreeMap<String, (Arc<TableMap>, Option<Arc<Table>>)>>;
 
+/// The place of an event in its transaction.
+#[derive(Clone, Copy)]
+struct Origin<'a> {
+    transaction: &'a Transaction,
+    index: u64,
+    header: &'a Header,
+}
+
 impl Reader {
-    /// Adds the events of rows.
-    pub(super) async fn rows(
+    /// Adds the events for items of a committed transaction.
+    pub(super) async fn add_items(
         &mut self,
         log: &mut Log,
-        header: &Header,
+        transaction: &Transaction,
+        items: Vec<Item>,
+    ) -> Result<(), ConnectError> {
+        for Item { index, header, content } in items {
+            match content {
+                Content::Annotation(text) => log.annotation = Some(text),
+                // A rollback does not undo changes of definitions.
+                Content::Statement(statement, sql) => {
+                    let origin = Origin { transaction, index, header: &header };
+                    self.statement(log, origin, *statement, &sql).await?;
+                }
+                _ if index < self.position.event || transaction.is_rolled_back(index) => {}
+                Content::Rows(rows) => {
+                    self.rows(log, Origin { transaction, index, header: &header }, &rows).await?;
+                }
+                Content::Unreadable(reason) => {
+                    self.skip_unreadable(ConnectError::connect(reason))?
+                }
+            }
+            if self.is_full() {
+                self.hand_over().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn rows(
+        &mut self,
+        log: &mut Log,
+        origin: Origin<'_>,
         rows: &Rows,
     ) -> Result<(), ConnectError> {
-        let Some(transaction) = &log.transaction else {
-            let offset = self.position.to_json();
-            return Err(ConnectError::connect(format!(
-                "the offset {offset} is within a transaction"
-            )));
-        };
-        let index = transaction.index;
-        if transaction.is_left_out || index < self.position.event {
-            return Ok(());
-        }
         // All signals of an event are carried out before an offset is behind any of its rows.
-        if index > self.position.event || self.position.row == 0 {
+        if origin.index > self.position.event || self.position.row == 0 {
             self.take_signals(log, rows).await?;
         }
-        let map = &rows.table;
-        let known = log.tables.get(&map.database).and_then(|tables| tables.get(&map.table));
-        let table = match known.filter(|(last, _)| Arc::ptr_eq(last, map)) {
-            Some((_, table)) => table.clone(),
-            None => {
-                let table = self.table_of(map).await?.map(Arc::new);
-                let tables = log.tables.entry(map.database.clone()).or_default();
-                tables.insert(map.table.clone(), (Arc::clone(map), table.clone()));
-                table
-            }
-        };
-        let Some(table) = table else { return Ok(()) };
-        if index > self.position.event {
-            (self.position.event, self.position.row) = (index, 0);
+        let mut table = self.cached_table(log, &rows.table).await?;
+        if let Some(known) = table.as_ref().filter(|table| !table.uncertain_labels.is_empty())
+            && self.correct_row_labels(rows, &known.uncertain_labels).await?
+        {
+            log.tables.clear();
+            table = self.cached_table(log, &rows.table).await?;
         }
-        self.batch_bytes += header.size as usize;
-        self.add_rows(&table, rows, log.source(header, self.position.pos))
+        let Some(table) = table else { return Ok(()) };
+        if origin.index > self.position.event {
+            self.position.event = origin.index;
+            self.position.row = 0;
+        }
+        self.batch_bytes += rows.size();
+        self.add_rows(
+            &table,
+            rows,
+            origin.transaction.source(origin.header, log.annotation.as_deref()),
+        )
+    }
+
+    async fn cached_table(
+        &mut self,
+        log: &mut Log,
+        map: &Arc<TableMap>,
+    ) -> Result<Option<Arc<Table>>, ConnectError> {
+        let known = log.tables.get(&map.database).and_then(|tables| tables.get(&map.table));
+        if let Some((_, table)) = known.filter(|(last, _)| Arc::ptr_eq(last, map)) {
+            return Ok(table.clone());
+        }
+        let table = self.table_of(map).await?.map(Arc::new);
+        let tables = log.tables.entry(map.database.clone()).or_default();
+        tables.insert(map.table.clone(), (Arc::clone(map), table.clone()));
+        Ok(table)
     }
 
     fn add_rows(
@@ -74,19 +119,25 @@ impl Reader {
             Change::Update => Operation::Update,
             Change::Delete => Operation::Delete,
         };
-        let unread = |error: MySqlError| error.into_connect("cannot read rows of the binary log");
         let (head, now_ns) = (self.position.head(), now_ns());
         let (mut images, mut cells) = (rows.images(), Vec::new());
         for row in 0.. {
-            if !images.read(&mut cells).map_err(unread)? {
-                break;
+            // After an image that cannot be decoded, the start of the next row is unknown.
+            match images.read(&mut cells) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) => {
+                    return self.skip_unreadable(ConnectError::connect(error.to_string()));
+                }
             }
             let first = table.of_log(&cells);
             let values = match operation {
                 Operation::Create => first.map(|after| (None, Some(after))),
                 Operation::Delete => first.map(|before| (Some(before), None)),
                 _ => {
-                    images.read(&mut cells).map_err(unread)?;
+                    if let Err(error) = images.read(&mut cells) {
+                        return self.skip_unreadable(ConnectError::connect(error.to_string()));
+                    }
                     first.and_then(|before| Ok((Some(before), Some(table.of_log(&cells)?))))
                 }
             };
@@ -100,7 +151,7 @@ impl Reader {
                     values,
                     (&head, Source { row, ..source }, now_ns),
                 ),
-                Err(error) => self.leave_out(self.config.unreadable, error)?,
+                Err(error) => self.skip_unreadable(error)?,
             }
             self.position.row = row + 1;
         }
@@ -141,8 +192,19 @@ impl Reader {
         };
         let reason = match definition {
             Ok(definition) => {
-                return Table::new((&self.config, &self.sources), &name, &definition, Some(map))
-                    .map(Some);
+                return match Table::new(
+                    (&self.config, &self.sources),
+                    &name,
+                    &definition,
+                    Some(map),
+                ) {
+                    Ok(table) => Ok(Some(table)),
+                    // An invalid setting, such as a mask that does not fit, is never skipped.
+                    Err(error) if error.class == UNSUPPORTED_COLUMN => {
+                        self.skip_unreadable(error).map(|()| None)
+                    }
+                    Err(error) => Err(error),
+                };
             }
             Err(reason) => reason,
         };
@@ -184,6 +246,14 @@ impl Reader {
         Ok(checked)
     }
 
+    /// Fails, warns or does nothing for rows that cannot be read, as `event.processing.failure.handling.mode` says.
+    pub(super) fn skip_unreadable(&self, mut error: ConnectError) -> Result<(), ConnectError> {
+        if self.config.unreadable == Handling::Fail {
+            error.message = format!("{}; {}=warn skips such rows", error.message, keys::UNREADABLE);
+        }
+        self.leave_out(self.config.unreadable, error)
+    }
+
     fn leave_out(&self, handling: Handling, error: ConnectError) -> Result<(), ConnectError> {
         match handling {
             Handling::Fail => return Err(error),
@@ -197,24 +267,26 @@ impl Reader {
     }
 
     /// Follows a statement with the text `sql`.
-    pub(super) async fn statement(
+    async fn statement(
         &mut self,
         log: &mut Log,
-        header: &Header,
+        origin: Origin<'_>,
         statement: Statement,
         sql: &str,
     ) -> Result<(), ConnectError> {
+        for name in statement.tables_with_unlogged_rows() {
+            if self.config.has_table(&self.catalog.folded(name)) {
+                self.warn(&format!(
+                    "a statement has added rows to table {name} or removed rows from it without logging them, so these changes \
+                     have no events: {sql}"
+                ));
+            }
+        }
         let changes = match statement {
-            Statement::Truncate(name) => return self.truncate(log, header, &name),
+            Statement::Truncate(name) => return self.truncate(origin, &name),
             Statement::Rows => {
                 self.warn(
                     "a session has logged a change of rows as a statement, which has no events",
-                );
-                return Ok(());
-            }
-            Statement::Revocation => {
-                self.warn(
-                    "a prepared XA transaction is rolled back, and its events are not taken back",
                 );
                 return Ok(());
             }
@@ -225,30 +297,44 @@ impl Reader {
         }
         log.tables.clear();
         self.follow_statement(&changes);
+        self.follow_renames(&changes);
         // Whatever the server tells, a reader that begins at this transaction has not passed the change.
-        let pos = u64::from(header.next_position).max(self.position.pos + 1);
-        let place = Position { pos, event: 0, row: 0, is_copying: false, ..self.position.clone() };
+        let pos = u64::from(origin.header.next_position).max(self.position.pos + 1);
+        let place = Position { pos, is_copying: false, ..self.position.transaction_start() };
         self.record(&changes, &place).await?;
         // `CREATE TABLE … SELECT` has its rows in the same transaction.
-        let index = log.transaction.as_ref().filter(|known| known.is_open).map(|known| known.index);
+        let index = origin.transaction.is_open.then_some(origin.index);
         if index.is_none_or(|index| index >= self.position.event) {
-            let source = Source { thread: None, ..log.source(header, self.position.pos) };
+            let source = origin.transaction.source(origin.header, log.annotation.as_deref());
+            let source = Source { thread: None, ..source };
             changes.iter().for_each(|change| self.announce(change, &source));
-            (self.position.event, self.position.row) = (index.map_or(0, |index| index + 1), 0);
+            self.position.event = index.map_or(0, |index| index + 1);
+            self.position.row = 0;
         }
         Ok(())
     }
 
-    fn truncate(
-        &mut self,
-        log: &Log,
-        header: &Header,
-        name: &TableName,
-    ) -> Result<(), ConnectError> {
+    /// Forgets what was looked up for changed tables, and warns if a table that was not captured gets the name of a captured table.
+    fn follow_renames(&mut self, changes: &[SchemaChange]) {
+        for table in changes.iter().filter_map(|change| change.table.as_ref()) {
+            self.label_lookups.forget(&table.name);
+            if let Some(previous) = &table.previous
+                && self.config.has_table(&table.name)
+                && !self.config.has_table(previous)
+            {
+                self.warn(&format!(
+                    "table {previous} was renamed to {}; its existing rows have no events. Unless it is the copy of an online \
+                     schema change, send them with an execute-snapshot signal",
+                    table.name
+                ));
+            }
+        }
+    }
+
+    fn truncate(&mut self, origin: Origin<'_>, name: &TableName) -> Result<(), ConnectError> {
         let name = self.catalog.folded(name);
         self.follow_table(&name);
-        let is_left_out = log.transaction.as_ref().is_some_and(|known| known.is_left_out);
-        if is_left_out
+        if origin.transaction.is_excluded
             || !self.config.has_table(&name)
             || self.config.cdc.skips(Operation::Truncate)
         {
@@ -257,7 +343,7 @@ impl Reader {
         // The event has no row, so it does without a definition.
         let definition = self.catalog.table(&name).cloned().unwrap_or_default();
         let table = Table::new((&self.config, &self.sources), &name, &definition, None)?;
-        let source = self.sources.of_table(&log.source(header, self.position.pos), &table);
+        let source = self.sources.of_table(&origin.transaction.source(origin.header, None), &table);
         let event = table.events.event(Operation::Truncate, None, None, source, now_ns());
         self.add(event, self.position.short());
         Ok(())

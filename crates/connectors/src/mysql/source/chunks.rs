@@ -72,7 +72,7 @@ impl Reader {
             snapshot: "incremental",
             server_id: 0,
             gtid: None,
-            file: &log.file,
+            file: log.assembler.file(),
             pos: self.position.pos,
             row: 0,
             thread: None,
@@ -99,16 +99,18 @@ impl Reader {
         log: &mut Log,
         rows: &Rows,
     ) -> Result<(), ConnectError> {
-        let Some((database, table)) = &self.config.cdc.signals.table else { return Ok(()) };
-        let is = |own: &str, logged: &str| {
-            own == logged || (self.catalog.folds_case && definition::is_same(own, logged))
-        };
-        if !is(table, &rows.table.table) || !is(database, &rows.table.database) {
+        if self.config.cdc.signals.table.is_none() {
             return Ok(());
         }
-        let known = self.catalog.table(&TableName::new(database, table));
-        let texts = signal_rows(rows, known.map(Arc::as_ref));
-        for row in texts.map_err(failed("cannot read rows of the signalling table"))? {
+        let name = TableName::new(&rows.table.database, &rows.table.table);
+        if !self.config.is_signal_table(&name, &self.catalog) {
+            return Ok(());
+        }
+        let texts = match signal_rows(rows, self.catalog.table(&name).map(Arc::as_ref)) {
+            Ok(texts) => texts,
+            Err(error) => return self.skip_unreadable(ConnectError::connect(error.to_string())),
+        };
+        for row in texts {
             match rows.change {
                 Change::Insert => {
                     let (signals, mut database) = self.signals_with(&mut log.queries).await?;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 
-use super::catalog::SchemaChange;
-use super::definition::TableName;
+use super::catalog::{Catalog, SchemaChange};
+use super::definition::{TableName, is_same};
 use super::keys;
 use super::types::Modes;
 use crate::cdc::config::CdcConfig;
@@ -155,6 +155,16 @@ impl SourceConfig {
     /// True for a table that is read.
     pub fn has_table(&self, name: &TableName) -> bool {
         !self.ignores(&name.database) && self.cdc.filter.has_table(&name.database, &name.table)
+    }
+
+    /// Returns true for the table of `signal.data.collection`.
+    pub fn is_signal_table(&self, name: &TableName, catalog: &Catalog) -> bool {
+        let matches =
+            |own: &str, other: &str| own == other || (catalog.folds_case && is_same(own, other));
+        let table = self.cdc.signals.table.as_ref();
+        table.is_some_and(|(database, table)| {
+            matches(table, &name.table) && matches(database, &name.database)
+        })
     }
 
     /// True for a database whose definitions are kept.

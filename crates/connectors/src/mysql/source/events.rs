@@ -7,12 +7,16 @@ use ottla_connect_api::data::{Schema, SchemaType, Value};
 
 use super::config::SourceConfig;
 use super::definition::{Column, DataType, Definition, TableName};
+use super::labels;
 use super::types::Kind;
 use crate::cdc::envelope::{Origin, source_schema};
 use crate::cdc::events::{EventColumn, TableEvents};
 use crate::cdc::forms::{optional, required};
 use crate::mysql::binlog::{TableMap, Value as Cell};
 use crate::mysql::client::quoted_name;
+
+/// Class of the error for a column whose character set is not supported.
+pub const UNSUPPORTED_COLUMN: &str = "java.io.UnsupportedEncodingException";
 
 /// Place of an event in a copy or in the log.
 #[derive(Clone, Copy)]
@@ -96,6 +100,8 @@ pub struct Table {
     pub events: TableEvents,
     /// In the order of a row's values.
     pub columns: Vec<ReadColumn>,
+    /// Labels that may have lost characters, by column index and label index. Empty if the log has the labels.
+    pub uncertain_labels: Vec<(usize, usize)>,
 }
 
 impl Table {
@@ -123,10 +129,10 @@ impl Table {
             let collation = map.and_then(|map| map.columns.get(index)?.collation);
             let kind = Kind::new(column, collation, config.modes).map_err(|reason| {
                 let hint = "convert it to utf8mb4, or name it in column.exclude.list";
-                ConnectError::connect(format!(
-                    "column {name}.{}: {reason}; hint: {hint}",
-                    column.name
-                ))
+                ConnectError::of_class(
+                    UNSUPPORTED_COLUMN,
+                    format!("column {name}.{}: {reason}; hint: {hint}", column.name),
+                )
             })?;
             let has_length = matches!(column.data_type, DataType::Char | DataType::VarChar);
             described.push(EventColumn {
@@ -139,7 +145,13 @@ impl Table {
         }
         let source = Arc::clone(&sources.schema);
         let events = TableEvents::new(&config.cdc, (database, table), described, &key, source)?;
-        Ok(Table { events, columns })
+        let mut uncertain_labels = labels::uncertain(definition);
+        uncertain_labels.retain(|(index, _)| {
+            let logged = map.and_then(|map| map.columns.get(*index));
+            logged.is_some_and(|logged| logged.labels.is_empty())
+                && columns.iter().any(|column| column.index == *index)
+        });
+        Ok(Table { events, columns, uncertain_labels })
     }
 
     /// Expressions whose texts [`of_texts`](Self::of_texts) reads.

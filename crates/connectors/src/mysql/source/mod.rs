@@ -8,7 +8,9 @@
 //! - `reader`: connections, batches, and the choice between copy and changes
 //! - `server`: settings, place and tables of the server; `snapshot`: first copy of all tables
 //! - `catch_up`: changes between a copy that was broken off and the next one
-//! - `stream`: the binary log and its transactions; `changes`: their rows and statements
+//! - `stream`: follows the binary log; `resume`: continues from an offset, also after a failover
+//! - `transaction`: pure: holds events until their transaction ends; `reread`: fetches transactions that were not held
+//! - `changes`: rows and statements of committed transactions; `labels`: `ENUM` and `SET` labels that the server prints as `?`
 //! - `chunks`: signals, and tables that they have read again
 //! - `history`: the topic of the schema history; `recorded`: pure: its records
 //! - `ddl`, `definition`, `catalog`: pure: statements, and the definitions that they leave
@@ -25,14 +27,18 @@ mod definition;
 mod events;
 mod history;
 mod keys;
+mod labels;
 mod position;
 mod reader;
 mod recorded;
+mod reread;
+mod resume;
 mod schema_events;
 mod server;
 mod snapshot;
 mod stream;
 mod table_map;
+mod transaction;
 mod types;
 
 use ottla_connect_api::config::{ConfigDef, Properties};

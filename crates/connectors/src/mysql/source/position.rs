@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use ottla_connect_api::json::Json;
 
-use crate::mysql::binlog::GtidSet;
+use super::transaction::Transaction;
+use crate::mysql::binlog::{Gtid, GtidSet};
 
 /// Member of a short offset that has the others as text.
 const SHORT: &str = "";
@@ -16,6 +17,10 @@ pub struct Position {
     pub pos: u64,
     /// Transactions before this one; `None` where they are not counted.
     pub gtids: Option<GtidSet>,
+    /// The transaction that `event` and `row` refer to. Debezium's offsets lack it.
+    pub gtid: Option<Gtid>,
+    /// `event` includes MariaDB's annotations, which the server sends only with `include.query=true`.
+    pub has_annotations: bool,
     /// Events to pass over, from `BEGIN` on.
     pub event: u64,
     /// Rows to pass over in the next event.
@@ -45,6 +50,8 @@ impl Position {
             file: offset.get("file")?.as_str()?.to_owned(),
             pos: offset.get("pos").and(number("pos"))?,
             gtids: gtids.map(GtidSet::parse).transpose().ok()?,
+            gtid: offset.get("gtid").and_then(Json::as_str).map(Gtid::parse).transpose().ok()?,
+            has_annotations: is_set("annotations"),
             event: number("event")?,
             row: number("row")?,
             seconds: i64::try_from(number("ts_sec")?).ok()?,
@@ -71,6 +78,12 @@ impl Position {
         if let Some(gtids) = self.known_gtids() {
             let _ = write!(head, r#","gtids":"{gtids}""#);
         }
+        if let Some(gtid) = &self.gtid {
+            let _ = write!(head, r#","gtid":"{gtid}""#);
+        }
+        if self.has_annotations {
+            head.push_str(r#","annotations":true"#);
+        }
         if self.server_id != 0 {
             let _ = write!(head, r#","server_id":{}"#, self.server_id);
         }
@@ -83,6 +96,39 @@ impl Position {
     /// Transactions before this place, if a reader can begin behind them.
     pub fn known_gtids(&self) -> Option<&GtidSet> {
         self.gtids.as_ref().filter(|gtids| !gtids.is_empty())
+    }
+
+    /// Returns true if part of a transaction has been read.
+    pub fn is_inside(&self) -> bool {
+        self.event > 0 || self.row > 0
+    }
+
+    /// Returns true if `event` and `row` were counted in this transaction, at this position of this server's log.
+    pub fn is_inside_of(&self, transaction: &Transaction, has_annotations: bool) -> bool {
+        let starts = [transaction.first.position(), transaction.begin_pos];
+        let gtid = transaction.gtid.as_ref().map(|(gtid, _)| gtid);
+        self.file == transaction.file
+            && starts.into_iter().flatten().any(|pos| u64::from(pos) == self.pos)
+            && [0, transaction.first.server_id].contains(&self.server_id)
+            && (self.gtid.is_none() || self.gtid.as_ref() == gtid)
+            && (has_annotations || !self.has_annotations)
+    }
+
+    /// Returns the position before the current transaction.
+    pub fn transaction_start(&self) -> Position {
+        Position { gtid: None, has_annotations: false, event: 0, row: 0, ..self.clone() }
+    }
+
+    /// Moves past the current transaction, which ends at `end_pos` if that is known.
+    pub fn leave_transaction(&mut self, end_pos: Option<u32>) {
+        match (self.gtid.take(), &mut self.gtids) {
+            (Some(gtid), Some(gtids)) => gtids.add(&gtid),
+            _ => self.gtids = None,
+        }
+        self.pos = end_pos.map_or(self.pos, u64::from);
+        self.has_annotations = false;
+        self.event = 0;
+        self.row = 0;
     }
 
     /// True if this file and position lie behind the own ones, in the same series of files.
@@ -141,6 +187,7 @@ pub fn written_out(offset: Json) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mysql::binlog::Header;
 
     fn position(members: &str) -> Option<Position> {
         Position::from_json(&Json::parse(format!("{{{members}}}").as_bytes()).expect("JSON"))
@@ -157,6 +204,30 @@ mod tests {
         }
         for broken in [r#""file":"b""#, r#""pos":4"#, r#""file":"b","pos":4,"gtids":"x""#] {
             assert_eq!(position(broken), None, "{broken}");
+        }
+    }
+
+    #[test]
+    fn counts_inside_a_transaction_apply_only_to_the_same_transaction_at_the_same_position() {
+        let mut transaction = Transaction::default();
+        transaction.file = "b.1".to_owned();
+        transaction.first =
+            Header { server_id: 1, size: 10, next_position: 100, ..Header::default() };
+        transaction.begin_pos = Some(100);
+        transaction.gtid = Some((Gtid::parse("0-1-6").expect("valid"), String::new()));
+        for (members, applies) in [
+            (r#""b.1","pos":90,"gtid":"0-1-6","server_id":1"#, true),
+            (r#""b.1","pos":90,"server_id":1"#, true),
+            (r#""b.1","pos":100,"server_id":1"#, true),
+            (r#""b.1","pos":90,"gtid":"0-1-7","server_id":1"#, false),
+            (r#""b.1","pos":90,"server_id":2"#, false),
+            (r#""b.1","pos":91,"gtid":"0-1-6","server_id":1"#, false),
+            (r#""b.2","pos":90,"gtid":"0-1-6","server_id":1"#, false),
+            (r#""b.1","pos":90,"gtid":"0-1-6","annotations":true,"server_id":1"#, false),
+        ] {
+            let offset = position(&format!(r#""file":{members},"event":2"#)).expect("an offset");
+            assert_eq!(Position::from_json(&offset.to_json()).as_ref(), Some(&offset));
+            assert_eq!(offset.is_inside_of(&transaction, false), applies, "{members}");
         }
     }
 

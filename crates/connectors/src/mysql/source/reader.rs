@@ -16,20 +16,18 @@ use super::config::{SnapshotMode, SourceConfig};
 use super::ddl::Dialect;
 use super::events::{Source, Sources};
 use super::history::History;
+use super::labels::LabelLookups;
 use super::position::Position;
 use super::recorded;
 use super::schema_events::SchemaEvents;
 use super::server::{self, Facts};
-use crate::cdc::attempts::{Attempts, now_ns};
+use crate::cdc::attempts::{Attempts, SnapshotFailures, now_ns};
 use crate::mysql::client::{Connection, failed};
 
 /// Bytes of rows from which on a batch is full.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// Least time between two offsets that no record has.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
-/// Settings of each connection: names in backticks, `CHAR` without padding, and patience with a worker that is busy.
-const SESSION: &str = "SET SESSION sql_mode = '', sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, \
-                       net_write_timeout = 86400, wait_timeout = 86400";
 
 /// Records for the worker.
 pub struct Batch {
@@ -55,6 +53,10 @@ pub struct Reader {
     batch: Vec<SourceRecord>,
     pub(super) batch_bytes: usize,
     has_snapshot: bool,
+    pub(super) snapshot_failures: SnapshotFailures,
+    /// Time since which the server has lacked transactions that were read.
+    pub(super) server_behind_since: Option<Instant>,
+    pub(super) label_lookups: LabelLookups,
     pub(super) signals: Signals,
 }
 
@@ -81,6 +83,9 @@ impl Reader {
             batch: Vec::new(),
             batch_bytes: 0,
             has_snapshot: false,
+            snapshot_failures: SnapshotFailures::default(),
+            server_behind_since: None,
+            label_lookups: LabelLookups::default(),
             signals,
         }
     }
@@ -104,7 +109,7 @@ impl Reader {
         let server = &self.config.server;
         let place = format!("cannot connect to {}:{}", server.host, server.port);
         let mut queries = Connection::open(server).await.map_err(failed(&place))?;
-        queries.execute(SESSION).await.map_err(failed(&place))?;
+        server::configure_session(&mut queries).await.map_err(failed(&place))?;
         for sql in &self.config.first_statements {
             queries.query(sql).await.map_err(failed("cannot run database.initial.statements"))?;
         }

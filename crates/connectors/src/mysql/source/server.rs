@@ -12,14 +12,13 @@ use crate::mysql::binlog::GtidSet;
 use crate::mysql::client::{Connection, Flavor, MySqlError, Row, failed, quoted_text};
 
 /// Settings that the source needs, where a server has them.
-const NEEDED: [(&str, &str); 4] = [
-    ("log_bin", "ON"),
-    ("binlog_format", "ROW"),
-    ("binlog_row_image", "FULL"),
-    ("binlog_row_value_options", ""),
-];
+const NEEDED: [(&str, &str); 3] =
+    [("log_bin", "ON"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")];
 /// Position of the first event in a file.
-const FIRST_POS: u64 = 4;
+pub const FIRST_POS: u64 = 4;
+/// Session settings: names in backticks, `CHAR` without padding, all rows of a query, and time for a worker that is busy.
+const SESSION: &str = "SET SESSION sql_mode = '', sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, \
+                       sql_big_selects = 1, net_write_timeout = 86400, wait_timeout = 86400";
 
 /// Settings of a server that bear on reading it.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +30,8 @@ pub struct Facts {
     pub folds_case: bool,
     pub charset: String,
     pub collation: String,
+    /// Settings that distinguish the server from its replicas.
+    pub identity: [String; 4],
 }
 
 fn text(row: &Row, index: usize) -> String {
@@ -50,13 +51,31 @@ async fn by_name(
     Ok(rows.iter().map(|row| (text(row, 0).to_ascii_lowercase(), text(row, 1))).collect())
 }
 
+/// Overrides the server's defaults that would end a snapshot early or hide columns from it.
+pub async fn configure_session(queries: &mut Connection) -> Result<(), MySqlError> {
+    let overrides = match queries.flavor() {
+        Flavor::MariaDb => vec![
+            ((10, 1, 1), "max_statement_time = 0"),
+            ((10, 3, 0), "idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0"),
+        ],
+        Flavor::MySql => vec![
+            ((5, 7, 8), "max_execution_time = 0"),
+            ((8, 0, 30), "show_gipk_in_create_table_and_information_schema = ON"),
+        ],
+    };
+    let mut settings = vec![SESSION];
+    let supported = overrides.into_iter().filter(|(since, _)| queries.version() >= *since);
+    settings.extend(supported.map(|(_, setting)| setting));
+    queries.execute(&settings.join(", ")).await.map(drop)
+}
+
 /// Reads the server's settings.
 ///
 /// # Errors
 /// Its log lacks what events need.
 pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name RLIKE \
-               '^(log_bin|binlog_format|binlog_row_.*|gtid_mode|lower_case_table_names|.*_server)$'";
+               '^(log_bin|binlog_format|binlog_row_.*|gtid_mode|lower_case_table_names|.*_server|server_id|server_uuid|hostname|port)$'";
     let settings =
         by_name(queries, sql).await.map_err(failed("cannot read the server's settings"))?;
     let wrong = NEEDED.iter().filter_map(|(name, needed)| {
@@ -77,6 +96,7 @@ pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
         folds_case: setting("lower_case_table_names") != "0",
         charset: setting("character_set_server"),
         collation: setting("collation_server"),
+        identity: ["server_id", "server_uuid", "hostname", "port"].map(setting),
     })
 }
 
@@ -119,6 +139,42 @@ pub async fn gtids_at(
 pub async fn oldest(queries: &mut Connection) -> Result<Position, MySqlError> {
     let file = text(&first_row(queries, "SHOW BINARY LOGS").await?, 0);
     Ok(Position { file, pos: FIRST_POS, ..Position::default() })
+}
+
+/// Returns the names of the binary log's files, oldest first.
+pub async fn log_files(queries: &mut Connection) -> Result<Vec<String>, MySqlError> {
+    Ok(queries.query("SHOW BINARY LOGS").await?.iter().map(|row| text(row, 0)).collect())
+}
+
+/// Returns the transactions to which MySQL has assigned a GTID and that it has not committed yet.
+pub async fn committing(queries: &mut Connection) -> Result<GtidSet, MySqlError> {
+    let owned = text(&first_row(queries, "SELECT @@global.gtid_owned").await?, 0);
+    // Each number is followed by `#` and the thread that owns it.
+    let parts = owned.split('#').enumerate().map(|(index, part)| match index {
+        0 => part,
+        _ => part.trim_start_matches(|digit: char| digit.is_ascii_digit()),
+    });
+    GtidSet::parse(&parts.collect::<String>())
+}
+
+/// Returns true if the server may still apply transactions of another server.
+pub async fn is_replica(queries: &mut Connection) -> Result<bool, MySqlError> {
+    if queries.flavor() == Flavor::MariaDb {
+        // `SHOW REPLICA STATUS` needs a privilege that the connector's user usually lacks.
+        let running = first_row(queries, "SHOW GLOBAL STATUS LIKE 'Slaves_running'").await?;
+        return Ok(text(&running, 1) != "0");
+    }
+    let name = if queries.version() >= (8, 0, 22) { "REPLICA" } else { "SLAVE" };
+    match queries.query(&format!("SHOW {name} STATUS")).await {
+        // The user may lack the privilege.
+        Err(error @ MySqlError::Server { .. }) if !error.is_transient() => Ok(true),
+        channels => Ok(!channels?.is_empty()),
+    }
+}
+
+/// Returns the last transaction of each domain in MariaDB's log.
+pub async fn last_logged(queries: &mut Connection) -> Result<GtidSet, MySqlError> {
+    GtidSet::parse(&text(&first_row(queries, "SELECT @@global.gtid_binlog_pos").await?, 0))
 }
 
 /// Transactions that MySQL has executed, and those of them that its log has no more.

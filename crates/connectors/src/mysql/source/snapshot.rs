@@ -36,6 +36,7 @@ impl Reader {
         let mut locks = self.lock(queries).await?;
         let mut position = server::begin_copy(queries, &self.facts).await.map_err(unbegun())?;
         let (tables, statements) = self.definitions(queries).await?;
+        self.hold_definitions(queries, &tables).await?;
         if let Some(locks) = locks.take_if(|_| self.config.locking == Locking::Minimal) {
             locks.close().await;
         }
@@ -48,7 +49,8 @@ impl Reader {
         }
         let Position { file, pos, .. } = &position;
         tracing::info!(connector = self.config.cdc.name, file, pos, "copy of all tables begins");
-        let changes = self.follow(statements);
+        let mut changes = self.follow(statements);
+        self.correct_snapshot_labels(queries, &mut changes).await?;
         self.record(&changes, &position).await?;
         self.position = position.clone();
         let source = source(&position);
@@ -59,7 +61,8 @@ impl Reader {
             }
         }
         if self.config.snapshot_mode != SnapshotMode::NoData {
-            self.copy(queries, &tables, &position).await?;
+            let copied = self.copy(queries, &tables, &position).await;
+            self.snapshot_failures.check(copied)?;
         }
         self.position.is_copying = false;
         drop(locks);
@@ -85,7 +88,7 @@ impl Reader {
         &mut self,
         changes: &[SchemaChange],
     ) -> Result<(), ConnectError> {
-        let position = Position { is_copying: true, event: 0, row: 0, ..self.position.clone() };
+        let position = Position { is_copying: true, ..self.position.transaction_start() };
         self.record(changes, &position).await
     }
 
@@ -111,6 +114,35 @@ impl Reader {
             locks.execute(&sql).await.map_err(failed(action))?;
         }
         Ok(Some(locks))
+    }
+
+    /// Takes a metadata lock on each table to copy, which lasts until the snapshot's transaction ends.
+    ///
+    /// Without it, an online schema change could rename its shadow table to the name of a table that is still to be copied. The
+    /// snapshot would then read the shadow table as it was at the start, only partly filled.
+    async fn hold_definitions(
+        &self,
+        queries: &mut Connection,
+        tables: &[TableName],
+    ) -> Result<(), ConnectError> {
+        if self.config.snapshot_mode == SnapshotMode::NoData {
+            return Ok(());
+        }
+        // These locks queue up after a schema change, which may itself wait for the connector's table locks.
+        let timeout = self.config.cdc.lock_patience.as_secs().max(1);
+        let set_timeout = format!("SET SESSION lock_wait_timeout = {timeout}");
+        queries.execute(&set_timeout).await.map_err(failed("cannot lock the tables"))?;
+        for name in tables.iter().filter(|name| self.is_copied(name)) {
+            let opened = queries.query(&format!("SELECT 1 FROM {} LIMIT 0", in_sql(name))).await;
+            opened.map_err(failed(&format!("cannot read table {name}")))?;
+        }
+        Ok(())
+    }
+
+    /// Returns false for a table that `snapshot.include.collection.list` leaves out.
+    fn is_copied(&self, name: &TableName) -> bool {
+        let included = &self.config.cdc.first_copy;
+        included.is_empty() || included.has(&name.to_string())
     }
 
     /// Tables that are read, and statements with their databases that make all definitions anew, as Debezium writes them.
@@ -208,8 +240,7 @@ impl Reader {
         queries: &mut Connection,
         name: &TableName,
     ) -> Result<Option<Arc<Table>>, ConnectError> {
-        let (cdc, full) = (&self.config.cdc, name.to_string());
-        if !cdc.first_copy.is_empty() && !cdc.first_copy.has(&full) {
+        if !self.is_copied(name) {
             return Ok(None);
         }
         let action = format!("cannot read table {name}");
@@ -221,7 +252,7 @@ impl Reader {
         let definition = self.catalog.table(name).ok_or_else(unknown)?;
         let folded = self.catalog.folded(name);
         let table = Table::new((&self.config, &self.sources), &folded, definition, None)?;
-        let own = cdc.selects.get(&full);
+        let own = self.config.cdc.selects.get(&name.to_string());
         let rows = own.map_or_else(|| in_sql(name), |select| format!("({select}\n) AS selected"));
         let mut expressions = table.expressions();
         expressions.extend(expressions.is_empty().then(|| "1".to_owned()));

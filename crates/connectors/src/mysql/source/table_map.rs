@@ -3,6 +3,7 @@
 //! A map always has the types of the columns, and with `binlog_row_metadata=FULL` their names and the key.
 
 use super::definition::{Column, DataType, Definition, Key, PRIMARY};
+use super::labels::prints_as;
 use crate::mysql::binlog::{TableColumn, TableMap};
 use crate::mysql::client::ColumnType;
 
@@ -32,6 +33,9 @@ pub fn checked(known: Option<&Definition>, map: &TableMap) -> Result<Definition,
     // Settings of a session decide on it too, and a statement does not show them.
     for (column, logged) in definition.columns.iter_mut().zip(&map.columns) {
         column.is_optional = logged.is_nullable;
+        if !logged.labels.is_empty() {
+            column.labels.clone_from(&logged.labels);
+        }
     }
     Ok(definition)
 }
@@ -87,7 +91,10 @@ fn fits(column: &Column, logged: &TableColumn) -> bool {
         | (DataType::VarBinary, ColumnType::VarChar)
         | (DataType::Blob, ColumnType::Blob) => is_bytes != Some(false),
         (DataType::Enum, ColumnType::Enum) | (DataType::Set, ColumnType::Set) => {
-            logged.labels.is_empty() || logged.labels == column.labels
+            let mut pairs = logged.labels.iter().zip(&column.labels);
+            logged.labels.is_empty()
+                || (logged.labels.len() == column.labels.len()
+                    && pairs.all(|(logged, known)| prints_as(logged, known)))
         }
         (DataType::Float, ColumnType::Float)
         | (DataType::Double, ColumnType::Double)

@@ -101,6 +101,23 @@ fn by_topic(events: &[Json]) -> Vec<&Json> {
     events
 }
 
+/// Returns an offset inside a transaction with the position that this version of MariaDB has given the transaction.
+fn on_this_server(offset: &Json, database: &Database) -> Json {
+    if offset.get("row").is_none() {
+        return offset.clone();
+    }
+    let previous = format!("GTID {}", at(offset, "gtids").as_str().expect("GTIDs"));
+    let log = database.sql("SHOW BINLOG EVENTS");
+    let starts = log.lines().filter(|line| line.contains("\tGtid\t"));
+    let start = starts.skip_while(|line| !line.ends_with(&previous)).nth(1);
+    let pos =
+        start.and_then(|line| line.split('\t').nth(1)?.parse::<i64>().ok()).expect("a position");
+    let mut members = offset.members().to_vec();
+    members.retain(|(name, _)| name != "pos");
+    members.push(("pos".to_owned(), pos.into()));
+    Json::Object(members)
+}
+
 /// Runs the golden statements, and compares all events.
 async fn compare(database: &Database, node: &Node, worker: &Worker, golden: &[Json]) {
     database.sql(&file("tables.sql"));
@@ -179,7 +196,7 @@ async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_t
         let partition = Json::object([("server", name.into())]);
         let offset = Json::object([
             ("partition", partition),
-            ("offset", at(&golden[last], "offset").clone()),
+            ("offset", on_this_server(at(&golden[last], "offset"), &database)),
         ]);
         let offsets = Json::object([("offsets", Json::Array(vec![offset]))]);
         request(&worker, "PATCH", &format!("/connectors/{name}/offsets"), Some(&offsets));

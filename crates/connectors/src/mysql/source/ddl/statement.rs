@@ -1,7 +1,7 @@
 //! Kinds of statements, and the tables that they name. Pure.
 
 use super::table::{self, Clause};
-use super::tokens::{Cursor, Dialect, tokens};
+use super::tokens::{Cursor, Dialect, Token, tokens};
 use crate::mysql::source::definition::TableName;
 
 /// Columns of a sequence of MariaDB, which is a table with one row.
@@ -12,14 +12,30 @@ const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIG
 /// Words between `CREATE` or `ALTER` and the kind of the object.
 const ADVERBS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
 
+/// Clauses of `ALTER TABLE` that add or remove rows without logging them.
+const UNLOGGED_ROWS: [&str; 9] = [
+    "TRUNCATE PARTITION",
+    "DROP PARTITION",
+    "EXCHANGE PARTITION",
+    "CONVERT PARTITION",
+    "CONVERT TABLE",
+    "DISCARD TABLESPACE",
+    "DISCARD PARTITION",
+    "IMPORT TABLESPACE",
+    "IMPORT PARTITION",
+];
+
 /// A statement. Clauses that cannot be read have the reason in their place.
 #[derive(Debug)]
 pub enum Statement {
     Begin,
-    /// `COMMIT`, or `ROLLBACK` behind changes that could not be taken back.
-    End,
-    /// `XA ROLLBACK`
-    Revocation,
+    Commit,
+    Rollback,
+    Savepoint(String),
+    RollbackTo(String),
+    /// The outcomes of an XA transaction, with its XID in the form of the prepare event.
+    XaCommit(String),
+    XaRollback(String),
     /// A change of rows that the log has as a statement.
     Rows,
     Truncate(TableName),
@@ -78,6 +94,19 @@ impl Statement {
             }
         }
     }
+
+    /// Returns the tables whose rows the statement changes although the log has no row events for that.
+    pub fn tables_with_unlogged_rows(&self) -> Vec<&TableName> {
+        let Statement::AlterTable { name, clauses: Ok(clauses), .. } = self else {
+            return Vec::new();
+        };
+        match clauses.first() {
+            Some(Clause::UnloggedRows { other_table }) => {
+                [name].into_iter().chain(other_table).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
 }
 
 impl Parser<'_> {
@@ -109,11 +138,22 @@ impl Parser<'_> {
             Statement::ServerCharset(cursor.name()?.to_owned())
         } else if cursor.eat_any(&["BEGIN", "XA START"]) {
             Statement::Begin
-        } else if cursor.eat_any(&["COMMIT", "ROLLBACK"]) && cursor.0.is_empty() {
-            Statement::End
+        } else if cursor.eat("SAVEPOINT") {
+            Statement::Savepoint(cursor.name()?.to_owned())
+        } else if cursor.eat("ROLLBACK TO") {
+            Statement::RollbackTo(cursor.name()?.to_owned())
+        } else if cursor.eat("ROLLBACK") {
+            Statement::Rollback
+        } else if cursor.eat("COMMIT") {
+            Statement::Commit
+        } else if cursor.eat("XA COMMIT") {
+            Statement::XaCommit(xid(cursor.0)?)
         } else if cursor.eat("XA ROLLBACK") {
-            Statement::Revocation
-        } else if cursor.eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD"]) {
+            Statement::XaRollback(xid(cursor.0)?)
+        } else if cursor
+            .eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH", "SELECT", "DO"])
+        {
+            // A query is logged only if it calls a function that changes rows.
             Statement::Rows
         } else {
             Statement::Other
@@ -185,6 +225,10 @@ impl Parser<'_> {
         }
         cursor.eat("IF EXISTS");
         let name = self.table()?;
+        if self.cursor.is_at(&UNLOGGED_ROWS) {
+            let clauses = Ok(vec![Clause::UnloggedRows { other_table: self.other_table() }]);
+            return Some(Statement::AlterTable { name, to: None, clauses });
+        }
         let (mut to, mut clauses) = (None, Vec::new());
         for mut part in self.parts() {
             if !part.cursor.is_at(&["RENAME COLUMN", "RENAME INDEX", "RENAME KEY"])
@@ -218,6 +262,14 @@ impl Parser<'_> {
         Some(Statement::DropTables(self.parts().filter_map(|mut part| part.table()).collect()))
     }
 
+    /// Reads the table with which a partition is exchanged, or into or from which it is converted.
+    fn other_table(&mut self) -> Option<TableName> {
+        while !self.cursor.eat("TABLE") {
+            self.cursor.take()?;
+        }
+        self.table()
+    }
+
     /// Table behind `ON`.
     fn indexed(&mut self) -> Option<TableName> {
         while !self.cursor.eat("ON") {
@@ -242,5 +294,40 @@ impl Parser<'_> {
 
     fn parts(&self) -> impl Iterator<Item = Parser<'_>> {
         self.cursor.parts().map(|cursor| Parser { cursor, database: self.database })
+    }
+}
+
+/// Reads an XID as the server logs it: `X'6162',X'',1`.
+fn xid(tokens: &[Token]) -> Option<String> {
+    let [_, Token::Text(global), _, _, Token::Text(branch), _, Token::Word(format), ..] = tokens
+    else {
+        return None;
+    };
+    // The prepare event has only 32 bits for the format.
+    let format = format.parse::<u64>().ok()? as i32;
+    Some(format!("X'{}',X'{}',{format}", global.to_ascii_lowercase(), branch.to_ascii_lowercase()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_that_change_rows_without_row_events_are_recognized() {
+        let parse = |sql| Statement::parse(sql, "d", Dialect::default());
+        for sql in ["SELECT `d`.`f`()", "WITH c AS (SELECT 1) DELETE FROM t", "DO f()"] {
+            assert!(matches!(parse(sql), Statement::Rows), "{sql}");
+        }
+        for (sql, expected) in [
+            ("ALTER TABLE t TRUNCATE PARTITION p0, p1", "d.t"),
+            ("ALTER TABLE t DROP PARTITION p0", "d.t"),
+            ("ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE e.u", "d.t e.u"),
+            ("ALTER TABLE t IMPORT TABLESPACE", "d.t"),
+            ("ALTER TABLE t ADD PARTITION (PARTITION p2 VALUES LESS THAN (9))", ""),
+        ] {
+            let tables: Vec<String> =
+                parse(sql).tables_with_unlogged_rows().iter().map(ToString::to_string).collect();
+            assert_eq!(tables.join(" "), expected, "{sql}");
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::column::{Declared, declared};
 use super::tokens::{Cursor, Token};
-use crate::mysql::source::definition::PRIMARY;
+use crate::mysql::source::definition::{PRIMARY, TableName};
 
 /// Beginnings of a table's parts that are neither columns nor unique.
 const OTHER_PARTS: [&str; 9] = [
@@ -52,6 +52,10 @@ pub enum Clause {
     Charset {
         name: String,
         converts: bool,
+    },
+    /// An operation on partitions or tablespaces that adds or removes rows, possibly also in a second table.
+    UnloggedRows {
+        other_table: Option<TableName>,
     },
 }
 

@@ -9,7 +9,7 @@ use ottla_connect_api::data::{Decimal, SchemaType, Struct, Value, long_decimal};
 
 use super::{Form, Kind};
 use crate::cdc::forms::DecimalMode;
-use crate::mysql::binlog::{Value as Cell, json_text};
+use crate::mysql::binlog::{Value as Cell, json_text, patched_json_text};
 
 impl Kind {
     /// Value of a cell; `None` for one of another type, or one that the row lacks.
@@ -60,6 +60,9 @@ impl Kind {
                 string(set.collect::<Option<Vec<_>>>()?.join(","))
             }
             (Form::Json, Cell::Json(binary)) => string(json_text(binary).ok()?),
+            (Form::Json, Cell::JsonDiff { before, diff }) => {
+                string(patched_json_text(before, diff).ok()?)
+            }
             (Form::Shape { is_point }, Cell::Geometry { srid, wkb }) => {
                 self.shape(*is_point, srid, wkb)
             }
