@@ -4,6 +4,7 @@ mod copies;
 mod documented;
 mod life;
 mod once;
+mod recovery;
 mod signals;
 mod to_mysql;
 

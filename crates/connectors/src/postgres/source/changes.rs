@@ -175,7 +175,10 @@ impl Reader {
         if !self.config.confirms {
             return Lsn::default();
         }
-        self.committed.borrow().as_ref().map_or(Lsn::default(), Position::start)
+        let start =
+            |position: &Option<Position>| position.as_ref().map_or(Lsn::default(), Position::start);
+        // After a failover and a new snapshot, the committed offset may be from the former primary and beyond this server's WAL.
+        start(&self.committed.borrow()).min(start(&self.position))
     }
 
     /// Has the offset follow a log in which other databases and tables write: the server would keep it all.

@@ -5,6 +5,7 @@
 //! - `reader`: connections, batches, what is done when the database is away
 //! - `preparation`: publication and slot; `changes`: the stream of changes
 //! - `snapshot`: first copy of all tables; `chunks`: signals, and tables that they have read again
+//! - `timeline`: detects changes that were lost in a failover
 //! - `commits`: transactions of the stream that queries have to see
 //! - `catalog`: types, tables and slots of the database
 //! - `publication`: pure: tables that are read, and under which names their changes come
@@ -28,6 +29,7 @@ mod publication;
 mod reader;
 pub(super) mod shapes;
 mod snapshot;
+mod timeline;
 pub(super) mod types;
 pub(super) mod vectors;
 

@@ -31,6 +31,8 @@ pub struct Position {
     pub slot: Option<String>,
     /// Place of a copy that was made while the stream was behind it: of the changes before, the copy lacks deletions alone.
     pub copied: Option<Lsn>,
+    /// Timeline that the LSNs belong to. Offsets of Debezium and offsets that were read from a standby lack it.
+    pub timeline: Option<u32>,
 }
 
 impl Position {
@@ -52,6 +54,7 @@ impl Position {
             snapshot: snapshot.map(|_| if is_done { Snapshot::Done } else { Snapshot::Running }),
             slot: json.get("slot").and_then(Json::as_str).map(str::to_owned),
             copied: lsn("copied"),
+            timeline: number("timeline").and_then(|timeline| u32::try_from(timeline).ok()),
         })
     }
 
@@ -61,6 +64,7 @@ impl Position {
         let mut members: Vec<(&str, Json)> = Vec::new();
         let slot = self.slot.as_deref().map(|slot| ("slot", slot.into()));
         let copied = self.copied.map(|place| ("copied", lsn(place)));
+        let timeline = self.timeline.map(|timeline| ("timeline", i64::from(timeline).into()));
         if let Some(snapshot) = self.snapshot {
             let is_done = snapshot == Snapshot::Done;
             members.push(("last_snapshot_record", is_done.into()));
@@ -69,7 +73,7 @@ impl Position {
             members.push(("ts_usec", self.commit_us.into()));
             members.push(("snapshot", "INITIAL".into()));
             members.push(("snapshot_completed", is_done.into()));
-            members.extend(slot.into_iter().chain(copied));
+            members.extend(slot.into_iter().chain(copied).chain(timeline));
             return Json::object(members);
         }
         members.push(("lsn_proc", lsn(self.lsn)));
@@ -81,7 +85,7 @@ impl Position {
         members.push(("lsn", lsn(self.lsn)));
         members.push(("txId", self.transaction.into()));
         members.push(("ts_usec", self.commit_us.into()));
-        members.extend(slot.into_iter().chain(copied));
+        members.extend(slot.into_iter().chain(copied).chain(timeline));
         Json::object(members)
     }
 
@@ -180,7 +184,7 @@ mod tests {
             r#"{"lsn_proc":22306864,"lsn_events_processed":1,"messageType":"INSERT","lsn_commit":22306696,"lsn":22306864,"txId":742,"ts_usec":1797823594854422}"#,
             r#"{"lsn_proc":27582976,"messageType":"COMMIT","lsn_commit":27582976,"lsn":27582976,"txId":769,"ts_usec":1797823713124959}"#,
             r#"{"lsn_proc":5,"messageType":"COMMIT","lsn_commit":5,"lsn":5,"txId":7,"ts_usec":1,"slot":"debezium"}"#,
-            r#"{"last_snapshot_record":true,"lsn":5,"txId":7,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":true,"slot":"debezium","copied":9}"#,
+            r#"{"last_snapshot_record":true,"lsn":5,"txId":7,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":true,"slot":"debezium","copied":9,"timeline":2}"#,
         ] {
             let json = Json::parse(text.as_bytes()).expect("JSON");
             let position = Position::from_json(&json).expect("a place");

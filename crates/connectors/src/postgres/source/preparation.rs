@@ -233,11 +233,10 @@ impl Reader {
 
     /// Decides whether tables are read as a whole, and fails where changes were missed.
     pub(super) async fn needs_snapshot(
-        &self,
+        &mut self,
         queries: &mut Connection,
     ) -> Result<bool, ConnectError> {
         let mode = self.config.snapshot_mode;
-        let name = &self.config.slot;
         let is_complete = self
             .position
             .as_ref()
@@ -248,6 +247,20 @@ impl Reader {
         if mode == SnapshotMode::InitialOnly {
             return Ok(false);
         }
+        if let Some(reason) = self.follow_timeline(queries).await? {
+            if mode == SnapshotMode::WhenNeeded {
+                tracing::warn!(
+                    connector = self.config.cdc.name,
+                    "{reason}; all tables are read again"
+                );
+                return Ok(true);
+            }
+            return Err(ConnectError::connect(format!(
+                "{reason}, so the topics may have changes that the database has lost. \
+                 Set snapshot.mode=when_needed to read all tables again"
+            )));
+        }
+        let name = &self.config.slot;
         let slot = catalog::slot(queries, name).await.map_err(failed("cannot read the slot"))?;
         let loss = match slot {
             None => "is gone".to_owned(),

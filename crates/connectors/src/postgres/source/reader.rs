@@ -15,7 +15,7 @@ use super::position::Position;
 use super::preparation::Busy;
 use super::publication::Listed;
 use super::types::PgTypes;
-use crate::cdc::attempts::Attempts;
+use crate::cdc::attempts::{Attempts, SnapshotFailures};
 use crate::postgres::connection::{Connection, Purpose};
 use crate::postgres::error::failed;
 
@@ -44,6 +44,7 @@ pub struct Reader {
     pub(super) types: PgTypes,
     pub(super) messages: MessageEvents,
     pub(super) has_snapshot: bool,
+    pub(super) snapshot_failures: SnapshotFailures,
     /// Changes of partitions come as those of their topmost table.
     pub(super) is_by_root: bool,
     /// Tables that are read.
@@ -73,6 +74,7 @@ impl Reader {
             batch: Vec::new(),
             types: PgTypes::new(),
             has_snapshot: false,
+            snapshot_failures: SnapshotFailures::default(),
             is_by_root: false,
             tables: Vec::new(),
             busy: None,

@@ -12,6 +12,7 @@ use super::pgoutput::{Cell, Lsn};
 use super::position::{Position, Snapshot};
 use super::preparation::in_sql;
 use super::reader::Reader;
+use super::timeline;
 use crate::cdc::attempts::now_ns;
 use crate::cdc::envelope::{Operation, copy_marker};
 use crate::postgres::connection::{Connection, Purpose, Row};
@@ -23,6 +24,9 @@ const LOCK_ATTEMPT_MS: u64 = 400;
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 /// SQLSTATE of a lock that another transaction has.
 const LOCKED: &str = "55P03";
+/// Lifts the server's time limits for the snapshot's transaction. They would end every attempt at the same table.
+const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_settings \
+    WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')";
 
 /// A row on its way: the marker of an event depends on the next one.
 struct Waiting {
@@ -42,6 +46,7 @@ impl Reader {
             commit_us: now_ns() / 1000,
             snapshot: Some(Snapshot::Running),
             slot: Some(self.config.slot.clone()),
+            timeline: timeline::current(queries).await?,
             ..Position::default()
         };
         let mut begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned();
@@ -98,13 +103,15 @@ impl Reader {
             replication.close().await;
         }
         if mode != SnapshotMode::NoData {
+            queries.query(NO_TIME_LIMITS).await.map_err(failed(action))?;
             // Tables that were created while the slot waited for its moment have rows that no change brings.
             self.list_tables(queries).await?;
             self.lock(queries).await?;
             let at = position.copied.unwrap_or(position.lsn);
             tracing::info!(connector = self.config.cdc.name, %at, "copy of all tables begins");
             self.position = Some(position.clone());
-            self.copy(queries, &position).await?;
+            let copied = self.copy(queries, &position).await;
+            self.snapshot_failures.check(copied)?;
         }
         queries.query("COMMIT").await.map_err(failed(action))?;
         self.position = Some(Position { snapshot: Some(Snapshot::Done), ..position });
@@ -142,7 +149,32 @@ impl Reader {
             let message = format!("tables were rewritten while their copy began: {rewritten}");
             return Err(ConnectError::retriable(message));
         }
+        let replaced = self.replaced_tables(queries).await.map_err(failed(action))?;
+        if !replaced.is_empty() {
+            let message = format!(
+                "other tables were renamed to these names while the snapshot began: {replaced}"
+            );
+            return Err(ConnectError::retriable(message));
+        }
         Ok(())
+    }
+
+    /// Lists the names that now belong to another table than in the snapshot, as after the cutover of an online schema change.
+    /// Reading them would return the rows that the other table had at the time of the snapshot.
+    async fn replaced_tables(&self, queries: &mut Connection) -> Result<String, PgError> {
+        let names = self
+            .tables
+            .iter()
+            .map(|table| format!("({}, {})", literal(&table.schema), literal(&table.name)));
+        // `pg_class` is read as of the snapshot, whereas `to_regclass` uses the current catalog.
+        let sql = format!(
+            "SELECT string_agg(n.nspname || '.' || c.relname, ', ') FROM (VALUES {}) AS listed (schema_name, table_name) \
+             JOIN pg_namespace n ON n.nspname = schema_name::name \
+             JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = table_name::name \
+             WHERE c.oid <> to_regclass(format('%I.%I', schema_name, table_name))",
+            names.collect::<Vec<_>>().join(", ")
+        );
+        catalog::value(queries, &sql).await
     }
 
     /// The slot, if there is one that can be used. A lost one is removed.

@@ -1,0 +1,162 @@
+//! Failovers, online schema changes and time limits of the server.
+
+use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::process::{Child, Command, Stdio};
+
+use ottla_client::{Consumer, ConsumerRecord};
+use ottla_connect::api::json::Json;
+use tempfile::TempDir;
+
+use super::{Database, events, read};
+use crate::connect::{Worker, wait};
+use crate::node::Node;
+
+/// Reads records until one has the key `last`, and returns the keys of all records.
+async fn keys_until(
+    consumer: &mut Consumer,
+    records: &mut Vec<ConsumerRecord>,
+    last: i64,
+) -> Vec<i64> {
+    let key = |record: &ConsumerRecord| {
+        Json::parse(record.key.as_deref()?).ok()?.get("payload")?.get("id")?.as_i64()
+    };
+    while !records.iter().any(|record| key(record) == Some(last)) {
+        let count = records.len() + 1;
+        read(consumer, records, count).await;
+    }
+    records.iter().filter_map(key).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// A session with an open transaction.
+struct Session(Child);
+
+impl Session {
+    /// Starts a transaction that has an ID, runs `sql` in it, and waits until that is done.
+    fn begin(database: &Database, name: &str, sql: &str) -> Session {
+        let mut psql = database.psql("postgres");
+        let child = psql.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("psql starts");
+        let mut session = Session(child);
+        session.send(&format!(
+            "BEGIN; SELECT txid_current(); {sql}; SET application_name = '{name}';"
+        ));
+        wait_for_session(database, &format!("application_name = '{name}'"));
+        session
+    }
+
+    fn send(&mut self, sql: &str) {
+        writeln!(self.0.stdin.as_mut().expect("piped"), "{sql}").expect("written");
+    }
+
+    fn commit(mut self) {
+        self.send("COMMIT;");
+        assert!(self.0.wait().expect("psql ends").success());
+    }
+}
+
+fn wait_for_session(database: &Database, condition: &str) {
+    let sql = format!("SELECT 1 FROM pg_stat_activity WHERE {condition}");
+    wait(|| (!database.query("postgres", &sql).is_empty()).then_some(()));
+}
+
+fn wait_until_connector_waits_for(database: &Database, name: &str) {
+    let blocker = format!("(SELECT pid FROM pg_stat_activity WHERE application_name = '{name}')");
+    wait_for_session(database, &format!("{blocker} = ANY (pg_blocking_pids(pid))"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshot_survives_a_table_swap_and_ignores_statement_timeout() {
+    let Some(database) = Database::start() else { return };
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
+    database.query(
+        "postgres",
+        "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2), (3), (4); \
+         CREATE TABLE shadow (id int PRIMARY KEY); INSERT INTO shadow VALUES (1), (2); \
+         ALTER ROLE admin SET statement_timeout = '1000 s'",
+    );
+    let source = database.source(
+        "postgres",
+        "table.include.list=public.orders\nsnapshot.select.statement.overrides=public.orders\n\
+         snapshot.select.statement.overrides.public.orders=\
+         SELECT * FROM orders WHERE current_setting('statement_timeout') = '0'",
+    );
+    // Creating a slot waits for two generations of transactions. The third is still open when the snapshot is taken.
+    let first = Session::begin(&database, "first", "");
+    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    wait_until_connector_waits_for(&database, "first");
+    let second = Session::begin(&database, "second", "");
+    first.commit();
+    wait_until_connector_waits_for(&database, "second");
+    let cutover = Session::begin(
+        &database,
+        "cutover",
+        "INSERT INTO shadow VALUES (3), (4); ALTER TABLE orders RENAME TO old; ALTER TABLE shadow RENAME TO orders",
+    );
+    second.commit();
+    wait_until_connector_waits_for(&database, "cutover");
+    cutover.commit();
+    wait_for_session(&database, "query LIKE 'START_REPLICATION%'");
+    database.query("postgres", "INSERT INTO orders VALUES (5)");
+    assert_eq!(keys_until(&mut events(&node), &mut Vec::new(), 5).await, [1, 2, 3, 4, 5]);
+    worker.stop();
+}
+
+/// Starts the stopped server as a standby, and promotes it.
+fn promote(database: &mut Database) {
+    std::fs::write(database.folder.path().join("data/standby.signal"), "").expect("written");
+    database.resume();
+    assert_eq!(database.query("postgres", "SELECT pg_promote()"), "t");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
+    let Some(mut database) = Database::start() else { return };
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
+    database.query("postgres", "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
+    let source = database.source("postgres", "");
+    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    keys_until(&mut consumer, &mut records, 1).await;
+
+    // The first standby has everything. The second is a copy from this moment.
+    database.crash();
+    let data = database.folder.path().join("data");
+    let standby = database.folder.path().join("standby");
+    assert!(
+        Command::new("cp").arg("-a").args([&data, &standby]).status().expect("cp runs").success()
+    );
+    promote(&mut database);
+    database.query("postgres", "INSERT INTO t VALUES (2)");
+    keys_until(&mut consumer, &mut records, 2).await;
+    wait(|| {
+        worker.send("GET", "/connectors/source/offsets", None).1.contains("INSERT").then_some(())
+    });
+    worker.stop();
+
+    database.crash();
+    // With the history file of the first promotion, the second one gets a new timeline.
+    let history = "pg_wal/00000002.history";
+    std::fs::rename(data.join(history), standby.join(history)).expect("moved");
+    std::fs::remove_dir_all(&data).expect("removed");
+    std::fs::rename(&standby, &data).expect("moved");
+    database.settings.push("recovery_target_timeline=current".to_owned());
+    promote(&mut database);
+    database.query("postgres", "INSERT INTO t VALUES (3)");
+    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let status = worker.wait_for_states("source", "RUNNING,FAILED");
+    assert!(
+        status.contains("timeline") && status.contains("snapshot.mode=when_needed"),
+        "{status}"
+    );
+    worker.stop();
+
+    let source = database.source("postgres", "snapshot.mode=when_needed");
+    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    keys_until(&mut consumer, &mut records, 3).await;
+    database.query("postgres", "INSERT INTO t VALUES (4)");
+    keys_until(&mut consumer, &mut records, 4).await;
+    worker.stop();
+}
