@@ -5,6 +5,7 @@ mod documented;
 mod life;
 mod once;
 mod queries;
+mod recovery;
 mod signals;
 mod to_mysql;
 
