@@ -22,10 +22,11 @@ def duck(store, folder):
     for name in ["httpfs", "avro", "iceberg"]:
         import_extension(name, con=connection)
         connection.execute(f"LOAD {name}")
-    connection.execute(
-        f"CREATE SECRET (TYPE s3, KEY_ID '{KEY_ID}', SECRET '{SECRET}', ENDPOINT '127.0.0.1:{store.port}', "
-        "USE_SSL false, URL_STYLE 'path', REGION 'us-east-1')"
-    )
+    if store:
+        connection.execute(
+            f"CREATE SECRET (TYPE s3, KEY_ID '{KEY_ID}', SECRET '{SECRET}', ENDPOINT '127.0.0.1:{store.port}', "
+            "USE_SSL false, URL_STYLE 'path', REGION 'us-east-1')"
+        )
     return connection
 
 

@@ -17,7 +17,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 HERE = Path(__file__).resolve().parent
 BINARY = os.environ.get("OTTLA_BINARY", str(HERE.parents[2] / "target/debug/ottla"))
-MINIO = shutil.which("minio", path=os.pathsep.join([os.environ.get("OTTLA_TEST_SERVERS", ""), os.environ["PATH"]]))
+SERVERS_PATH = os.pathsep.join([os.environ.get("OTTLA_TEST_SERVERS", ""), os.environ["PATH"]])
+MINIO = shutil.which("minio", path=SERVERS_PATH)
 KEY_ID, SECRET = "test", "test-secret"
 PATIENCE = 120
 
@@ -101,11 +102,12 @@ class Catalog(Process):
 
 
 class Node(Process):
-    """A node with a store, a catalog and a registry, and the ways of a client to it."""
+    """A node with a store, a catalog and a registry, and the ways of a client to it. Without a store it uses a directory."""
 
     def __init__(self, folder, store, prefix, settings):
         port, catalog, registry = free_ports(3)
-        self.bootstrap, self.url = f"127.0.0.1:{port}", f"s3://bucket/{prefix}"
+        self.bootstrap = f"127.0.0.1:{port}"
+        self.url = f"s3://bucket/{prefix}" if store else f"file://{folder}/{prefix}"
         self.catalog, self.registry = f"http://127.0.0.1:{catalog}", f"http://127.0.0.1:{registry}"
         own = {
             "listeners": f"PLAINTEXT://{self.bootstrap}",
@@ -114,10 +116,11 @@ class Node(Process):
             "transaction.state.log.num.partitions": 1,
             "group.initial.rebalance.delay.ms": 0,
             "ottla.remote.storage.url": self.url,
-            "ottla.remote.storage.endpoint": store.endpoint,
             "ottla.iceberg.listener": f"127.0.0.1:{catalog}",
             "ottla.registry.listener": f"127.0.0.1:{registry}",
         }
+        if store:
+            own["ottla.remote.storage.endpoint"] = store.endpoint
         lines = "".join(f"{key}={value}\n" for key, value in (own | settings).items())
         (folder / "server.properties").write_text(lines.replace("{own}", self.bootstrap))
         login = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}

@@ -53,7 +53,7 @@ impl Clients {
         Ok(folder.join("bin/python"))
     }
 
-    /// The Python of a virtual environment with pyiceberg and DuckDB.
+    /// The Python of a virtual environment with pyiceberg, DuckDB and the database drivers.
     pub fn iceberg_python(&self) -> Result<PathBuf> {
         let folder = self.cache.join("iceberg-python");
         self.python_environment(&folder, &self.sources("iceberg").join("requirements.txt"))?;
@@ -63,6 +63,11 @@ impl Clients {
     /// A class path with Apache Iceberg.
     pub fn iceberg_jars(&self) -> Result<String> {
         self.jars_for("iceberg", "iceberg")
+    }
+
+    /// A class path with Spark and its runtime for Apache Iceberg.
+    pub fn spark_jars(&self) -> Result<String> {
+        self.jars_for("change-data", "spark")
     }
 
     /// A class path with Aiven's plug-in for tiered storage.

@@ -10,7 +10,7 @@ mod suites;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use tooling::{Clients, Entry, Report, cache_folder, free_port};
 
 pub use server::{Against, Server};
@@ -35,7 +35,10 @@ pub struct Options {
     /// Run only the quick tests of a suite, or only those that take minutes
     #[arg(long, conflicts_with = "only")]
     part: Option<Part>,
-    /// The suites to run; all of them but `kafka-tests` and `kafka-requests` when none is named
+    /// Repeat the events of `change-data` until its tests have run this long in total
+    #[arg(long)]
+    minutes: Option<f64>,
+    /// The suites to run; all of them but `kafka-tests`, `kafka-requests` and `change-data` when none is named
     suites: Vec<Suite>,
 }
 
@@ -90,6 +93,10 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         [] => &Suite::UNLESS_NAMED,
         suites => suites,
     };
+    ensure!(
+        options.minutes.is_none() || suites == [Suite::ChangeData],
+        "--minutes applies only to the suite change-data"
+    );
     let choice = match (options.only.as_deref(), options.part) {
         (Some(text), _) => Choice::Named(text),
         (None, Some(part)) => Choice::Part(part),
@@ -115,7 +122,7 @@ fn judge(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>)
     }
     let server = Server::start(against, clients, &settings)?;
     println!("conformance: {suite} against {against} at {}", server.bootstrap());
-    let mut outcome = suite.run(clients, against, server.bootstrap(), choice);
+    let mut outcome = suite.run(clients, against, server.bootstrap(), choice, options.minutes);
     if !server.alive() {
         outcome.failed += 1;
         outcome.log.push_str(&format!("\nthe server ended while this suite ran\n{}", server.log()));

@@ -55,6 +55,8 @@ pub enum Suite {
     Console,
     /// Iceberg tables in MinIO, read by pyiceberg and DuckDB
     Iceberg,
+    /// Changes of PostgreSQL, MySQL and MariaDB, through each converter, into a JDBC sink, SQL and Iceberg tables
+    ChangeData,
 }
 
 /// Counts and output of a suite.
@@ -77,7 +79,7 @@ impl std::fmt::Display for Suite {
 }
 
 impl Suite {
-    /// Suites that run when none is named. Apache Kafka's own tests take too long for that.
+    /// Suites that run when none is named. Apache Kafka's own tests and `change-data` take too long for that.
     pub const UNLESS_NAMED: [Suite; 20] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
@@ -108,9 +110,10 @@ impl Suite {
         against: &Against,
         bootstrap: &str,
         choice: Choice<'_>,
+        minutes: Option<f64>,
     ) -> Outcome {
         let suite = self.to_string();
-        let command = match self.command(clients, against, choice) {
+        let command = match self.command(clients, against, choice, minutes) {
             Ok(command) => command,
             Err(error) => {
                 return Outcome {
@@ -135,7 +138,13 @@ impl Suite {
         }
     }
 
-    fn command(self, clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
+    fn command(
+        self,
+        clients: &Clients,
+        against: &Against,
+        choice: Choice<'_>,
+        minutes: Option<f64>,
+    ) -> Result<Command> {
         match self {
             Suite::Kafkajs => Ok(node_test(&clients.kafkajs()?, "kafkajs.test.mjs", choice)),
             Suite::Console => {
@@ -194,6 +203,7 @@ impl Suite {
             }
             Suite::Security => security(clients, against, choice),
             Suite::Iceberg => iceberg(clients, against, choice),
+            Suite::ChangeData => change_data(clients, against, choice, minutes),
             Suite::Manual => manual(clients, against, choice),
             Suite::KafkaTests => {
                 kafka_tests(clients, against, choice, &clients.kafka_tests()?, "KafkaTests")
@@ -268,6 +278,24 @@ fn iceberg(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<C
     let mut command = pytest_of(&clients.iceberg_python()?, "", choice);
     command.current_dir(clients.sources("iceberg"));
     command.env("OTTLA_ICEBERG_CLASSPATH", clients.iceberg_jars()?);
+    command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+    Ok(command)
+}
+
+/// The suite starts its own databases, nodes and workers. A test fails if its database is not installed.
+fn change_data(
+    clients: &Clients,
+    against: &Against,
+    choice: Choice<'_>,
+    minutes: Option<f64>,
+) -> Result<Command> {
+    if *against != Against::Ottla {
+        bail!("it tests only Ottla");
+    }
+    let mut command = pytest_of(&clients.iceberg_python()?, "", choice);
+    command.args(minutes.map(|minutes| format!("--minutes={minutes}")));
+    command.current_dir(clients.sources("change-data"));
+    command.env("OTTLA_SPARK_CLASSPATH", clients.spark_jars()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
 }

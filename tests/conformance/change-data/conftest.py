@@ -1,0 +1,54 @@
+"""Fixtures: one Spark and one DuckDB for all tests, and servers that end with their test."""
+
+import os
+import random
+import tempfile
+from pathlib import Path
+
+import pytest
+import readers
+
+from spark import Spark
+
+
+def pytest_addoption(parser):
+    parser.addoption("--minutes", type=float, default=0, help="repeat the events until the tests have run this long")
+    parser.addoption("--events", help="run only these events, separated by commas")
+
+
+@pytest.fixture(scope="session")
+def seed():
+    return int(os.environ.get("OTTLA_TEST_SEED") or random.getrandbits(63))
+
+
+@pytest.fixture(scope="session")
+def duck(tmp_path_factory):
+    return readers.duck(None, tmp_path_factory.mktemp("duckdb"))
+
+
+@pytest.fixture(scope="session")
+def spark(tmp_path_factory):
+    spark = Spark(tmp_path_factory.mktemp("spark"), os.environ["OTTLA_SPARK_CLASSPATH"])
+    yield spark
+    spark.kill()
+
+
+@pytest.fixture
+def start():
+    """Starts a process in a directory of its own. The end of its log is shown if the test fails."""
+    processes = []
+    # PostgreSQL may run as another user, who cannot enter pytest's own directories.
+    with tempfile.TemporaryDirectory(prefix="ottla-change-data-") as root:
+        os.chmod(root, 0o755)
+
+        def start(kind, *arguments):
+            folder = Path(root, f"{len(processes)}-{kind.__name__}")
+            folder.mkdir()
+            processes.append(kind(folder, *arguments))
+            processes[-1].start()
+            return processes[-1]
+
+        yield start
+        for process in reversed(processes):
+            process.kill()
+            print(f"--- {process.folder.name}\n{process.log()[-4000:]}")

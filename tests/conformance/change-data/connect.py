@@ -1,0 +1,79 @@
+"""A Kafka Connect worker, and the converters that it is tested with."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+import requests
+from servers import BINARY, PATIENCE, Node, Process, free_ports, until
+
+
+@dataclass(frozen=True)
+class Converter:
+    class_name: str
+    # Without these settings, a null arrives as the default value of its column or type.
+    settings: dict[str, str]
+    # The format that SQL reads the records with; None if their schemas are not in the registry.
+    sql_format: str | None
+    # The schemas keep the names of Debezium's logical types. Those of Confluent's Protobuf converter do not.
+    keeps_names: bool = True
+
+
+AVRO = Converter("io.confluent.connect.avro.AvroConverter", {"ignore.default.for.nullables": "true"}, "AVRO")
+PROTOBUF = Converter(
+    "io.confluent.connect.protobuf.ProtobufConverter",
+    # ExtractNewRecordState recognizes an envelope only by its full name, which needs the enhanced support.
+    {
+        "optional.for.nullables": "true",
+        "ignore.default.for.nullables": "true",
+        "enhanced.protobuf.schema.support": "true",
+    },
+    "PROTOBUF",
+    keeps_names=False,
+)
+JSON_SCHEMA = Converter(
+    "io.confluent.connect.json.JsonSchemaConverter", {"ignore.default.for.nullables": "true"}, "JSON_SR"
+)
+JSON = Converter("org.apache.kafka.connect.json.JsonConverter", {"replace.null.with.default": "false"}, None)
+
+
+class Worker(Process):
+    def __init__(self, folder: Path, node: Node, converter: Converter) -> None:
+        (port,) = free_ports(1)
+        self.url = f"http://127.0.0.1:{port}"
+        self.converter = converter
+        self.configs: dict[str, dict[str, str]] = {}
+        settings = {
+            "bootstrap.servers": node.bootstrap,
+            "listeners": self.url,
+            "offset.storage.file.filename": "offsets",
+            "offset.flush.interval.ms": "1000",
+            # After a crash, the sinks' new consumers wait for the sessions of the old consumers to expire.
+            "consumer.session.timeout.ms": "6000",
+            "consumer.heartbeat.interval.ms": "1000",
+        }
+        registry = {"schema.registry.url": node.registry} if converter.sql_format else {}
+        for part in ("key", "value"):
+            settings[f"{part}.converter"] = converter.class_name
+            settings |= {f"{part}.converter.{name}": value for name, value in (converter.settings | registry).items()}
+        (folder / "worker.properties").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+        super().__init__(folder, port, [BINARY, "connect-standalone", "worker.properties"])
+
+    def wait(self) -> None:
+        """A standalone worker forgets its connectors when it stops, so they are created again."""
+        super().wait()
+        until(lambda: requests.get(f"{self.url}/connectors", timeout=PATIENCE).ok)
+        for name, config in self.configs.items():
+            self.create(name, config)
+
+    def create(self, name: str, config: dict[str, str]) -> None:
+        self.configs[name] = config
+        # The registry is unavailable while the node restarts.
+        config = config | {"errors.retry.timeout": str(PATIENCE * 1000), "errors.retry.delay.max.ms": "1000"}
+        response = requests.put(f"{self.url}/connectors/{name}/config", json=config, timeout=PATIENCE)
+        assert response.ok, response.text
+
+    def failure(self, name: str) -> str | None:
+        """Returns the trace of the connector or its task, if one of them has failed."""
+        status = requests.get(f"{self.url}/connectors/{name}/status", timeout=PATIENCE).json()
+        parts = [status.get("connector", {}), *status.get("tasks", [])]
+        return next((part["trace"] for part in parts if part.get("state") == "FAILED"), None)

@@ -1,0 +1,51 @@
+"""Changes of a database reach a JDBC sink, a SQL table and an Iceberg table unchanged, through each converter.
+
+To run it without xtask, install ../iceberg/requirements.txt, set OTTLA_SPARK_CLASSPATH to the jars of pom.xml, and run
+`python -m pytest` in this directory.
+"""
+
+import time
+from random import Random
+
+import pytest
+
+from connect import AVRO, JSON, JSON_SCHEMA, PROTOBUF
+from databases import MariaDb, MySql, Postgres
+from events import EVENTS, snapshot_with_online_schema_change
+from pipeline import Pipeline
+
+DATABASES = {"postgres": Postgres, "mysql": MySql, "mariadb": MariaDb}
+CONVERTERS = {"avro": AVRO, "protobuf": PROTOBUF, "json_schema": JSON_SCHEMA, "json_with_schemas": JSON}
+
+
+@pytest.mark.parametrize("converter", CONVERTERS)
+@pytest.mark.parametrize("database", DATABASES)
+def test_targets_equal_the_source(database, converter, request, seed, start, duck, spark):
+    print(f"repeat with OTTLA_TEST_SEED={seed}")
+    deadline = time.monotonic() + request.config.option.minutes * 60 / len(request.session.items)
+    random = Random(f"{seed} {database} {converter}")
+    by_name = {event.__name__: event for event in EVENTS}
+    names = request.config.option.events
+    events = [by_name[name] for name in names.split(",")] if names else EVENTS
+    pipeline = Pipeline(start, DATABASES[database], CONVERTERS[converter], random)
+
+    def run(event, more_targets):
+        begun = time.monotonic()
+        event(pipeline)
+        pipeline.check(event.__name__, more_targets)
+        print(f"{event.__name__}: {time.monotonic() - begun:.1f} s", flush=True)
+
+    try:
+        run(snapshot_with_online_schema_change, [])
+        while True:
+            *earlier, last = random.sample(events, len(events))
+            for event in earlier:
+                run(event, [])
+            run(last, pipeline.other_engines(duck, spark))
+            if pipeline.differences.seen or time.monotonic() > deadline:
+                break
+    finally:
+        pipeline.proxy.close()
+        print(f"compared {pipeline.compared_values} values", *pipeline.differences.lines(), sep="\n")
+    if pipeline.differences.seen:
+        pytest.fail("the targets differ from the source; see the lines that start with DIFF", pytrace=False)
