@@ -70,7 +70,7 @@ fn small_records_that_decode_to_very_much_are_rejected() {
         read::<Protobuf>(&protobuf, &[0], &[8, 0].repeat(50_000)),
         read::<JsonSchema>(&json, &[], objects.as_bytes()),
     ] {
-        let error = result.err().expect("an error");
+        let error = result.expect_err("an error");
         assert!(error.contains("the data decodes to more than 64 MiB"), "{error}");
     }
 }

@@ -165,7 +165,7 @@ fn schemas_and_records_that_expand_to_very_much_are_rejected() {
         (SchemaType::Protobuf, protobuf, [10, 0].repeat(50_000)),
         (SchemaType::Json, json, format!(r#"{{"a":[{}{{}}]}}"#, "{},".repeat(50_000)).into_bytes()),
     ] {
-        let error = Topic::new(kind, &schema).read(&data).err().expect("an error");
+        let error = Topic::new(kind, &schema).read(&data).expect_err("an error");
         assert!(error.contains("the data decodes to more than 64 MiB"), "{error}");
     }
 }

@@ -150,7 +150,7 @@ pub(super) fn is_secured(config: &ServerConfig, listening: &[String]) -> bool {
 }
 
 /// True if clients on other machines reach a listener of the node that asks for no login.
-fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> bool {
+pub(super) fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> bool {
     let listeners = Listener::all(config, listening);
     let is_for_clients = |one: &Listener<'_>| !one.is_for_brokers || listeners.len() == 1;
     let is_open = |one: &Listener<'_>| !one.asks_for_login() && !is_loopback(one.address);

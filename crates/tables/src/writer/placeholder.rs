@@ -100,7 +100,8 @@ mod tests {
     fn every_form_of_the_placeholder_is_recognized_and_similar_values_are_not() {
         let placeholder = Placeholder::new(Some("abc"));
         let text = |text: &str| Value::String(text.to_owned());
-        let entry = |byte| Value::Struct(vec![Value::Int(byte - 96), Value::Double(byte.into())]);
+        let entry =
+            |byte: i32| Value::Struct(vec![Value::Int(byte - 96), Value::Double(byte.into())]);
         let marks = [
             text("abc"),
             text("YWJj"),
