@@ -72,7 +72,7 @@ impl Index {
                     leader_epoch: reader.i32()?,
                     log_start: reader.i64()?,
                     offsets: reader.i64()?..reader.i64()?,
-                    position: reader.i64()? as u64,
+                    position: position(reader)?,
                     bytes: reader.i32()? as u32 as usize,
                     crc: reader.i32()? as u32,
                 })
@@ -80,6 +80,11 @@ impl Index {
             fenced: list(reader, |reader| Ok((partition(reader)?, Rank::read(reader)?)))?,
         })
     }
+}
+
+/// Readers add lengths to a position, which cannot overflow below `i64::MAX`.
+fn position(reader: &mut Reader<'_>) -> Result<u64, Flaw> {
+    u64::try_from(reader.i64()?).map_err(|_| Flaw::Damaged("a position is negative".to_owned()))
 }
 
 fn put_partition(out: &mut Vec<u8>, partition: PartitionKey) {
