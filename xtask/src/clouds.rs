@@ -9,14 +9,14 @@ use tooling::{Clients, cache_folder, linted, target_folder};
 
 const AZURITE: &str = "azurite@3.37.0";
 const FAKE_GCS_SERVER: &str = "github.com/fsouza/fake-gcs-server@v1.56.1";
-/// An extension has the version of DuckDB in `tests/conformance/iceberg/requirements.txt`.
-const DUCKDB_EXTENSION: &str = "duckdb-extension-azure==1.5.5";
+/// Readers of Azure. An extension has the version of DuckDB in `tests/conformance/iceberg/requirements.txt`.
+const PYTHON_PACKAGES: [&str; 2] = ["adlfs==2026.8.0", "duckdb-extension-azure==1.5.5"];
 
 /// Installs the emulators, and runs the tests against `OTTLA_BINARY` or the tests' build.
 pub fn run(root: &Path) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
     let python = clients.iceberg_python()?;
-    succeed(Command::new(&python).args(["-m", "pip", "install", "--quiet", DUCKDB_EXTENSION]))?;
+    succeed(Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PYTHON_PACKAGES))?;
     let azurite = clients.cache.join("azurite");
     let npm_options = ["install", "--no-audit", "--no-fund", "--ignore-scripts", AZURITE];
     succeed(Command::new("npm").args(npm_options).arg("--prefix").arg(&azurite))?;

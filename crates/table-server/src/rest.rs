@@ -87,17 +87,7 @@ impl CatalogServer {
 
 /// Region and endpoint by the names of Iceberg's clients, and never credentials.
 fn reader_config(CatalogConfig { store, endpoint, .. }: &CatalogConfig) -> Value {
-    if store.url.starts_with("file:") {
-        return json!({});
-    }
-    let region = store.effective_region();
-    let mut config = json!({"client.region": region, "s3.region": region});
-    if let Some(endpoint) = endpoint {
-        let protocol = if endpoint.contains("://") { "" } else { "https://" };
-        config["s3.endpoint"] = format!("{protocol}{endpoint}").into();
-        config["s3.path-style-access"] = (!store.is_bucket_in_host).to_string().into();
-    }
-    config
+    json!(store.iceberg_properties(endpoint.as_deref()))
 }
 
 async fn serve(State(rest): State<Arc<Rest>>, request: Request) -> Response {

@@ -30,12 +30,12 @@ class Azure(Process):
         command = [os.environ["OTTLA_AZURITE"], *options, "--blobHost", "127.0.0.1", "--blobPort", str(port)]
         super().__init__(folder, port, command, {"AZURITE_ACCOUNTS": f"{ACCOUNT}:{KEY}"})
         self.endpoint = f"http://127.0.0.1:{port}/{ACCOUNT}"
-        self.connection_string = f"DefaultEndpointsProtocol=http;AccountName={ACCOUNT};AccountKey={KEY};BlobEndpoint={self.endpoint};"
+        # A client derives a public address for each endpoint that is not named.
+        endpoints = f"BlobEndpoint={self.endpoint};DfsEndpoint={self.endpoint}"
+        self.connection_string = f"DefaultEndpointsProtocol=http;AccountName={ACCOUNT};AccountKey={KEY};{endpoints}"
         self.variables = {"AZURE_STORAGE_CONNECTION_STRING": self.connection_string}
         self.settings = {"ottla.remote.storage.azure.account.key": KEY}
-        self.pyiceberg = {"adls.account-name": ACCOUNT, "adls.account-key": KEY}
-        for service in ["blob", "dfs"]:
-            self.pyiceberg |= {f"adls.{service}-storage-authority": f"127.0.0.1:{port}", f"adls.{service}-storage-scheme": "http"}
+        self.pyiceberg = {"adls.connection-string": self.connection_string, "adls.account-key": KEY}
 
     def wait(self):
         super().wait()

@@ -4,6 +4,7 @@ The emulator serves XML reads, listings and deletions, but takes writes only thr
 them, so the emulator still decides every precondition. Multipart uploads are kept here, because the emulator has none.
 """
 
+import sys
 import threading
 import uuid
 from http.client import HTTPConnection
@@ -24,6 +25,11 @@ class Front(ThreadingHTTPServer):
         self.emulator_port = emulator_port
         self.uploads = {}
         threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, request, client_address):
+        # Tests kill nodes that have connections open.
+        if not isinstance(sys.exc_info()[1], ConnectionError):
+            super().handle_error(request, client_address)
 
 
 class Handler(BaseHTTPRequestHandler):

@@ -91,7 +91,7 @@ def test_iceberg_table_continues_after_a_crash_and_is_read_by_other_programs(clo
     node = new_node(cloud)
     node.start()
     node.create("events", "raw")
-    catalog = load_catalog("cloud", type="rest", uri=node.catalog, **cloud.pyiceberg, **{"py-io-impl": "pyiceberg.io.pyarrow.PyArrowFileIO"})
+    catalog = load_catalog("cloud", type="rest", uri=node.catalog, **cloud.pyiceberg)
     for _ in range(2):
         produce(node, "events", [str(index).encode() for index in range(50)])
         rows = [readers.row(record, {"value": record.value()}) for record in node.records("events")]

@@ -61,6 +61,10 @@ pub(super) fn of_library(url: String, error: &Error) -> StoreError {
     }
     match error {
         _ if REFUSALS.contains(&code) => StoreError::Refused { url, detail },
+        // The library's own check of a range, where a server has not responded with `InvalidRange`.
+        Error::Generic { .. } if text.contains("Wanted range starting at") => {
+            StoreError::Refused { url, detail }
+        }
         Error::NotFound { .. } => StoreError::NotFound { url },
         // An upload that was completed or aborted before.
         _ if matches!(code, "NoSuchUpload" | "InvalidBlockList") => StoreError::NotFound { url },
