@@ -19,6 +19,8 @@ mod data_file;
 mod deletes;
 mod error;
 mod files;
+#[doc(hidden)]
+pub mod fuzzing;
 mod manifest;
 mod memory;
 pub mod metadata;

@@ -5,7 +5,7 @@
 //! that its samples are valid and that its mutations get past the first check.
 
 use ottla_connectors::mongodb::bson::{Bson, Document, Style};
-use ottla_connectors::mysql::binlog::{Body, Decoder, Value, json_text};
+use ottla_connectors::mysql::binlog::{Body, Decoder, Rows, Value, json_text, patched_json_text};
 use ottla_connectors::mysql::client::{Flavor, MySqlError};
 use ottla_data_files::avro::Reader;
 use ottla_registry::schema::avro::AvroSchema;
@@ -16,6 +16,7 @@ use ottla_sql::parser::{self, NamedTypes};
 pub use ottla_connectors::fuzzing::pgoutput;
 pub use ottla_log_store::fuzzing::{journal_index, manifest as snapshot_manifest};
 pub use ottla_remote_log::fuzzing::manifest as segment_manifest;
+pub use ottla_tables::fuzzing::manifest_list as iceberg_manifest;
 
 const AVRO_BLOCK_BYTES_MAX: usize = 1 << 20;
 
@@ -23,28 +24,42 @@ const AVRO_BLOCK_BYTES_MAX: usize = 1 << 20;
 pub fn mysql_binlog(input: &[u8]) -> bool {
     let Some((flavor, mut rest)) = input.split_first() else { return false };
     let mut decoder = Decoder::new(if flavor & 1 == 0 { Flavor::MySql } else { Flavor::MariaDb });
+    let mut is_accepted = true;
     while let Some((&[kind, low, high], after)) = rest.split_first_chunk() {
         let length = usize::from(u16::from_le_bytes([low, high]));
         let body;
         (body, rest) = after.split_at(length.min(after.len()));
-        if binlog_event(&mut decoder, kind, body).is_err() {
-            return false;
-        }
+        let Ok(is_readable) = binlog_event(&mut decoder, kind, body) else { return false };
+        is_accepted &= is_readable;
     }
-    true
+    is_accepted
 }
 
-fn binlog_event(decoder: &mut Decoder, kind: u8, body: &[u8]) -> Result<(), MySqlError> {
+/// Decodes an event, or all events of a compressed transaction. Returns false if one of them is unreadable.
+fn binlog_event(decoder: &mut Decoder, kind: u8, body: &[u8]) -> Result<bool, MySqlError> {
     let size = (body.len() as u32 + 23).to_le_bytes();
-    let mut event = [&[0, 0, 0, 0, kind, 7, 0, 0, 0][..], &size, &[0; 6], body].concat();
-    event.extend(crc_fast::crc32_iso_hdlc(&event).to_le_bytes());
-    let Body::Rows(rows) = decoder.decode(event.into())?.body else { return Ok(()) };
+    let mut bytes = [&[0, 0, 0, 0, kind, 7, 0, 0, 0][..], &size, &[0; 6], body].concat();
+    bytes.extend(crc_fast::crc32_iso_hdlc(&bytes).to_le_bytes());
+    let mut next = Some(decoder.decode(bytes.into())?);
+    while let Some(event) = next {
+        match event.body {
+            Body::Rows(rows) => binlog_values(&rows)?,
+            Body::Unreadable(_) => return Ok(false),
+            _ => {}
+        }
+        next = decoder.unpack()?;
+    }
+    Ok(true)
+}
+
+fn binlog_values(rows: &Rows) -> Result<(), MySqlError> {
     let mut images = rows.images();
     let mut values = Vec::new();
     while images.read(&mut values)? {
         for value in &values {
             match value {
                 Value::Json(json) => drop(json_text(json)?),
+                Value::JsonDiff { before, diff } => drop(patched_json_text(before, diff)?),
                 Value::Decimal(number) => drop((number.text(), number.unscaled_bytes())),
                 _ => {}
             }
@@ -96,7 +111,7 @@ pub fn avro_datum(input: &[u8]) -> bool {
     accepted.contains(&true)
 }
 
-/// An object container file, such as a manifest of an Iceberg table.
+/// An object container file with any codec.
 pub fn avro_file(input: &[u8]) -> bool {
     Reader::new(input, AVRO_BLOCK_BYTES_MAX)
         .is_ok_and(|mut blocks| blocks.all(|block| block.is_ok()))
@@ -105,8 +120,8 @@ pub fn avro_file(input: &[u8]) -> bool {
 /// Statements of the SQL server.
 pub fn sql(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
-    parser::statements(&text);
-    parser::parse(&text, &mut NamedTypes::new()).is_ok()
+    parser::statement_heads(&text).for_each(drop);
+    parser::script_as_written(&text, &mut NamedTypes::new()).is_ok()
 }
 
 /// A store in JKS, PKCS 12 or PEM with the password `secret`. It is also read without the password, which skips the

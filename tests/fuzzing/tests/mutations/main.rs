@@ -18,16 +18,25 @@ const INPUTS: usize = 50;
 const FIXED_BYTES_MAX: usize = 16 << 20;
 const BYTES_PER_INPUT_BYTE_MAX: usize = 500;
 
+/// The fixed part for Avro data, which may have a million values that take no bytes, such as nulls in an array.
+const AVRO_FIXED_BYTES_MAX: usize = 160 << 20;
+
 /// Runs a target on one input within the memory limit, and returns whether it accepted the input.
 fn bounded(target: fn(&[u8]) -> bool, input: &[u8]) -> bool {
+    bounded_by(FIXED_BYTES_MAX, target, input)
+}
+
+fn bounded_by(fixed_bytes: usize, target: fn(&[u8]) -> bool, input: &[u8]) -> bool {
     let (is_accepted, peak) = memory::peak(|| target(input));
-    let limit = FIXED_BYTES_MAX + input.len() * BYTES_PER_INPUT_BYTE_MAX;
+    let limit = fixed_bytes + input.len() * BYTES_PER_INPUT_BYTE_MAX;
     let start = input[..input.len().min(1000)].escape_ascii();
     assert!(peak <= limit, "{peak} bytes for an input of {}: {start}", input.len());
     is_accepted
 }
 
 fn run(name: &str, target: fn(&[u8]) -> bool, samples: &[Vec<u8>], usual_seeds: u64) {
+    let has_avro_data = matches!(name, "avro_datum" | "iceberg_manifest");
+    let fixed_bytes = if has_avro_data { AVRO_FIXED_BYTES_MAX } else { FIXED_BYTES_MAX };
     for (index, sample) in samples.iter().enumerate() {
         assert!(bounded(target, sample), "sample {index} is rejected: {}", sample.escape_ascii());
         if let Some(corpus) = std::env::var_os("OTTLA_TEST_CORPUS") {
@@ -43,8 +52,9 @@ fn run(name: &str, target: fn(&[u8]) -> bool, samples: &[Vec<u8>], usual_seeds: 
     for seed in seeds.clone() {
         let _seed = Seed(seed);
         let dice = Dice::new(seed);
-        accepted +=
-            (0..INPUTS).filter(|_| bounded(target, &mutator::mutated(samples, &dice))).count();
+        accepted += (0..INPUTS)
+            .filter(|_| bounded_by(fixed_bytes, target, &mutator::mutated(samples, &dice)))
+            .count();
     }
     assert!(accepted > 0 || seeds != (0..usual_seeds), "no mutation got past the first checks");
 }
@@ -64,6 +74,7 @@ targets! {
     avro_file: 40,
     bson: 100,
     bson_json: 60,
+    iceberg_manifest: 20,
     journal_index: 60,
     key_store: 6,
     mqtt: 40,
@@ -101,6 +112,19 @@ fn deep_nesting_does_not_overflow_the_stack() {
     let list = br#"{"type":"record","name":"l","fields":[{"name":"n","type":["null","l"]}]}"#;
     assert!(!bounded(fuzzing::avro_datum, &[&list[..], b"\n", &[2; 100_000]].concat()));
     assert!(!bounded(fuzzing::segment_manifest, nested("", "[", "1", "]").as_bytes()));
+}
+
+#[test]
+fn avro_array_that_claims_billions_of_nulls_is_rejected() {
+    let input = b"{\"type\":\"array\",\"items\":\"null\"}\n\xfe\xff\xff\xff\x7f\0";
+    assert!(!bounded_by(AVRO_FIXED_BYTES_MAX, fuzzing::avro_datum, input));
+}
+
+#[test]
+fn journal_entry_at_a_position_that_would_overflow_is_rejected() {
+    let mut index = samples::journal_index().remove(0);
+    index[60..68].fill(0xff);
+    assert!(!bounded(fuzzing::journal_index, &index));
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use ottla_sim::Dice;
 
-/// The largest input that a mutation produces.
-const BYTES_MAX: usize = 256 << 10;
+/// The size of a long run of repeated bytes.
+const RUN_BYTES: usize = 8 << 10;
 
 /// Extreme numbers as fixed-width integers of both byte orders, as varints, and as text.
 const EXTREMES: [&[u8]; 18] = [
@@ -48,7 +48,8 @@ pub fn mutated(samples: &[Vec<u8>], dice: &Dice) -> Vec<u8> {
             4 => drop(bytes.drain(span)),
             // Many copies of an opening token nest deeply.
             5 => {
-                let copies = bytes[span.clone()].repeat(if dice.one_in(8) { 10_000 } else { 2 });
+                let count = if dice.one_in(8) { RUN_BYTES / span.len().max(1) } else { 2 };
+                let copies = bytes[span.clone()].repeat(count);
                 bytes.splice(span, copies);
             }
             _ => {
@@ -56,7 +57,6 @@ pub fn mutated(samples: &[Vec<u8>], dice: &Dice) -> Vec<u8> {
                 bytes.splice(span, other[self::span(dice, other.len())].iter().copied());
             }
         }
-        bytes.truncate(BYTES_MAX);
     }
     bytes
 }

@@ -65,6 +65,25 @@ pub fn bson_json() -> Vec<Vec<u8>> {
     owned(&DOCUMENTS)
 }
 
+pub fn iceberg_manifest() -> Vec<Vec<u8>> {
+    let mut fields = vec![r#"{"name":"manifest_path","type":"string"}"#.to_owned()];
+    let mut numbers =
+        ["manifest_length", "partition_spec_id", "added_snapshot_id"].map(String::from).to_vec();
+    for status in ["added", "existing", "deleted"] {
+        numbers.extend([format!("{status}_files_count"), format!("{status}_rows_count")]);
+    }
+    fields.extend(numbers.iter().map(|name| format!(r#"{{"name":"{name}","type":"long"}}"#)));
+    let summary = r#"{"type":"record","name":"s","fields":[{"name":"contains_null","type":"boolean"},
+        {"name":"lower_bound","type":["null","bytes"]}]}"#;
+    fields.push(format!(r#"{{"name":"partitions","type":{{"type":"array","items":{summary}}}}}"#));
+    let schema = format!(r#"{{"type":"record","name":"m","fields":[{}]}}"#, fields.join(","));
+    let mut writer = Writer::new(&schema, &[], Codec::Null, [7; 16]);
+    for _ in 0..40 {
+        writer.append(&hex("026d 020406080a0c0e1012 04 0100 00020261 00")).expect("a datum");
+    }
+    vec![writer.finish().expect("a file")]
+}
+
 pub fn journal_index() -> Vec<Vec<u8>> {
     let partition = "000102030405060708090a0b0c0d0e0f 00000001";
     let entry = format!(
@@ -106,7 +125,14 @@ pub fn mysql_binlog() -> Vec<Vec<u8>> {
     // TIME2(3), DATETIME2(6), TIMESTAMP2(0) and DATE.
     let time_map = "0100000000000000016400017400 04 1312110a 03 030600 0f";
     let time_rows = "0100000000000100 0200 04 0f 00 8010830064 99b8c43105000001 00000009 22d40f";
+    // A partial update of the JSON document {"a":1}, which sets $.a to 7.
+    let json_map = "0200000000000000016400017400 01 f5 01 04 01";
+    let json_update = "0200000000000100 0200 01 01 01 00 0d000000 0001000c000b00010005010061 \
+                       01 01 00 09000000 00 03242e61 03050700";
+    // A transaction with one XID event in a raw block of zstd.
+    let payload = "020100 00 28b52ffd 20 1b d90000 00000000 10 07000000 1b000000 00000000 0000 0900000000000000";
     vec![
+        log(0, &[(19, json_map), (39, json_update), (40, payload)]),
         log(0, &[(33, GTID), (2, BEGIN), (19, MAP), (30, ROWS), (16, "0900000000000000")]),
         log(0, &[(4, rotate), (35, previous), (19, time_map), (30, time_rows)]),
         log(1, &[(162, "0500000000000000 00000000 00 000000000000"), (2, BEGIN)]),
