@@ -50,7 +50,7 @@ fn repair(node: &Setup, broker: &Setup) {
 
 #[test]
 fn failing_job_of_a_broker_is_shown_until_it_succeeds() {
-    let mut setup = with_console(Setup::new());
+    let mut setup = Setup::new();
     let host = *setup.address().ip();
     setup.change("listeners", format!("PLAINTEXT://{host}:9092,TOKENS://{host}:9094"));
     setup.change("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,TOKENS:SASL_PLAINTEXT");
@@ -62,22 +62,13 @@ fn failing_job_of_a_broker_is_shown_until_it_succeeds() {
     let text = failing_status(&setup);
     assert!(text.contains("broker 1 has a failing background job"), "{text}");
     assert!(text.contains("No such file"), "the last error is missing in {text}");
-    let mut browser = Browser::new(address(&setup));
-    browser
-        .await_text("/", "broker 1 has a failing background job")
-        .says("token-keys")
-        .says("No such file");
-
     repair(&setup, &setup);
-    until_true("the console no longer shows the job", || {
-        !browser.get("/").text().contains("failing background job")
-    });
 }
 
 #[test]
-fn failing_job_of_a_separate_controller_is_shown_through_a_broker() {
+fn failing_job_of_a_separate_controller_is_shown_through_a_broker_and_its_console() {
     let controller = Setup::new();
-    let broker = Setup::new();
+    let broker = with_console(Setup::new());
     let host = *controller.address().ip();
     let shared = format!(
         "controller.quorum.voters=7@{host}:9093\n\
@@ -106,5 +97,12 @@ fn failing_job_of_a_separate_controller_is_shown_through_a_broker() {
 
     let text = failing_status(&broker);
     assert!(text.contains("failing background job on controller 7"), "{text}");
+    let mut browser = Browser::new(address(&broker));
+    let overview = browser.await_text("/", "failing background job on controller 7");
+    overview.says("token-keys").says("No such file");
+
     repair(&controller, &broker);
+    until_true("the console no longer shows the job", || {
+        !browser.get("/").text().contains("failing background job")
+    });
 }

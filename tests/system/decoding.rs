@@ -64,35 +64,47 @@ fn post_json(server: SocketAddrV4, path: &str, body: String) -> (u16, String) {
 }
 
 #[test]
-fn large_batch_is_recompressed_compacted_and_recovered() {
+fn large_batch_is_compacted_and_recovered() {
     let setup = Setup::new().set("log.cleaner.backoff.ms", 50);
     let node = setup.start();
     let before = node.memory_peak();
-    let configs = [
-        ("compression.type", "lz4"),
-        ("max.message.bytes", "8000000"),
-        ("cleanup.policy", "compact"),
-        ("min.cleanable.dirty.ratio", "0"),
-        ("segment.ms", "1"),
-    ];
+    let configs =
+        [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.ms", "1")];
     let mut client = write_large_batch(&node, &configs);
-    let records_in_first_batch = |client: &mut Client| {
+    let first_batch = |client: &mut Client| {
         let response = client.call(&fetch_request("large", 0, 0), 12).expect("a response");
         let records = response.responses[0].partitions[0].records.as_ref()?.bytes()?.clone();
-        let batch = Batches::new(records).next()?.expect("a whole batch");
-        Some(batch.reader().expect("a valid batch").map(Result::unwrap).count())
+        Some(Batches::new(records).next()?.expect("a whole batch"))
     };
+    // The second write closes the segment of the first, because its timestamp is later.
+    for delay_ms in [1000, 2000] {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(now_ms() + delay_ms, Some(b"key-0"), Some(b"new"), &[]).expect("a record");
+        let batch = builder.build().expect("a batch").freeze();
+        assert_eq!(produce(&mut client, "large", &batch), ErrorCode::None);
+    }
     until_true("the cleaner removes the record whose key was written again", || {
-        // Each write also closes the segment before it.
-        assert_eq!(produce(&mut client, "large", &compressed(&[1])), ErrorCode::None);
-        records_in_first_batch(&mut client) == Some(RECORDS - 1)
+        first_batch(&mut client).is_some_and(|batch| batch.count as usize == RECORDS - 1)
     });
     assert_bounded(&node, before);
 
     node.kill();
     let node = setup.start();
     let mut client = Client::to(node.address);
-    assert_eq!(until("the log is recovered", || records_in_first_batch(&mut client)), RECORDS - 1);
+    let batch = until("the log is recovered", || first_batch(&mut client));
+    let offsets = batch.reader().expect("a batch").map(|record| record.expect("a record").offset);
+    assert!(offsets.eq(1..RECORDS as i64));
+    assert_bounded(&node, before);
+}
+
+#[test]
+fn large_batch_is_rejected_early_by_a_topic_that_stores_it_uncompressed() {
+    let setup = Setup::new();
+    let node = setup.start();
+    let before = node.memory_peak();
+    let mut client = Client::to(node.address);
+    client.create_topic("plain", 1, &[("compression.type", "uncompressed")]);
+    assert_eq!(produce(&mut client, "plain", &LARGE_BATCH), ErrorCode::MessageTooLarge);
     assert_bounded(&node, before);
 }
 
@@ -116,13 +128,13 @@ fn console_reads_a_large_batch_and_names_a_record_that_it_skips() {
     let mut client = write_large_batch(&node, &[]);
     let mut browser = Browser::new(address(&setup));
     assert_eq!(browser.get("/topics/large").status, 200);
-    browser.get("/topics/large/record?partition=0&offset=299").says("key-299");
+    browser.await_text("/topics/large/record?partition=0&offset=299", "key-299");
 
     client.create_topic("mixed", 1, &[]);
     assert_eq!(produce(&mut client, "mixed", &compressed(&[1, 17 * MIB, 1])), ErrorCode::None);
     let page = browser.await_text("/topics/mixed", "Records are left out");
     page.says("exceeds the configured maximum record size");
-    browser.get("/topics/mixed/record?partition=0&offset=2").says("key-2");
+    browser.await_text("/topics/mixed/record?partition=0&offset=2", "key-2");
     assert_bounded(&node, before);
 }
 
