@@ -142,7 +142,10 @@ fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
     let other = "/brokers?topic=orders&partitions=1&brokers=1,2";
     browser.post(other, "move", &[shown]).says("the plan has changed");
     browser.post(other, "move", &[("throttle", "1KB")]).says("Started 1 move");
-    browser.post("/brokers", "cancel", &[("partition", "orders-1")]).says("Throttled to 1.0 KB/s");
+    browser
+        .post("/brokers", "cancel", &[("partition", "orders-1")])
+        .says("Cancelled the move of orders-1");
+    browser.await_text("/brokers", "Throttled to 1.0 KB/s");
     until_true("only the move that goes on is throttled", || {
         let described = cluster.tool("configs", &["--describe", "--topic", "orders"]);
         described.contains("follower.replication.throttled.replicas=2:2 ")
