@@ -9,9 +9,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use generated::{Case, Leaf, check_leaves};
 use ottla_registry::schema::SchemaType;
+use ottla_sql::Engine;
 use ottla_sql::datum::{Datum, Row};
+use ottla_sql::engine::TopicSize;
 use ottla_sql::formats::codec::{CodecRef, Layout, framed};
 use ottla_sql::formats::{Format, FormatKind, codec, registered};
+use ottla_sql::functions::Surroundings;
 use ottla_sql::plan::PlanVersion;
 use ottla_sql::schemas::{MemorySchemas, Schemas};
 use ottla_sql::types::SqlType;
@@ -168,4 +171,16 @@ fn schemas_and_records_that_expand_to_very_much_are_rejected() {
         let error = Topic::new(kind, &schema).read(&data).expect_err("an error");
         assert!(error.contains("the data decodes to more than 64 MiB"), "{error}");
     }
+}
+
+#[test]
+fn names_that_differ_only_in_case_are_rejected() {
+    let schema = r#"{"properties":{"a":{"items":{"properties":{"id":{"type":"integer"},"ID":{"type":"string"}}}}}}"#;
+    let topic = Topic::new(SchemaType::Json, schema);
+    let mut engine = Engine::new(topic.schemas, Surroundings::default());
+    engine.topics.insert("t".to_owned(), TopicSize { partitions: 1, replicas: 1 });
+    let statement = "CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON_SR');";
+    let parsed = engine.parse(statement).expect("valid");
+    let Err(error) = engine.execute(&parsed[0]) else { panic!("the statement was accepted") };
+    assert!(error.message.contains("fields 'id' and 'ID'"), "{}", error.message);
 }

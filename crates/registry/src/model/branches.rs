@@ -4,6 +4,7 @@
 //! The branch that keeps the most of the value is selected. Further branches are selected if they keep members that would
 //! otherwise be lost.
 
+use std::cmp::Reverse;
 use std::collections::HashSet;
 
 use ottla_java::json::Json;
@@ -13,7 +14,7 @@ use crate::decoding::{Budget, TooLarge};
 
 /// The levels of unions inside a branch that are compared. The work grows exponentially with them, so deeper unions are
 /// assumed to hold their values.
-const NESTED_UNIONS_MAX: usize = 2;
+const NESTED_UNIONS_MAX: usize = 1;
 
 /// The bytes that a comparison counts as, so that the decoding limit bounds the time too.
 const COMPARISON_BYTES: usize = 2;
@@ -60,8 +61,7 @@ pub fn select_branches<T: JsonTarget>(
 ) -> Result<Vec<usize>, TooLarge> {
     let mut fits = Vec::with_capacity(branches.len());
     for (index, branch) in branches.iter().enumerate() {
-        let mut fit = Fit::default();
-        if fit.compare(*branch, json, 0, budget)? {
+        if let Some(fit) = Fit::of_branch(*branch, json, 0, budget)? {
             fits.push((index, fit));
         }
     }
@@ -112,12 +112,28 @@ struct Fit {
     mismatches: usize,
     /// Values that the type holds only after a conversion.
     conversions: usize,
+    /// Values other than strings that the type holds only as their text.
+    texts: usize,
+    /// True if that applies to the whole value. Every branch with a structure for the value is then preferred.
+    is_text: bool,
 }
 
 impl Fit {
     /// Returns a key by which the best fit sorts first.
-    fn rank(&self) -> (usize, std::cmp::Reverse<usize>, usize) {
-        (self.mismatches, std::cmp::Reverse(self.kept.len()), self.conversions)
+    fn rank(&self) -> (usize, bool, Reverse<usize>, usize, usize) {
+        (self.mismatches, self.is_text, Reverse(self.kept.len()), self.texts, self.conversions)
+    }
+
+    /// Compares a value with a branch. Returns `None` if the branch does not hold values of that JSON type.
+    fn of_branch<T: JsonTarget>(
+        branch: T,
+        json: &Json,
+        unions: usize,
+        budget: &mut Budget,
+    ) -> Result<Option<Self>, TooLarge> {
+        let is_text = matches!(branch.shape(), JsonShape::Text) && json.as_str().is_none();
+        let mut fit = Self { is_text, ..Self::default() };
+        Ok(fit.compare(branch, json, unions, budget)?.then_some(fit))
     }
 
     /// Adds the comparison of a value. Returns false if the target does not hold values of that JSON type.
@@ -135,8 +151,8 @@ impl Fit {
                 return self.compare_union(&branches, json, unions + 1, budget);
             }
             (JsonShape::Text, Json::String(_)) => {}
-            (JsonShape::Text | JsonShape::Union(_), _) => {
-                self.conversions += 1;
+            (shape @ (JsonShape::Text | JsonShape::Union(_)), _) => {
+                self.texts += usize::from(matches!(shape, JsonShape::Text));
                 self.keep_whole(json, budget)?;
                 return Ok(true);
             }
@@ -188,14 +204,12 @@ impl Fit {
     ) -> Result<bool, TooLarge> {
         let mut fits = Vec::new();
         for branch in branches {
-            let mut fit = Self::default();
-            if fit.compare(*branch, json, unions, budget)? {
-                fits.push(fit);
-            }
+            fits.extend(Self::of_branch(*branch, json, unions, budget)?);
         }
         let Some(best) = fits.iter().min_by_key(|fit| fit.rank()) else { return Ok(false) };
         self.mismatches += best.mismatches;
         self.conversions += best.conversions;
+        self.texts += best.texts;
         let selected = fits.iter().filter(|fit| fit.mismatches == 0).chain([best]);
         let kept: HashSet<*const Json> = selected.flat_map(|fit| &fit.kept).copied().collect();
         self.kept.extend(kept);

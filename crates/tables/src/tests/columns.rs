@@ -416,3 +416,35 @@ fn placeholder_of_unchanged_values_survives_conversions() {
     bench.commit();
     assert_eq!(bench.values(), json!([{"at": placeholder.as_bytes(), "n": placeholder}]));
 }
+
+#[test]
+fn logical_types_of_protobuf_become_typed_columns() {
+    let text = r#"syntax = "proto3";
+        import "confluent/meta.proto"; import "confluent/type/decimal.proto";
+        import "google/type/date.proto"; import "google/type/timeofday.proto";
+        message Row {
+            google.type.Date day = 1; google.type.TimeOfDay time = 2; confluent.type.Decimal any = 3;
+            confluent.type.Decimal price = 4 [(confluent.field_meta) = {params: [{key: "scale", value: "2"}]}];
+        }"#;
+    let mut bench = bench();
+    let prefix = bench.register(SchemaType::Protobuf, text);
+    let day = [0x0a, 7, 8, 0xb2, 0x0f, 16, 1, 24, 3];
+    let time = [0x12, 2, 24, 4];
+    let one_and_a_half = [5, 0x0a, 1, 15, 24, 1];
+    bench.send_parts(&[
+        &prefix,
+        &[0],
+        &day,
+        &time,
+        &[0x1a],
+        &one_and_a_half,
+        &[0x22],
+        &one_and_a_half,
+    ]);
+    bench.commit();
+    assert_eq!(bench.columns(), "day date, time long, any string, price decimal(38, 2)");
+    assert_eq!(
+        bench.values(),
+        json!([{"day": 2, "time": 4_000_000, "any": "1.5", "price": "150"}])
+    );
+}
