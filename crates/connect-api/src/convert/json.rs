@@ -1,5 +1,6 @@
 //! JSON, with the schema beside each value or without.
 
+mod reading;
 mod text;
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,6 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
+pub use self::reading::content_bytes;
+use self::reading::{Reading, VALUE_BYTES};
 use super::{Converter, converter_type};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, Width, checks};
 use crate::data::calendar::DAY_MS;
@@ -370,7 +373,7 @@ impl Converter for JsonConverter {
                 error,
             ))
         })?;
-        self.read(&json)
+        self.read_with(&json, &Reading::new(self.replace_null, Some(bytes.len())))
     }
 }
 
@@ -380,14 +383,18 @@ impl JsonConverter {
     /// # Errors
     /// It has no schema where one is expected, or does not fit it.
     pub fn read(&self, json: &Json) -> Result<SchemaAndValue, ConnectError> {
+        self.read_with(json, &Reading::new(self.replace_null, None))
+    }
+
+    fn read_with(&self, json: &Json, reading: &Reading) -> Result<SchemaAndValue, ConnectError> {
         if let Some(schema) = &self.schema {
-            let value = to_value(Some(schema), json, self.replace_null, None)?;
+            let value = to_value(Some(schema), json, reading, None)?;
             return Ok(SchemaAndValue { schema: Some(Arc::clone(schema)), value });
         }
         if !self.with_schemas {
             return Ok(SchemaAndValue {
                 schema: None,
-                value: to_value(None, json, self.replace_null, None)?,
+                value: to_value(None, json, reading, None)?,
             });
         }
         let (schema, payload) = match (json, json.get("schema"), json.get("payload")) {
@@ -399,7 +406,7 @@ impl JsonConverter {
             }
         };
         let schema = self.schema_in(schema)?;
-        let value = to_value(schema.as_ref(), payload, self.replace_null, None)?;
+        let value = to_value(schema.as_ref(), payload, reading, None)?;
         Ok(SchemaAndValue { schema, value })
     }
 }
@@ -460,7 +467,8 @@ fn schema_of_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
         }
     }
     if let Some(default) = json.get("default") {
-        let default = to_value(Some(&Arc::new(schema.clone())), default, true, None)?;
+        let default =
+            to_value(Some(&Arc::new(schema.clone())), default, &Reading::new(true, Some(0)), None)?;
         schema.default = Some(default).filter(|default| !default.is_null());
     }
     Ok(Some(Arc::new(schema)))
@@ -487,7 +495,7 @@ fn fields_of_json(json: &Json) -> Result<Vec<Field>, ConnectError> {
 /// # Errors
 /// The JSON does not fit.
 pub fn value_of_json(schema: Option<&Arc<Schema>>, json: &Json) -> Result<Value, ConnectError> {
-    to_value(schema, json, true, None)
+    to_value(schema, json, &Reading::new(true, None), None)
 }
 
 /// A JSON value by its schema, which is within the structs in `around`; without one, whole numbers are int64 and others
@@ -495,13 +503,17 @@ pub fn value_of_json(schema: Option<&Arc<Schema>>, json: &Json) -> Result<Value,
 fn to_value(
     schema: Option<&Arc<Schema>>,
     json: &Json,
-    replace_null: bool,
+    reading: &Reading,
     around: Option<&Around<'_>>,
 ) -> Result<Value, ConnectError> {
-    let Some(schema) = schema else { return schemaless(json) };
+    let Some(schema) = schema else { return schemaless(json, reading) };
+    reading.spend(VALUE_BYTES + json.as_str().map_or(0, str::len))?;
     if json.is_null() {
         return match &schema.default {
-            Some(default) if replace_null => Ok(default.clone()),
+            Some(default) if reading.replace_null => {
+                reading.spend(content_bytes(default))?;
+                Ok(default.clone())
+            }
             _ if schema.optional => Ok(Value::Null),
             _ => Err(ConnectError::data(format!(
                 "Invalid null value for required {} field",
@@ -552,18 +564,18 @@ fn to_value(
         SchemaType::Array => match json {
             Json::Array(items) => {
                 let element = schema.element.as_ref();
-                let items = items.iter().map(|item| to_value(element, item, replace_null, around));
+                let items = items.iter().map(|item| to_value(element, item, reading, around));
                 Some(Value::Array(items.collect::<Result<_, _>>()?))
             }
             _ => None,
         },
-        SchemaType::Map => Some(map_value(schema, json, replace_null, around)?),
+        SchemaType::Map => Some(map_value(schema, json, reading, around)?),
         SchemaType::Struct => match json {
             Json::Object(_) => {
                 let inside = Around::fields_of(schema, around);
                 let field = |field: &Field| {
                     let json = json.get(&field.name).unwrap_or(&Json::Null);
-                    to_value(Some(&field.schema), json, replace_null, Some(&inside))
+                    to_value(Some(&field.schema), json, reading, Some(&inside))
                 };
                 let values = schema.fields.iter().map(field).collect::<Result<_, _>>()?;
                 Some(Value::Struct(Struct { schema: Arc::clone(schema), values }))
@@ -585,7 +597,7 @@ fn to_value(
 fn map_value(
     schema: &Schema,
     json: &Json,
-    replace_null: bool,
+    reading: &Reading,
     around: Option<&Around<'_>>,
 ) -> Result<Value, ConnectError> {
     let element = schema.element.as_ref();
@@ -594,15 +606,15 @@ fn map_value(
         Json::Object(members) if by_name => members
             .iter()
             .map(|(name, value)| {
-                Ok((Value::String(name.clone()), to_value(element, value, replace_null, around)?))
+                Ok((Value::String(name.clone()), to_value(element, value, reading, around)?))
             })
             .collect::<Result<_, ConnectError>>()?,
         Json::Array(pairs) if !by_name => pairs
             .iter()
             .map(|pair| match pair {
                 Json::Array(pair) if pair.len() == 2 => Ok((
-                    to_value(schema.key.as_ref(), &pair[0], replace_null, around)?,
-                    to_value(element, &pair[1], replace_null, around)?,
+                    to_value(schema.key.as_ref(), &pair[0], reading, around)?,
+                    to_value(element, &pair[1], reading, around)?,
                 )),
                 _ => Err(ConnectError::data("Found invalid map entry, expected length 2")),
             })
@@ -619,7 +631,8 @@ fn map_value(
     Ok(Value::Map(entries))
 }
 
-fn schemaless(json: &Json) -> Result<Value, ConnectError> {
+fn schemaless(json: &Json, reading: &Reading) -> Result<Value, ConnectError> {
+    reading.spend(VALUE_BYTES + json.as_str().map_or(0, str::len))?;
     Ok(match json {
         Json::Null => Value::Null,
         Json::Boolean(flag) => Value::Boolean(*flag),
@@ -627,11 +640,13 @@ fn schemaless(json: &Json) -> Result<Value, ConnectError> {
         Json::Double(number) => Value::Float64(*number),
         Json::Number(digits) => Value::Float64(digits.parse().unwrap_or(f64::NAN)),
         Json::String(text) => Value::String(text.clone()),
-        Json::Array(items) => Value::Array(items.iter().map(schemaless).collect::<Result<_, _>>()?),
+        Json::Array(items) => Value::Array(
+            items.iter().map(|item| schemaless(item, reading)).collect::<Result<_, _>>()?,
+        ),
         Json::Object(members) => {
-            let members = members
-                .iter()
-                .map(|(name, value)| Ok((Value::String(name.clone()), schemaless(value)?)));
+            let members = members.iter().map(|(name, value)| {
+                Ok((Value::String(name.clone()), schemaless(value, reading)?))
+            });
             Value::Map(members.collect::<Result<_, ConnectError>>()?)
         }
     })
@@ -700,6 +715,17 @@ mod tests {
         let bytes = converter.to_bytes("t", &value).expect("JSON").expect("not null");
         assert_eq!(std::str::from_utf8(&bytes), Ok(text));
         assert_eq!(value.value.to_string(), "Struct{id=7,price=12.34,m={1=1.0E10}}");
+    }
+
+    #[test]
+    fn defaults_count_against_the_limit_on_decoding() {
+        let item = format!(r#"{{"type":"string","default":"{}"}}"#, "A".repeat(4000));
+        let nulls = "null,".repeat(50_000);
+        let text =
+            format!(r#"{{"schema":{{"type":"array","items":{item}}},"payload":[{nulls}null]}}"#);
+        let error =
+            converter(true).to_value("t", Some(&Bytes::from(text))).err().expect("an error");
+        assert!(error.message.contains("decodes to more than 64 MiB"), "{}", error.message);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::convert::value_of_json;
+use ottla_connect_api::convert::{content_bytes, value_of_json};
 use ottla_connect_api::data::repeated::Around;
 use ottla_connect_api::data::{Schema, Struct, Value};
 use ottla_connect_api::json::Json;
@@ -38,7 +38,7 @@ impl Reader<'_> {
         match (json, &schema.default) {
             (Some(json), _) if !json.is_null() => self.present(id, schema, json, around),
             (_, Some(default)) if !self.keeps_nulls => {
-                self.spend(value_bytes(default))?;
+                self.spend(content_bytes(default))?;
                 Ok(default.clone())
             }
             (Some(json), _) if !schema.optional => value_of_json(Some(schema), json),
@@ -152,17 +152,4 @@ impl Reader<'_> {
 
 fn exceeds_int64(digits: &str) -> bool {
     digits.parse::<i64>().is_err() && digits.parse().is_ok_and(|n: f64| n.abs() >= i64::MAX as f64)
-}
-
-/// Returns the bytes that a copy of a value counts as, besides the value itself.
-fn value_bytes(value: &Value) -> usize {
-    let nested = |value| VALUE_BYTES + value_bytes(value);
-    match value {
-        Value::String(text) => text.len(),
-        Value::Array(values) | Value::Struct(Struct { values, .. }) => {
-            values.iter().map(nested).sum()
-        }
-        Value::Map(entries) => entries.iter().map(|(key, value)| nested(key) + nested(value)).sum(),
-        _ => 0,
-    }
 }

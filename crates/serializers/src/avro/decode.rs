@@ -29,7 +29,10 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     fn value(&mut self, id: TypeId) -> Result<Json, InvalidData> {
-        self.reader.enter()?;
+        match self.schema.kind(id) {
+            Kind::Union(_) => self.reader.enter_union()?,
+            _ => self.reader.enter()?,
+        }
         let value = self.value_of(id);
         self.reader.leave();
         value

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use num_bigint::BigInt;
+use ottla_java::decimal::Decimal;
 use ottla_registry::decoding::Budget;
 use ottla_registry::model::Model;
 use ottla_registry::schema::SchemaType;
@@ -16,6 +18,17 @@ use crate::expression::cast::convert;
 use crate::plan::PlanVersion;
 use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, SqlType, column_list};
+
+/// The limit on the scale of a decoded decimal.
+const SCALE_MAX: u32 = 20_000;
+
+/// Returns a decoded decimal. One whose plain digits would fill the memory is a string with an exponent.
+pub(super) fn decimal(unscaled: BigInt, scale: i32) -> Datum {
+    if scale.unsigned_abs() > SCALE_MAX {
+        return Datum::text(format!("{unscaled}E{}", -i64::from(scale)));
+    }
+    Datum::Decimal(Decimal::new(unscaled, scale))
+}
 
 /// Name of the column of a schema that has none: the whole key, or the whole value.
 pub(super) fn bare_name(is_key: bool) -> String {

@@ -47,7 +47,8 @@ struct Decoder<'a, 's> {
 
 impl Decoder<'_, '_> {
     fn value(&mut self, step: &Step) -> Result<Value, Invalid> {
-        self.reader.budget().spend_values(1)?;
+        // An optional value counts once, as its branch.
+        self.reader.budget().spend_values(usize::from(!matches!(step, Step::Optional(_))))?;
         Ok(match step {
             Step::Null => Value::Null,
             Step::Boolean => self.primitive(Primitive::Boolean)?,

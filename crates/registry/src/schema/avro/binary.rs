@@ -7,6 +7,9 @@ use crate::framing::{read_number, write_number};
 /// Values inside values that are read.
 const DEPTH_MAX: usize = 200;
 
+/// The limit on values that take no bytes, such as the items of an array of nulls.
+const EMPTY_VALUES_MAX: usize = 1_000_000;
+
 /// Data that its schema did not write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidData {
@@ -23,13 +26,15 @@ pub enum InvalidData {
 pub struct Reader<'a> {
     rest: &'a [u8],
     depth: usize,
+    values_left: usize,
     budget: Budget,
 }
 
 impl<'a> Reader<'a> {
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, depth: 0, budget: Budget::for_input(bytes.len()) }
+        let values_left = bytes.len().saturating_add(EMPTY_VALUES_MAX);
+        Self { rest: bytes, depth: 0, values_left, budget: Budget::for_input(bytes.len()) }
     }
 
     /// Bytes that are not read yet.
@@ -43,7 +48,17 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// There are too many of them, or too many inside each other.
     pub fn enter(&mut self) -> Result<(), InvalidData> {
+        let left = self.values_left.checked_sub(1);
+        self.values_left = left.ok_or(InvalidData::Part("number of values"))?;
         self.budget.spend_values(1)?;
+        self.enter_union()
+    }
+
+    /// Begins a union, which ends with [`Reader::leave`]. Only its branch counts as a value.
+    ///
+    /// # Errors
+    /// There are too many values inside each other.
+    pub fn enter_union(&mut self) -> Result<(), InvalidData> {
         self.depth += 1;
         if self.depth > DEPTH_MAX { Err(InvalidData::Depth) } else { Ok(()) }
     }
@@ -170,7 +185,7 @@ mod tests {
         assert_eq!(Reader::new(&[1]).sized(), Err(InvalidData::Part("length")));
         let mut reader = Reader::new(&long);
         let entered = (0..).map_while(|_| reader.enter().ok().map(|()| reader.leave())).count();
-        assert_eq!(entered, 2 << 20);
+        assert_eq!(entered, long.len() + EMPTY_VALUES_MAX);
         let mut reader = Reader::new(&long);
         assert_eq!((0..).map_while(|_| reader.enter().ok()).count(), DEPTH_MAX);
     }

@@ -15,7 +15,7 @@ use ottla_registry::schema::avro::binary::{
 };
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
-use super::super::registered::member;
+use super::super::registered::{decimal, member};
 use super::unions::{self, StructUnions};
 use crate::datum::Datum;
 
@@ -83,12 +83,12 @@ pub(super) fn encode(
             }
         }
         (Kind::Primitive(Primitive::Bytes), _) if decimal_scale(schema, id).is_some() => {
-            let decimal = match value {
+            let number = match value {
                 Datum::String(text) => Decimal::parse(text.trim()),
                 other => other.as_decimal(),
             };
             let scale = decimal_scale(schema, id).unwrap_or(0);
-            let fitted = decimal.ok_or_else(wrong)?.with_scale(scale, Rounding::HalfUp);
+            let fitted = number.ok_or_else(wrong)?.with_scale(scale, Rounding::HalfUp);
             write_sized(&fitted.unscaled.to_signed_bytes_be(), out);
         }
         (Kind::Primitive(Primitive::Bytes), Datum::Bytes(bytes)) => write_sized(bytes, out),
@@ -194,7 +194,10 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     fn value(&mut self, id: TypeId) -> Result<Datum, InvalidData> {
-        self.reader.enter()?;
+        match self.schema.kind(id) {
+            Kind::Union(_) => self.reader.enter_union()?,
+            _ => self.reader.enter()?,
+        }
         let value = self.content(id);
         self.reader.leave();
         value
@@ -289,7 +292,7 @@ impl Decoder<'_> {
 
 fn bytes(schema: &AvroSchema, id: TypeId, content: &[u8]) -> Datum {
     match decimal_scale(schema, id) {
-        Some(scale) => Datum::Decimal(Decimal::new(BigInt::from_signed_bytes_be(content), scale)),
+        Some(scale) => decimal(BigInt::from_signed_bytes_be(content), scale),
         None => Datum::Bytes(Bytes::copy_from_slice(content)),
     }
 }

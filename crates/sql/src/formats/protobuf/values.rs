@@ -12,14 +12,11 @@ use protox::prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
 
-use super::super::registered::member;
+use super::super::registered::{decimal, member};
 use super::oneof::{StructNames, oneofs};
 use super::{COLLECTION, LIST_VALUE, Outcome};
 use crate::datum::Datum;
 use crate::time::DAY;
-
-/// The limit on the scale of a decimal, beyond which its digits would fill the memory.
-const SCALE_MAX: u32 = 20_000;
 
 /// Returns the meaning of a well-known message.
 fn meaning(message: &MessageDescriptor) -> Option<Meaning> {
@@ -232,11 +229,7 @@ pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
                 Some(Value::Bytes(bytes)) => BigInt::from_signed_bytes_be(bytes),
                 _ => BigInt::default(),
             };
-            let number = Decimal::new(unscaled, small(part("scale")));
-            if number.scale.unsigned_abs() > SCALE_MAX {
-                return Datum::text(number.to_string());
-            }
-            return Datum::Decimal(number);
+            return decimal(unscaled, small(part("scale")));
         }
         _ if is_wrapper(&descriptor) => {
             return descriptor

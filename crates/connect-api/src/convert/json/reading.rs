@@ -1,0 +1,54 @@
+//! The state of reading one JSON value, including the limit on the bytes that it decodes to.
+//!
+//! The limit equals that of `ottla_registry::decoding`, on which this crate must not depend.
+
+use std::cell::Cell;
+
+use crate::data::Value;
+use crate::error::ConnectError;
+
+const BASE_BYTES: usize = 64 << 20;
+const BYTES_PER_INPUT_BYTE: usize = 4;
+const BYTES_MAX: usize = 256 << 20;
+
+/// The bytes that each value counts as, in addition to its string or binary content.
+pub const VALUE_BYTES: usize = 32;
+
+pub struct Reading {
+    /// True if the default of a schema replaces null.
+    pub replace_null: bool,
+    limit: usize,
+    spent: Cell<usize>,
+}
+
+impl Reading {
+    /// Starts reading a text of this `length`, if it is known.
+    pub fn new(replace_null: bool, length: Option<usize>) -> Self {
+        let scaled = length.unwrap_or(usize::MAX).saturating_mul(BYTES_PER_INPUT_BYTE);
+        let limit = scaled.saturating_add(BASE_BYTES).min(BYTES_MAX);
+        Self { replace_null, limit, spent: Cell::new(0) }
+    }
+
+    pub fn spend(&self, bytes: usize) -> Result<(), ConnectError> {
+        self.spent.set(self.spent.get().saturating_add(bytes));
+        if self.spent.get() > self.limit {
+            let limit_mib = self.limit >> 20;
+            return Err(ConnectError::data(format!(
+                "the data decodes to more than {limit_mib} MiB; split it into smaller records"
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the bytes that a copy of a value's content counts as against the limit on decoding.
+pub fn content_bytes(value: &Value) -> usize {
+    let nested = |value: &Value| VALUE_BYTES + content_bytes(value);
+    match value {
+        Value::String(text) => text.len(),
+        Value::Array(values) => values.iter().map(nested).sum(),
+        Value::Struct(record) => record.values.iter().map(nested).sum(),
+        Value::Map(entries) => entries.iter().map(|(key, value)| nested(key) + nested(value)).sum(),
+        _ => 0,
+    }
+}
