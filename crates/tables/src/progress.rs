@@ -31,7 +31,7 @@ pub struct Progress {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct History {
-    /// Time of the first commit for this topic.
+    /// Time of the first commit for this topic; 0 if it is unknown.
     pub since_ms: i64,
     pub partitions: BTreeMap<i32, PartitionHistory>,
 }
@@ -154,6 +154,13 @@ impl Progress {
 impl History {
     /// The value of `since_ms` before the first commit.
     pub(crate) const NOT_STARTED: i64 = i64::MAX;
+
+    /// True if the first commit for this topic is part of the history. A partition without an offset was empty then, or did
+    /// not exist.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.since_ms != 0 && self.since_ms != Self::NOT_STARTED
+    }
 
     pub(crate) fn partition(&mut self, partition: i32) -> &mut PartitionHistory {
         self.partitions.entry(partition).or_default()

@@ -148,7 +148,10 @@ impl Writer {
             return Err(Error::Unsupported(reason.to_owned()));
         }
         let (schema, unpartitioned_id) = table.writable()?;
-        let columns = Columns::new(schema.fields.clone(), table.last_column_id);
+        let mut columns = Columns::new(schema.fields.clone(), table.last_column_id);
+        if let Some(placeholder) = options.placeholder {
+            columns.placeholder = placeholder;
+        }
         let base = Base::of(table);
         let progress = base.progress.clone().filter(|found| found.topic_id == source.topic_id);
         let progress = progress.unwrap_or_else(|| Progress {
@@ -157,7 +160,7 @@ impl Writer {
             ..Progress::default()
         });
         let placeholder =
-            (source.mode == Mode::Schema).then(|| Placeholder::new(options.placeholder.as_deref()));
+            (source.mode == Mode::Schema).then(|| Placeholder::new(&columns.placeholder));
         let upserts = (source.write_mode != WriteMode::Append).then(|| Upserts {
             keys: Keys::new(&options.key_memory),
             unchanged: Unchanged::new(placeholder),

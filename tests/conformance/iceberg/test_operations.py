@@ -6,7 +6,7 @@ import subprocess
 
 import requests
 from confluent_kafka import Consumer, TopicPartition
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
 
 from readers import catalog, expect, expect_of_duckdb, row
 from servers import BINARY, PATIENCE, free_ports, until
@@ -138,6 +138,28 @@ def test_gaps_after_the_limit_or_while_the_mode_is_off_are_reported(new_node):
     assert "offsets 1 to 1 were deleted before they were written" in node.log()
     assert "compaction has removed records from offset 1 on" in node.log()
     assert "iceberg-gap" in status(node)
+
+
+def test_records_that_a_new_partition_loses_before_the_writer_reads_it_are_a_gap(new_node):
+    node, metric = monitored_node(new_node)
+    create(node, "t", RAW)
+    send(node, "t", (None, "first"))
+    until(lambda: values(node, "t") == [b"first"])
+
+    restart(node, is_writer=False)
+    admin = AdminClient(node.client)
+    admin.create_partitions([NewPartitions("t", 2)])["t"].result(PATIENCE)
+    until(lambda: len(admin.list_topics("t", PATIENCE).topics["t"].partitions) == 2)
+    producer = node.producer()
+    producer.produce("t", "lost", partition=1)
+    assert producer.flush(PATIENCE) == 0
+    (deleted,) = admin.delete_records([TopicPartition("t", 1, 1)]).values()
+    deleted.result(PATIENCE)
+    producer.produce("t", "kept", partition=1)
+    assert producer.flush(PATIENCE) == 0
+    restart(node, is_writer=True)
+    until(lambda: values(node, "t") == [b"first", b"kept"])
+    until(lambda: metric("gaps", "t") == 1)
 
 
 def test_records_are_added_after_a_truncated_log_has_grown_past_the_table(node):

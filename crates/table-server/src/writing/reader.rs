@@ -35,7 +35,7 @@ struct PartitionState {
     name: TopicPartition,
     /// False until the table's last record has been compared with the log.
     is_verified: bool,
-    /// No record before this offset was removed unnoticed. `None` if the table has no record of the partition.
+    /// No record before this offset was removed unnoticed. `None` while a new table has no record of the partition.
     complete_until: Option<i64>,
 }
 
@@ -123,7 +123,9 @@ impl Reader {
 
     fn seek_to_table(&mut self, index: usize, writer: &Writer) -> Result<(), Error> {
         let state = &mut self.partitions[index];
-        let next_offset = writer.next_offset(state.name.partition);
+        // Only a new table starts wherever the log starts. For an older one, a later start is a gap.
+        let first_offset = writer.progress().history.is_complete().then_some(0);
+        let next_offset = writer.next_offset(state.name.partition).or(first_offset);
         let last = writer.progress().last_record(state.name.partition);
         state.is_verified = last.is_none();
         state.complete_until = next_offset;

@@ -243,12 +243,14 @@ pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
     let (fields, live) = (&table.current_schema().unwrap().fields, live(store, table));
     let specs = Spec::all_of(table, table.current_schema().unwrap());
     check_totals(table, &live);
+    let mut deletes_by_partition = BTreeMap::new();
     let mut rows = Vec::new();
     for Live { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
         // As in Iceberg's readers, only the deletes of a file's own partition apply to it.
-        let is_related = |other: &&Live| other.file.partition == file.partition;
-        let related: Vec<_> = live.iter().filter(is_related).cloned().collect();
-        let deletes = run(Deletes::read(store, &related)).unwrap();
+        let deletes = deletes_by_partition.entry(&file.partition).or_insert_with(|| {
+            let related = live.iter().filter(|other| other.file.partition == file.partition);
+            run(Deletes::read(store, &related.cloned().collect::<Vec<_>>())).unwrap()
+        });
         let spec = specs.iter().find(|spec| spec.id == file.partition.spec_id).unwrap();
         let (bytes, mut positions) = (run(store.read(&file.location)).unwrap(), 0..);
         assert_eq!(bytes.len() as i64, file.bytes);

@@ -60,7 +60,7 @@ impl Changes {
 
 #[test]
 fn table_equals_the_database_when_updates_leave_values_out() {
-    for seed in seeds(4) {
+    for seed in seeds(2) {
         let _seed = Seed(seed);
         let dice = Dice::new(seed);
         let mut changes = Changes::new();

@@ -37,7 +37,7 @@ fn merges_leave_few_files_with_the_same_rows_and_offsets() {
     assert_eq!((bench.live().len(), bench.rows()), (1, rows));
 
     let summary = &bench.table.current_snapshot().unwrap().summary;
-    assert!(progress.unwrap().properties().iter().all(|(name, value)| summary[name] == *value));
+    assert!(progress.unwrap().summary().iter().all(|(name, value)| summary[name] == *value));
     let entries = run(manifest::read_entries(&*bench.store, &manifests(&bench)[0])).unwrap();
     let offsets = (&entries[0].file.lower_bounds[&3][..], &entries[0].file.upper_bounds[&3][..]);
     assert_eq!(offsets, (&0_i64.to_le_bytes()[..], &19_i64.to_le_bytes()[..]));

@@ -8,8 +8,6 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
 use ottla_data_files::parquet::Value;
 use serde_json::json;
 
-const DEFAULT: &str = "__debezium_unavailable_value";
-
 /// Debezium's mark in an array of UUIDs: the name-based UUID of the default placeholder.
 const DEFAULT_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
@@ -24,8 +22,7 @@ pub struct Placeholder {
 }
 
 impl Placeholder {
-    pub fn new(custom: Option<&str>) -> Self {
-        let text = custom.unwrap_or(DEFAULT);
+    pub fn new(text: &str) -> Self {
         let strings = vec![
             text.to_owned(),
             BASE64_STANDARD.encode(text),
@@ -67,6 +64,7 @@ impl Placeholder {
                 Value::Long(number) => {
                     TIME_UNITS.iter().any(|unit| *number == i64::from(*byte) * unit)
                 }
+                Value::Decimal(digits) => *digits == i128::from(*byte),
                 Value::Float(number) => *number == f32::from(*byte),
                 Value::Double(number) => *number == f64::from(*byte),
                 _ => false,
@@ -98,7 +96,7 @@ mod tests {
 
     #[test]
     fn every_form_of_the_placeholder_is_recognized_and_similar_values_are_not() {
-        let placeholder = Placeholder::new(Some("abc"));
+        let placeholder = Placeholder::new("abc");
         let text = |text: &str| Value::String(text.to_owned());
         let entry =
             |byte: i32| Value::Struct(vec![Value::Int(byte - 96), Value::Double(byte.into())]);
@@ -111,6 +109,7 @@ mod tests {
             Value::List(vec![text("abc")]),
             Value::List([97, 98, 99].map(Value::Int).into()),
             Value::List([97_000, 98_000, 99_000].map(Value::Long).into()),
+            Value::List([97, 98, 99].map(Value::Decimal).into()),
             Value::List([true, false, true].map(Value::Boolean).into()),
             Value::List([97, 98, 99].map(entry).into()),
             Value::Map(vec![(text("abc"), text("abc"))]),
@@ -121,7 +120,7 @@ mod tests {
         }
         let values = [
             text("abcd"),
-            text(DEFAULT),
+            text("__debezium_unavailable_value"),
             Value::Null,
             Value::List(Vec::new()),
             Value::List(vec![text("abc"), text("abc")]),
