@@ -66,6 +66,8 @@ impl Node {
             format!("log.dirs={}", folder.path().join("data").display()),
             "group.initial.rebalance.delay.ms=0".to_owned(),
             "offsets.topic.num.partitions=3".to_owned(),
+            // `write` uses timestamps of 1970, which the first run of retention would delete under a slow test.
+            "log.initial.task.delay.ms=3600000".to_owned(),
         ] {
             command.args(["--override", &setting]);
         }

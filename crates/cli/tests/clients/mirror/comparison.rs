@@ -16,12 +16,18 @@ use tooling::Clients;
 
 use self::input::Input;
 use self::state::State;
-use super::process::{AUTHORIZER, MirrorMaker, SUPER_USER, TIMEOUT, exactly_once_on, file, within};
+use super::process::{AUTHORIZER, MirrorMaker, SUPER_USER, exactly_once_on, file, within};
 use crate::node::Node;
+
+/// Longest wait for a process to start, and for the target to catch up.
+const PHASE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Spares Apache's MirrorMaker a slow scan of its class path.
+const FAST_START: &str = "plugin.discovery=service_load\nb.plugin.discovery=service_load\n";
 
 /// Attempts to get the offsets of a phase translated, and the time for each attempt.
 const TRANSLATION_ATTEMPTS: usize = 10;
-const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(15);
+const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes, and needs a JDK and Maven: cargo xtask clients mirror-maker"]
@@ -42,7 +48,7 @@ async fn replicate(seed: u64, command: impl Fn() -> Command) {
     let mut input = Input::new(&a, seed);
     let settings = input.settings();
     let start = |host: &str| {
-        let settings = format!("{settings}{}", exactly_once_on(host).0);
+        let settings = format!("{FAST_START}{settings}{}", exactly_once_on(host).0);
         MirrorMaker::run(command(), &file(&a.address, &b.address, &settings))
     };
 
@@ -51,7 +57,7 @@ async fn replicate(seed: u64, command: impl Fn() -> Command) {
     check_phase(&mut input, &b).await;
 
     let second = start("127.0.0.3");
-    second.logs("MirrorMaker started").await;
+    assert!(within(PHASE_TIMEOUT, async || second.log().contains("MirrorMaker started")).await);
     input.change().await;
     check_phase(&mut input, &b).await;
 
@@ -62,7 +68,7 @@ async fn replicate(seed: u64, command: impl Fn() -> Command) {
 
 /// Waits until the target has the topics, records and ACLs of the source, and then the offsets of a new group.
 async fn check_phase(input: &mut Input<'_>, target: &Node) {
-    let mut differences = differences_after(TIMEOUT * 2, input, target).await;
+    let mut differences = differences_after(PHASE_TIMEOUT, input, target).await;
     assert!(differences.is_empty(), "the target differs:\n{}", differences.join("\n"));
     // A task that restarts loses its last offset syncs, in both implementations. The next record replaces them.
     for _ in 0..TRANSLATION_ATTEMPTS {

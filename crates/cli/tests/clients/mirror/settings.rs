@@ -39,10 +39,19 @@ async fn exactly_once_processes_reach_each_other_at_their_listeners() {
     let (settings, leader) = exactly_once_on("127.0.0.2");
     let first = MirrorMaker::start(&a, &b, &settings);
     first.logs("MirrorMaker started").await;
-    let second = MirrorMaker::start(&a, &b, &exactly_once_on("127.0.0.3").0);
+    let (settings, follower) = exactly_once_on("127.0.0.3");
+    let second = MirrorMaker::start(&a, &b, &settings);
     second.logs("MirrorMaker started").await;
     assert!(second.log().contains(&format!("http://{leader}/a/b/")));
-    second.logs("replicating").await;
+    // A task runs only after the leader has answered its request to fence earlier producers.
+    read_until(&b, "mm2-status.a.internal", 0, |statuses| {
+        statuses.iter().any(|status| {
+            let value = status.value_str().unwrap_or_default();
+            let is_task = status.key_str().is_some_and(|key| key.starts_with("status-task-"));
+            is_task && value.contains("RUNNING") && value.contains(&follower)
+        })
+    })
+    .await;
 
     for partition in 0..4 {
         let first_value = partition * 5;
