@@ -18,7 +18,7 @@ use super::stream::{LimitedStream, StreamState};
 use crate::outbound::{Address, within};
 
 /// Largest size of the replies to a pipeline, plus [`BYTES_PER_REPLY`] for each command. The largest reply is a cluster's slot map.
-const REPLY_BYTES_MAX: usize = 8 * 1024 * 1024;
+const REPLY_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Replies to the sink's writes are numbers, ids and error messages.
 const BYTES_PER_REPLY: usize = 1024;
 
@@ -74,6 +74,12 @@ impl Connection {
             connection.run(cmd("AUTH").arg(user).arg(password.reveal())).await?;
         } else if !password.reveal().is_empty() {
             connection.run(cmd("AUTH").arg(password.reveal())).await?;
+        } else {
+            // Only a single command shows an invalid reply, or the error with which a server closes the connection at once.
+            let error = error_of(&connection.request(&cmd("PING")).await?).unwrap_or_default();
+            if error.starts_with("DENIED") || cause(&error) == Cause::Transient {
+                return Err(connection.server_error(&error));
+            }
         }
         if database != 0 {
             connection.run(cmd("SELECT").arg(database)).await?;
@@ -140,6 +146,8 @@ impl Connection {
         let stream = self.stream.lock();
         if let Some(failure) = &stream.tls_failure {
             ConnectError::connect(format!("TLS with Redis at {address} failed: {failure}"))
+        } else if stream.has_protocol_error {
+            self.server_error("ERR Protocol error")
         } else if stream.is_exceeded || error.kind() == ErrorKind::Parse {
             self.malformed()
         } else {
@@ -155,42 +163,59 @@ mod tests {
 
     use super::*;
 
-    /// The error of a command to which a server replies with these bytes. It then closes the connection or keeps it open.
-    async fn error_after(reply: Vec<u8>, closes: bool) -> ConnectError {
+    const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
+
+    /// The error of a pipeline of two commands, sent to a server that sends `greeting` as its reply to the first `PING`, and `reply`
+    /// as its reply to the pipeline. The server then closes the connection.
+    async fn error_after(greeting: Vec<u8>, reply: &'static str) -> ConnectError {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address =
             Address { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
         let mut server = JoinSet::new();
         server.spawn(async move {
-            let (mut socket, _) = listener.accept().await.unwrap();
-            socket.read_exact(&mut [0; b"*1\r\n$4\r\nPING\r\n".len()]).await.unwrap();
-            // The client may give up before the end.
-            let _ = socket.write_all(&reply).await;
-            if !closes {
-                std::future::pending::<()>().await;
-            }
+            let (mut socket, _) = listener.accept().await?;
+            socket.read_exact(&mut [0; PING.len()]).await?;
+            socket.write_all(&greeting).await?;
+            socket.read_exact(&mut [0; 2 * PING.len()]).await?;
+            socket.write_all(reply.as_bytes()).await
         });
-        let transport = Transport { tls: None, timeout: Duration::from_secs(120) };
-        let connection = Connection::open(&transport, &address, &Credentials::default(), 0).await;
-        connection.unwrap().run(&cmd("PING")).await.unwrap_err()
+        let transport = Transport { tls: None, timeout: Duration::from_secs(60) };
+        let mut pipeline = Pipeline::new();
+        pipeline.add_command(cmd("PING")).add_command(cmd("PING"));
+        match Connection::open(&transport, &address, &Credentials::default(), 0).await {
+            Ok(connection) => connection.send(&pipeline).await.unwrap_err(),
+            Err(error) => error,
+        }
     }
 
     #[tokio::test]
     async fn foreign_and_endless_replies_fail_the_task() {
-        let endless = |start: &str| [start.as_bytes(), &vec![b'a'; REPLY_BYTES_MAX]].concat();
-        let foreign = ["HTTP/1.1 400\r\n", ":x\r\n", "*9223372036854775807\r\nx"].map(Vec::from);
-        for reply in foreign.into_iter().chain([endless("+"), endless("$9223372036854775807\r\n")])
-        {
-            let error = error_after(reply, false).await;
+        let endless = ["+", "$9223372036854775807\r\n", "*9223372036854775807\r\n+"];
+        let endless =
+            endless.map(|start| [start.as_bytes(), &vec![b'a'; REPLY_BYTES_MAX]].concat());
+        let foreign = ["HTTP/1.1 400\r\n", ":x\r\n"].map(Vec::from);
+        for greeting in foreign.into_iter().chain(endless) {
+            let error = error_after(greeting, "").await;
             assert!(error.message.contains("invalid reply") && !error.is_retriable(), "{error}");
         }
     }
 
     #[tokio::test]
     async fn a_connection_that_is_closed_within_a_reply_is_retried() {
-        for reply in ["", "+PO", "$4\r\nPO"] {
-            let error = error_after(reply.into(), true).await;
+        for reply in ["", "+PO", "+PONG\r\n+PO", "+PONG\r\n$4\r\nPO"] {
+            let error = error_after("+PONG\r\n".into(), reply).await;
             assert!(error.is_retriable(), "{reply}: {error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn errors_with_which_a_server_closes_the_connection_fail_the_task() {
+        for (greeting, reply, hint) in [
+            ("-DENIED Redis is running in protected mode\r\n", "", "redis.password"),
+            ("+PONG\r\n", "-ERR Protocol error: invalid bulk length\r\n", "proto-max-bulk-len"),
+        ] {
+            let error = error_after(greeting.into(), reply).await;
+            assert!(error.message.contains(hint) && !error.is_retriable(), "{error}");
         }
     }
 }

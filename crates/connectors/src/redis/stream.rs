@@ -18,6 +18,8 @@ pub struct StreamState {
     pub allowance: usize,
     /// The server has sent more than the allowance.
     pub is_exceeded: bool,
+    /// The server could not parse a request. It then closes the connection, and the crate drops the replies to the pipeline.
+    pub has_protocol_error: bool,
     /// In TLS 1.3 the client learns only after the handshake that the server has rejected its certificate.
     pub tls_failure: Option<TlsFailure>,
 }
@@ -40,7 +42,14 @@ impl AsyncRead for LimitedStream {
         if let Some(failure) = read.as_ref().err().and_then(TlsFailure::of) {
             state.tls_failure = Some(failure);
         }
-        let Some(allowance) = state.allowance.checked_sub(buffer.filled().len() - before) else {
+        let received = &buffer.filled()[before..];
+        if read.is_ok() && received.is_empty() {
+            // The crate would report the end of the stream within a reply as an invalid reply.
+            return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+        }
+        state.has_protocol_error |=
+            memchr::memmem::find(received, b"-ERR Protocol error").is_some();
+        let Some(allowance) = state.allowance.checked_sub(received.len()) else {
             state.is_exceeded = true;
             buffer.set_filled(before);
             return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));

@@ -168,6 +168,7 @@ fn writes_follow_the_slots_of_a_cluster_through_a_migration_and_a_failover() {
     second.redis.expect("HGET t:{b}new n", "3");
 
     // The only node in the settings fails.
+    replica.redis.await_text("CLUSTER NODES", "3300 8192-16383");
     await_keys([&replica, &second], 103);
     first.redis.0.kill();
     write_keys(&platform, 50..200, r#"{"n":4}"#);
