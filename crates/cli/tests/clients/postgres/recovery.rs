@@ -121,34 +121,33 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     let worker = Worker::start(&node, folder.path(), &[], &[&source]);
     keys_until(&mut consumer, &mut records, 1).await;
 
-    // The first standby has everything. The second is a copy from this moment.
+    // The first standby has everything.
     database.crash();
-    let data = database.folder.path().join("data");
-    let standby = database.folder.path().join("standby");
-    assert!(
-        Command::new("cp").arg("-a").args([&data, &standby]).status().expect("cp runs").success()
-    );
     promote(&mut database);
     database.query("postgres", "INSERT INTO t VALUES (2)");
     keys_until(&mut consumer, &mut records, 2).await;
-    wait(|| {
-        worker.send("GET", "/connectors/source/offsets", None).1.contains("INSERT").then_some(())
-    });
-    worker.stop();
 
+    // The second standby is a copy from this moment, and lacks the next transaction.
     database.crash();
-    // With the history file of the first promotion, the second one gets a new timeline.
-    let history = "pg_wal/00000002.history";
-    std::fs::rename(data.join(history), standby.join(history)).expect("moved");
+    let data = database.folder.path().join("data");
+    let standby = database.folder.path().join("standby");
+    let copied = Command::new("cp").arg("-a").args([&data, &standby]).status();
+    assert!(copied.expect("cp runs").success());
+    database.resume();
+    let transaction =
+        database.query("postgres", "INSERT INTO t VALUES (-1) RETURNING txid_current()");
+    let offsets = || worker.send("GET", "/connectors/source/offsets", None).1;
+    wait(|| offsets().contains(&format!(r#""txId":{transaction}"#)).then_some(()));
+    worker.stop();
+    database.crash();
     std::fs::remove_dir_all(&data).expect("removed");
     std::fs::rename(&standby, &data).expect("moved");
-    database.settings.push("recovery_target_timeline=current".to_owned());
     promote(&mut database);
     database.query("postgres", "INSERT INTO t VALUES (3)");
     let worker = Worker::start(&node, folder.path(), &[], &[&source]);
     let status = worker.wait_for_states("source", "RUNNING,FAILED");
     assert!(
-        status.contains("timeline") && status.contains("snapshot.mode=when_needed"),
+        status.contains("after a failover") && status.contains("snapshot.mode=when_needed"),
         "{status}"
     );
     worker.stop();

@@ -13,6 +13,15 @@ fn from_hex(digits: &str) -> Vec<u8> {
     (0..digits.len()).step_by(2).map(byte).collect()
 }
 
+/// Waits for events, each given by its table and operation and by its row in JSON.
+async fn expect_rows(events: &mut Events, worker: &Worker, rows: &[(&str, &str)]) {
+    for (prefix, row) in rows {
+        // Summaries have emoji as escape sequences.
+        let row = Json::parse(row.as_bytes()).expect("JSON");
+        events.expect(worker, &[&format!("{prefix} {row}")]).await;
+    }
+}
+
 /// Compares the decoder with the server's `CONVERT` for the characters of each character set that is not Unicode.
 fn compare_character_sets(database: &Database) {
     let bytes: Vec<String> = (0..=255).map(|byte| format!("({byte})")).collect();
@@ -39,9 +48,9 @@ fn compare_character_sets(database: &Database) {
         let charset = Charset::named(name).expect("supported");
         let mut all_codes = Vec::new();
         let mut all_characters = String::new();
-        // The server converts a code that it has no character for to a question mark.
+        // The server converts a code that it has no character for to a question mark, or to nothing.
         for (code, character) in converted.lines().filter_map(|line| line.split_once('\t')) {
-            if character != "3F" {
+            if !["3F", "NULL", ""].contains(&character) {
                 let character = String::from_utf8(from_hex(character)).expect("UTF-8");
                 assert_eq!(charset.decode(&from_hex(code)), character, "{name} {code}");
                 all_codes.extend(from_hex(code));
@@ -62,14 +71,14 @@ async fn follow_text(database: &Database, node: &Node, worker: &Worker) {
     put(worker, "text", &config(database, node, "text", &[]));
     let mut events = Events::of(node, "text.inventory.t");
     let first = r#"{"id":1,"vote":"a👍","tags":"x,y🍎","city":"Київ","name":"東京〜"}"#;
-    events.expect(worker, &[&format!("t r {first}")]).await;
+    expect_rows(&mut events, worker, &[("t r", first)]).await;
     database.sql("DELETE FROM t; INSERT INTO t (id, vote, tags) VALUES (2, 'b👎', 'y🍎,z🍐'), (3, 'why?', '')");
     let expected = [
-        &format!("t d {first}"),
-        r#"t c {"id":2,"vote":"b👎","tags":"y🍎,z🍐","city":null,"name":null}"#,
-        r#"t c {"id":3,"vote":"why?","tags":"","city":null,"name":null}"#,
+        ("t d", first),
+        ("t c", r#"{"id":2,"vote":"b👎","tags":"y🍎,z🍐","city":null,"name":null}"#),
+        ("t c", r#"{"id":3,"vote":"why?","tags":"","city":null,"name":null}"#),
     ];
-    events.expect(worker, &expected).await;
+    expect_rows(&mut events, worker, &expected).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -98,7 +107,7 @@ async fn text_and_labels_are_unchanged_on_mysql() {
     let mut events = Events::of(&node, "temporary.inventory.gone");
     events.ids_until(&worker, 1).await;
     database.sql("BEGIN; INSERT INTO gone VALUES (2, '👎'); DELETE FROM gone; COMMIT");
-    events.expect(&worker, &[r#"gone c {"id":2,"vote":"👎"}"#]).await;
+    expect_rows(&mut events, &worker, &[("gone c", r#"{"id":2,"vote":"👎"}"#)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
