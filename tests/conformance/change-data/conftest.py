@@ -10,10 +10,18 @@ import readers
 
 from spark import Spark
 
+# A round of events takes a few minutes. This limit only ends a test that hangs.
+ROUND_TIMEOUT_SECONDS = 1500
+
 
 def pytest_addoption(parser):
     parser.addoption("--minutes", type=float, default=0, help="repeat the events until the tests have run this long")
     parser.addoption("--events", help="run only these events, separated by commas")
+
+
+def pytest_collection_modifyitems(config, items):
+    for item in items:
+        item.add_marker(pytest.mark.timeout(config.option.minutes * 60 + ROUND_TIMEOUT_SECONDS))
 
 
 @pytest.fixture(scope="session")

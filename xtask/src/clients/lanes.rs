@@ -148,6 +148,7 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
             ["0", "1", "2"].into_iter().filter(|version| (program, *version) != ("java", "2"));
         lanes.extend(versions.map(|version| drill(program, version)));
     }
+    lanes.extend(change_data());
     lanes.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
     lanes.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
     Ok(lanes)
@@ -157,6 +158,19 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
 fn drill(program: &str, version: &str) -> Lane {
     let name = format!("drill-{program}-{version}");
     Lane::new(&name, 1.5, &["drill", "--minutes", "1", "--only", program, "--versions", version])
+}
+
+/// One round of the change data pipeline's events, in a lane for each database and converter.
+fn change_data() -> Vec<Lane> {
+    let mut lanes = Vec::new();
+    for database in ["postgres", "mysql", "mariadb"] {
+        for converter in ["avro", "protobuf", "json_schema", "json_with_schemas"] {
+            let test = format!("{database}-{converter}");
+            let arguments = ["conformance", "change-data", "--only", &test];
+            lanes.push(Lane::new(&format!("change-data-{test}"), 4.0, &arguments));
+        }
+    }
+    lanes
 }
 
 /// A suite of Apache Kafka's own tests: a lane for each class that its file lists, and several for a slow one.
