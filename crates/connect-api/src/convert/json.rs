@@ -723,8 +723,7 @@ mod tests {
         let nulls = "null,".repeat(50_000);
         let text =
             format!(r#"{{"schema":{{"type":"array","items":{item}}},"payload":[{nulls}null]}}"#);
-        let error =
-            converter(true).to_value("t", Some(&Bytes::from(text))).err().expect("an error");
+        let error = converter(true).to_value("t", Some(&Bytes::from(text))).expect_err("an error");
         assert!(error.message.contains("decodes to more than 64 MiB"), "{}", error.message);
     }
 
