@@ -1,4 +1,4 @@
-//! Persistent queries that read a backlog of many polls through repartition topics, without a grace period.
+//! The order of records across repartition topics: persistent queries over a backlog of many polls, without a grace period.
 
 use super::push::{RECORDS, backlog, create};
 use super::server::SqlNode;
@@ -32,5 +32,19 @@ async fn repartitioned_join_of_streams_finds_every_match() {
     let query = "CREATE STREAM pairs AS SELECT l.v, r.k FROM l \
                  JOIN r WITHIN 1 SECOND GRACE PERIOD 0 SECONDS ON l.v = r.v;";
     let sql = run("", &["l", "r"], query).await;
+    assert_eq!(sql.consume("PAIRS").await.expect("the results").len() as i64, RECORDS);
+}
+
+#[tokio::test]
+async fn join_of_two_streams_on_one_topic_finds_every_match() {
+    let query = "CREATE STREAM pairs AS SELECT l.k, r.v FROM l JOIN r WITHIN 1 SECOND GRACE PERIOD 0 SECONDS \
+                 ON l.k = CONCAT('k', CAST(r.v % 12 AS STRING));";
+    let second = "CREATE STREAM r (k STRING KEY, v BIGINT) WITH (KAFKA_TOPIC='l', VALUE_FORMAT='DELIMITED');";
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "l", 1).await;
+    sql.execute(second).await.expect("created");
+    sql.produce(backlog("l", 1)).await.expect("written");
+    let id = sql.start_query(query).await.expect("started");
+    sql.wait_until_idle(&id, &["l".to_owned()]).await.expect("idle");
     assert_eq!(sql.consume("PAIRS").await.expect("the results").len() as i64, RECORDS);
 }

@@ -232,11 +232,15 @@ pub(super) async fn explain(
     };
     let (known, explained, own) = (server.known(), explained.clone(), session.clone());
     let topics = server.topics().await?;
+    let stores_plans = server.log.is_some();
     let work = move || {
         let mut engine = known.engine.clone();
-        engine.schemas = Arc::new(Rehearsal::over(engine.schemas.clone()));
         engine.topics = topics;
         own.apply_to(&mut engine);
+        if stores_plans {
+            engine.select_window_partitioning(&explained)?;
+        }
+        engine.schemas = Arc::new(Rehearsal::over(engine.schemas.clone()));
         explanation(&mut engine, &explained).map(|explanation| (explained, explanation))
     };
     let made = tokio::task::spawn_blocking(work)

@@ -11,7 +11,7 @@ use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::expression::is_on;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
-use crate::plan::Planned;
+use crate::plan::{Planned, TABLE_FIRST};
 use crate::time::UTC;
 use crate::types::{ColumnRole, column_list};
 
@@ -254,6 +254,8 @@ impl Engine {
         let mut query = self.run(id, query, &planned, &sink)?;
         if self.version > PlanVersion::V1
             && planned.rows.looks_up_repartitioned_table()
+            // Every record of a table with priority would restart the wait, and none would end it.
+            && !self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"))
             && !self.application_settings().any(|(key, _)| key == "max.task.idle.ms")
         {
             query.config.set("max.task.idle.ms", REPARTITIONED_TABLE_IDLE_MS);

@@ -93,8 +93,15 @@ impl Copartitioned {
                 by: source.map_or(Partitioning::Internal, Partitioning::Format),
             };
         }
-        let left = left.partitioned_by(&by, left_topic, version);
-        let right = right.partitioned_by(&by, right_topic, version);
+        let mut left = left.partitioned_by(&by, left_topic.clone(), version);
+        let mut right = right.partitioned_by(&by, right_topic.clone(), version);
+        if version > PlanVersion::V1 {
+            if left.overtakes(&right) {
+                left = left.repartitioned(&by, left_topic, version);
+            } else if right.overtakes(&left) {
+                right = right.repartitioned(&by, right_topic, version);
+            }
+        }
         Self { left, right, by }
     }
 
@@ -156,6 +163,35 @@ impl Relation {
         if self.partitioning.matches(by) {
             return self;
         }
+        self.repartitioned(by, name, version)
+    }
+
+    /// Returns true if this stream reads a topic directly that the other side reads through a repartition topic. One task
+    /// would then write that repartition topic and read it, and the direct records would arrive long before their matches.
+    fn overtakes(&self, other: &Self) -> bool {
+        let repartitioned = other.topics(true);
+        self.kind == SourceKind::Stream
+            && self.topics(false).iter().any(|topic| repartitioned.contains(topic))
+    }
+
+    /// Returns the source topics whose records pass through a repartition topic, or those whose records do not.
+    fn topics(&self, are_repartitioned: bool) -> Vec<&str> {
+        match &*self.step {
+            Step::Source(_) if are_repartitioned => Vec::new(),
+            Step::Source(source) => vec![&source.format.topic],
+            Step::Reshuffle { input, .. } if are_repartitioned => {
+                [input.topics(true), input.topics(false)].concat()
+            }
+            Step::Reshuffle { .. } => Vec::new(),
+            step => step
+                .inputs()
+                .into_iter()
+                .flat_map(|input| input.topics(are_repartitioned))
+                .collect(),
+        }
+    }
+
+    fn repartitioned(self, by: &Partitioning, name: String, version: PlanVersion) -> Self {
         let mut input = self.clone();
         if version > PlanVersion::V1 && input.source().is_some() {
             // The records of a table need no store before they are repartitioned.

@@ -64,6 +64,8 @@ pub(super) struct Queue {
     pub partition_time: i64,
     /// Records of the topic that were not fetched yet; none if that is not known.
     pub lag: Option<i64>,
+    /// Smallest timestamp of the records that other tasks have yet to write to the topic; none if there are no such records.
+    pub watermark: Option<i64>,
     /// Time until which the task waits for a record.
     pub deadline: Option<i64>,
 }
@@ -78,6 +80,7 @@ impl Queue {
             head: None,
             partition_time: -1,
             lag: Some(0),
+            watermark: None,
             deadline: None,
         }
     }

@@ -151,6 +151,14 @@ impl Task {
         }
     }
 
+    /// Sets the smallest timestamp of the records that other tasks have yet to write to a topic. While the topic has no waiting
+    /// record, the task processes no later records of its other topics.
+    pub fn set_watermark(&mut self, topic: &str, watermark: Option<i64>) {
+        if let Some(queue) = self.queue_of(topic) {
+            self.queues[queue].watermark = watermark;
+        }
+    }
+
     /// Greatest timestamp of a topic's records so far; -1 before the first.
     pub fn partition_time(&self, topic: &str) -> i64 {
         self.queue_of(topic).map_or(-1, |queue| self.queues[queue].partition_time)
@@ -312,16 +320,22 @@ impl Task {
         self.next.peek_time()
     }
 
-    /// True if a topic has no waiting record, but has or may have records that were not fetched yet. The task does not
-    /// know its next timestamp then. Always false if `max.task.idle.ms` is -1.
-    pub fn awaits_records(&self) -> bool {
-        self.state.settings.idle >= 0
-            && self.queues.iter().any(|queue| queue.head.is_none() && queue.lag != Some(0))
+    /// The smallest timestamp that the next record can have, among those that wait and those that are known to come. It is
+    /// `i64::MIN` if records may not have been fetched yet, and `None` if nothing waits or is to come.
+    pub fn earliest_timestamp(&self) -> Option<i64> {
+        let may_wait = self.state.settings.idle >= 0;
+        let empty = self.queues.iter().filter(|queue| may_wait && queue.head.is_none());
+        let expected =
+            empty.filter_map(
+                |queue| if queue.lag == Some(0) { queue.watermark } else { Some(i64::MIN) },
+            );
+        expected.chain(self.next_timestamp()).min()
     }
 
     /// True unless the task should wait for records of topics that have none.
     pub fn is_ready(&mut self) -> bool {
         let (idle, now) = (self.state.settings.idle, self.state.wall_clock);
+        let next_timestamp = self.next_timestamp();
         let mut is_ready = true;
         for queue in self.queues.iter_mut().filter(|_| idle >= 0) {
             if queue.head.is_some() {
@@ -330,6 +344,7 @@ impl Task {
                 is_ready = false;
             } else {
                 is_ready &= *queue.deadline.get_or_insert(now + idle) <= now;
+                is_ready &= queue.watermark.is_none_or(|time| next_timestamp <= Some(time));
             }
         }
         is_ready

@@ -68,3 +68,22 @@ fn waiting_records_of_topics_that_are_gone_are_dropped() {
     let offsets = task.commit().expect("committed");
     assert_eq!(offsets, [(("also".into(), 0), 1), (("in-b".into(), 0), 2)].into());
 }
+
+#[test]
+fn task_waits_for_an_empty_topic_only_with_records_after_its_watermark() {
+    let mut task = task();
+    task.read_topics(&topics(&["also", "in-a"]));
+    task.set_watermark("in-a", Some(20));
+    assert_eq!(task.earliest_timestamp(), Some(20));
+    for (offset, timestamp) in (0..).zip([10, 20, 30]) {
+        give(&mut task, "also", offset, timestamp);
+    }
+    assert_eq!(output(&mut task), ["also@10", "also@20"]);
+    assert_eq!(task.earliest_timestamp(), Some(20));
+    task.set_lag("in-a", None);
+    assert_eq!(task.earliest_timestamp(), Some(i64::MIN));
+    task.set_lag("in-a", Some(0));
+    task.set_watermark("in-a", None);
+    assert_eq!(output(&mut task), ["also@30"]);
+    assert_eq!(task.earliest_timestamp(), None);
+}

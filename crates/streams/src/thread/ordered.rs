@@ -5,11 +5,11 @@
 //! rules prevent that among the tasks of one thread:
 //!
 //! 1. The tasks that write a repartition topic process their records in one common timestamp order.
-//! 2. A partition of a repartition topic counts as lagging while records may still be on their way to it, so that its reader
-//!    does not run ahead with its other inputs.
+//! 2. The reader of a repartition topic does not run ahead with its other inputs. A partition counts as lagging while written
+//!    records are on their way, and the topic's watermark is the smallest timestamp that its writers have yet to process.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -24,11 +24,14 @@ use super::stages::{Stage, stages};
 use super::tasks::{RECORDS_PER_TURN, Role, Tasks, Turn};
 use crate::state_dir::Positions;
 
+/// For each repartition topic, the smallest timestamp that its writers have yet to process.
+type Watermarks = BTreeMap<Arc<str>, i64>;
+
 /// State of a thread that keeps the order.
 pub(super) struct Ordered {
     stages: Vec<Stage>,
-    /// Sub-topologies that have sent records since the last flush.
-    unflushed: BTreeSet<i32>,
+    /// Repartition topics whose last record had the timestamp 0, which gives it priority over all other input of its reader.
+    with_priority: BTreeSet<Arc<str>>,
     /// Offsets after the last written records, for the partitions in which the consumer has not reached them yet.
     in_flight: Positions,
     /// True if the last turn has processed a record. Otherwise only new records or time can end the wait.
@@ -48,7 +51,7 @@ impl Ordered {
         let stages = stages(subtopologies);
         stages.iter().any(|stage| !stage.outputs.is_empty()).then(|| Self {
             stages,
-            unflushed: BTreeSet::new(),
+            with_priority: BTreeSet::new(),
             in_flight: Positions::new(),
             has_progressed: true,
         })
@@ -63,29 +66,40 @@ impl Ordered {
     pub async fn process(&mut self, parts: TurnParts<'_>, now: i64) -> Result<Turn> {
         let TurnParts { tasks, consumer, output } = parts;
         let mut turn = Turn::default();
-        // Repartition topics whose writers have unprocessed input.
-        let mut growing = BTreeSet::<Arc<str>>::new();
+        let mut watermarks = Watermarks::new();
         for stage in &self.stages {
             self.in_flight.extend(output.take_repartitioned());
             self.in_flight.retain(|partition, end| is_before(consumer, partition, *end));
-            let lag = |partition: &TopicPartition| {
-                let is_expected =
-                    growing.contains(&partition.topic) || self.in_flight.contains_key(partition);
-                consumer.lag(partition).filter(|_| !is_expected)
+            let prepare = |task: &mut Task, partition: &TopicPartition| {
+                let lag =
+                    consumer.lag(partition).filter(|_| !self.in_flight.contains_key(partition));
+                task.set_lag(&partition.topic, lag);
+                task.set_watermark(&partition.topic, watermarks.get(&partition.topic).copied());
+                task.set_time(now);
             };
             let mut produced = Vec::new();
-            let has_input =
-                process_stage(&mut tasks.lock(), stage, lag, now, &mut turn, &mut produced)?;
-            if !produced.is_empty() && !stage.outputs.is_empty() {
-                self.unflushed.insert(stage.subtopology);
+            let earliest =
+                process_stage(&mut tasks.lock(), stage, prepare, &mut turn, &mut produced)?;
+            let mut has_written = false;
+            for topic in &stage.outputs {
+                if let Some(last) = produced.iter().rfind(|record| record.topic == *topic) {
+                    has_written = true;
+                    if last.timestamp == Some(0) {
+                        self.with_priority.insert(Arc::clone(topic));
+                    } else {
+                        self.with_priority.remove(topic);
+                    }
+                }
+                if let Some(earliest) = earliest {
+                    let own = if self.with_priority.contains(topic) { i64::MIN } else { earliest };
+                    let watermark = watermarks.entry(Arc::clone(topic)).or_insert(own);
+                    *watermark = own.min(*watermark);
+                }
             }
             output.send(&mut produced).await?;
-            if has_input {
-                growing.extend(stage.outputs.iter().cloned());
-            } else if self.unflushed.contains(&stage.subtopology) {
+            if has_written {
                 // The readers learn from the acknowledged offsets which partitions still get records.
                 output.flush().await?;
-                self.unflushed.clear();
             }
         }
         self.has_progressed = turn.processed > 0;
@@ -103,24 +117,22 @@ fn is_before(consumer: &mut Consumer, partition: &TopicPartition, offset: i64) -
     }
 }
 
-/// Gives the tasks of a stage their turn. Returns true if they have input left.
+/// Gives the tasks of a stage their turn. Returns the smallest timestamp of the input that they have left.
 fn process_stage(
     tasks: &mut Tasks,
     stage: &Stage,
-    lag: impl Fn(&TopicPartition) -> Option<i64>,
-    now: i64,
+    prepare: impl Fn(&mut Task, &TopicPartition),
     turn: &mut Turn,
     produced: &mut Vec<ProducerRecord>,
-) -> Result<bool> {
+) -> Result<Option<i64>> {
     let mut running = Vec::new();
     let mut is_restoring = false;
     for local in tasks.of_subtopology(stage.subtopology) {
         is_restoring |= local.role == Role::Restoring;
         if local.role == Role::Running {
             for partition in &local.partitions {
-                local.task.set_lag(&partition.topic, lag(partition));
+                prepare(&mut local.task, partition);
             }
-            local.task.set_time(now);
             running.push(&mut local.task);
         }
     }
@@ -135,7 +147,8 @@ fn process_stage(
         turn.punctuate(task)?;
         produced.append(&mut task.take_produced());
     }
-    Ok(is_restoring || running.iter().any(|task| task.has_records() || task.awaits_records()))
+    let earliest = running.iter().filter_map(|task| task.earliest_timestamp());
+    Ok(earliest.chain(is_restoring.then_some(i64::MIN)).min())
 }
 
 /// Processes the records of several tasks in timestamp order, until one of the tasks has to wait or has had its share of the
@@ -145,10 +158,7 @@ fn process_merged(tasks: &mut [&mut Task], produced: &mut Vec<ProducerRecord>) -
     for (index, task) in tasks.iter_mut().enumerate() {
         // Starts `max.task.idle.ms` for all tasks at once.
         task.is_ready();
-        next.extend(task.next_timestamp().map(|timestamp| Reverse((timestamp, index))));
-    }
-    if tasks.iter().any(|task| task.awaits_records()) {
-        return Ok(0);
+        next.extend(task.earliest_timestamp().map(|timestamp| Reverse((timestamp, index))));
     }
     let mut counts = vec![0; tasks.len()];
     let mut processed = 0;
@@ -162,10 +172,10 @@ fn process_merged(tasks: &mut [&mut Task], produced: &mut Vec<ProducerRecord>) -
         counts[index] += 1;
         task.exchange_produced(&mut spare);
         produced.append(&mut spare);
-        if counts[index] == RECORDS_PER_TURN || task.awaits_records() {
+        if counts[index] == RECORDS_PER_TURN {
             break;
         }
-        next.extend(task.next_timestamp().map(|timestamp| Reverse((timestamp, index))));
+        next.extend(task.earliest_timestamp().map(|timestamp| Reverse((timestamp, index))));
     }
     Ok(processed)
 }
