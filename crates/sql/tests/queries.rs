@@ -592,7 +592,7 @@ fn ids_of_schemas_are_found_in_headers_and_not_handed_on() {
 }
 
 #[test]
-fn fields_that_hold_their_own_record_are_left_out() {
+fn fields_that_hold_their_own_record_have_columns() {
     let schemas = Arc::new(MemorySchemas::default());
     let mut engine = Engine::new(schemas.clone(), Surroundings::default());
     let avro = r#"{"type":"record","name":"T","fields":[{"name":"ID","type":"int"},
@@ -613,8 +613,7 @@ fn fields_that_hold_their_own_record_are_left_out() {
         );
         let source = &engine.catalog.sources[&topic.to_uppercase()];
         let names: Vec<&str> = source.value().map(|column| column.name.as_str()).collect();
-        assert_eq!(names[0], "ID");
-        assert!(!names.contains(&"LEFT") && !names.contains(&"RIGHT"), "{names:?}");
+        assert!(names.starts_with(&["ID", "LEFT", "RIGHT"]), "{names:?}");
     }
 }
 
