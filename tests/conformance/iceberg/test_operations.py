@@ -214,8 +214,9 @@ def test_tables_by_hour_and_day_are_pruned_and_keep_snapshots_as_configured(node
     for transform, retention_ms in [("hour", 0), ("day", HOUR_MS)]:
         create(node, transform, RAW | {"ottla.iceberg.partition.by": transform, "ottla.iceberg.snapshot.retention.ms": retention_ms})
 
+    producer = node.producer()
+
     def commit_to_both():
-        producer = node.producer()
         for topic in ["hour", "day"]:
             for hour in [1, 2, 49]:
                 producer.produce(topic, str(hour), timestamp=hour * HOUR_MS + random.randrange(HOUR_MS))
@@ -243,9 +244,9 @@ def test_partitioned_changes_keep_unchanged_values_through_merges_and_a_restart(
     write = node.register("t", {"type": "record", "name": "Envelope", "fields": [after, {"name": "op", "type": "string"}]})
     create(node, "t", RAW | {"ottla.iceberg.mode": "schema", "ottla.iceberg.write.mode": "debezium"})
     database = {}
+    producer = node.producer()
 
-    def change_until(sequence_number):
-        producer = node.producer()
+    def change():
         for _ in range(10):
             key = random.randrange(30)
             if random.random() < 0.1:
@@ -258,13 +259,17 @@ def test_partitioned_changes_keep_unchanged_values_through_merges_and_a_restart(
             database[key] = event
             producer.produce("t", write({"after": sent, "op": "u"}), str(key))
         assert producer.flush(PATIENCE) == 0
-        return load(node, "t").metadata.last_sequence_number >= sequence_number
+        return load(node, "t").metadata.last_sequence_number
 
-    until(lambda: change_until(2))
+    def change_until(sequence_number):
+        while (current := until(change)) < sequence_number:
+            until(lambda current=current: change() > current)
+
+    change_until(2)
     alter(node, "t", "ottla.iceberg.partition.by", "identity(region)")
-    until(lambda: change_until(10))
+    change_until(10)
     restart(node, is_writer=True)
-    until(lambda: change_until(32))
+    change_until(32)
 
     newest = {int(record.key()): record for record in node.records("t")}
     rows = [row(newest[key], fields) for key, fields in database.items()]
