@@ -1,4 +1,4 @@
-<!-- Apache's MirrorMaker, which the lane `mirror-maker` of `cargo xtask clients` compares with Ottla's. -->
+<!-- Apache's MirrorMaker, which the test `mirror::comparison` compares with Ottla's. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ottla</groupId>

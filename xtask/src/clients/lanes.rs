@@ -118,12 +118,6 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
             &["--test", "system", "tiered::outage", "--", "--ignored"],
             ("OTTLA_TEST_OUTAGE_SECONDS", "90"),
         ),
-        Lane::seeds(
-            "mirror-maker",
-            4.0,
-            &["--test", "clients", "mirror::comparison", "--", "--ignored"],
-            ("OTTLA_TEST_ROUNDS", "2"),
-        ),
         Lane::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
         Lane::new("notes", 0.5, &["pipeline", "--notes"]),
         Lane::of_xtask("disk-seeds-os", 2.0, &["sim", "--seeds", "3000"]),

@@ -1,4 +1,4 @@
-//! Ottla's and Apache's MirrorMaker on the same seeded input: `cargo xtask clients mirror-maker`.
+//! Ottla's and Apache's MirrorMaker on the same seeded input. It runs only with `--ignored`.
 //!
 //! Each implementation runs as two exactly-once processes on different loopback addresses, between two clusters with
 //! authorizers. The source changes in phases, while the second process joins and the first one is killed. After each
@@ -30,7 +30,7 @@ const TRANSLATION_ATTEMPTS: usize = 10;
 const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes minutes, and needs a JDK and Maven: cargo xtask clients mirror-maker"]
+#[ignore = "takes minutes, and needs a JDK and Maven"]
 async fn both_mirror_makers_produce_the_same_target() {
     let cache = tooling::cache_folder().expect("a cache");
     let clients = Clients { root: tooling::root().to_owned(), cache };
