@@ -36,6 +36,15 @@ impl Reader {
     /// Checks the server, and creates the publication.
     pub(super) async fn prepare(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let unread = || failed("cannot read the server's settings");
+        // During a failover the address may lead to the standby before it is promoted. Before PostgreSQL 16 a standby
+        // rejects logical decoding with an error that would fail the task.
+        let is_standby =
+            "SELECT pg_is_in_recovery() AND current_setting('server_version_num')::int < 160000";
+        if catalog::value(queries, is_standby).await.map_err(unread())? == "t" {
+            return Err(ConnectError::retriable(
+                "the server is a standby that has not been promoted",
+            ));
+        }
         let level = catalog::value(queries, "SHOW wal_level").await.map_err(unread())?;
         if level != "logical" && self.config.snapshot_mode != SnapshotMode::InitialOnly {
             return Err(ConnectError::connect(format!(
