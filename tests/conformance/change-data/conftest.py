@@ -1,13 +1,14 @@
 """Fixtures: one Spark and one DuckDB for all tests, and servers that end with their test."""
 
+import itertools
 import os
 import random
 import tempfile
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 import readers
-
 from spark import Spark
 
 # A round of events takes a few minutes. This limit only ends a test that hangs.
@@ -44,19 +45,22 @@ def spark(tmp_path_factory):
 @pytest.fixture
 def start():
     """Starts a process in a directory of its own. The end of its log is shown if the test fails."""
-    processes = []
+    numbers = itertools.count()
+
+    def stop(process):
+        process.kill()
+        print(f"--- {process.folder.name}\n{process.log()[-4000:]}")
+
     # PostgreSQL may run as another user, who cannot enter pytest's own directories.
-    with tempfile.TemporaryDirectory(prefix="ottla-change-data-") as root:
+    with tempfile.TemporaryDirectory(prefix="ottla-change-data-") as root, ExitStack() as processes:
         os.chmod(root, 0o755)
 
         def start(kind, *arguments):
-            folder = Path(root, f"{len(processes)}-{kind.__name__}")
+            folder = Path(root, f"{next(numbers)}-{kind.__name__}")
             folder.mkdir()
-            processes.append(kind(folder, *arguments))
-            processes[-1].start()
-            return processes[-1]
+            process = kind(folder, *arguments)
+            processes.callback(stop, process)
+            process.start()
+            return process
 
         yield start
-        for process in reversed(processes):
-            process.kill()
-            print(f"--- {process.folder.name}\n{process.log()[-4000:]}")

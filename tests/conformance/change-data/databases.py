@@ -11,6 +11,8 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, ClassVar, Self
 
+import mysql_tables
+import postgres_tables
 import psycopg
 import pymysql
 from psycopg.adapt import Loader
@@ -18,9 +20,6 @@ from psycopg.types import TypeInfo
 from psycopg.types.hstore import register_hstore
 from psycopg.types.string import TextLoader
 from servers import PATIENCE, SERVERS_PATH, Process, free_ports, until
-
-import mysql_tables
-import postgres_tables
 from tables import Table
 
 
@@ -264,6 +263,8 @@ class MySqlFamily(Database):
     def read(self, database: str, table: Table) -> list[dict]:
         with self.session(database) as session:
             session.execute("SET time_zone = '+00:00'")
+            # A metadata lock keeps the sink from adding a column between the two queries.
+            session.execute("BEGIN", f"SELECT 1 FROM {table.name} LIMIT 1")
             definitions = session.rows(f"SHOW COLUMNS FROM {table.name}")
             columns = (self.select(column["Field"], column["Type"]) for column in definitions)
             return session.rows(f"SELECT {', '.join(columns)} FROM {table.name}")

@@ -3,12 +3,11 @@
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from servers import PATIENCE
-
 import kinds
 import literals
 from databases import Database, MariaDb, Session
 from pipeline import BALLAST, Pipeline
+from servers import PATIENCE
 from tables import Column
 
 Event = Callable[[Pipeline], None]

@@ -5,19 +5,18 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
+import comparison
 import duckdb
 import psycopg
 import pymysql
 import requests
-from pyiceberg.exceptions import NoSuchTableError
-from readers import catalog
-from servers import PATIENCE, until
-
-import comparison
 from connect import JSON, JSON_SCHEMA, PROTOBUF, Converter, Worker
 from databases import Database
 from node import SqlNode
 from proxy import Proxy
+from pyiceberg.exceptions import NoSuchTableError
+from readers import catalog
+from servers import PATIENCE, until
 from spark import Spark
 from tables import Table
 from targets import IcebergTable, JdbcSink, SqlTable, Target, TargetError

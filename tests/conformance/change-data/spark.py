@@ -5,7 +5,6 @@ import subprocess
 from pathlib import Path
 
 import pyarrow.parquet
-
 from targets import TargetError
 
 PACKAGES = ["java.lang", "java.lang.invoke", "java.net", "java.nio", "java.util", "sun.nio.ch", "sun.util.calendar"]

@@ -5,14 +5,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from decimal import Decimal
 
-import requests
-from servers import PATIENCE
-
 import connect_json
+import requests
 import sql_json
 from connect import JSON, Converter, Worker
 from databases import Database
 from node import SqlNode
+from servers import PATIENCE
 from tables import Table
 
 Topic = Callable[[Table], str]

@@ -8,7 +8,6 @@ import time
 from random import Random
 
 import pytest
-
 from connect import AVRO, JSON, JSON_SCHEMA, PROTOBUF
 from databases import MariaDb, MySql, Postgres
 from events import EVENTS, snapshot_with_online_schema_change

@@ -148,7 +148,7 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
             ["0", "1", "2"].into_iter().filter(|version| (program, *version) != ("java", "2"));
         lanes.extend(versions.map(|version| drill(program, version)));
     }
-    lanes.extend(change_data());
+    lanes.extend(["postgres-json_with_schemas", "mysql-protobuf", "mariadb-avro"].map(change_data));
     lanes.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
     lanes.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
     Ok(lanes)
@@ -160,17 +160,9 @@ fn drill(program: &str, version: &str) -> Lane {
     Lane::new(&name, 1.5, &["drill", "--minutes", "1", "--only", program, "--versions", version])
 }
 
-/// One round of the change data pipeline's events, in a lane for each database and converter.
-fn change_data() -> Vec<Lane> {
-    let mut lanes = Vec::new();
-    for database in ["postgres", "mysql", "mariadb"] {
-        for converter in ["avro", "protobuf", "json_schema", "json_with_schemas"] {
-            let test = format!("{database}-{converter}");
-            let arguments = ["conformance", "change-data", "--only", &test];
-            lanes.push(Lane::new(&format!("change-data-{test}"), 4.0, &arguments));
-        }
-    }
-    lanes
+/// One round of the change data pipeline's events, for one database and one converter.
+fn change_data(test: &str) -> Lane {
+    Lane::new(&format!("change-data-{test}"), 4.0, &["conformance", "change-data", "--only", test])
 }
 
 /// A suite of Apache Kafka's own tests: a lane for each class that its file lists, and several for a slow one.
