@@ -88,7 +88,9 @@ def test_tiered_and_diskless_records_are_read_and_restored_after_the_disk_is_los
 
 
 def test_iceberg_table_continues_after_a_crash_and_is_read_by_other_programs(cloud, new_node, azure, tmp_path):
-    node = new_node(cloud)
+    node = new_node(cloud, {"ottla.iceberg.config": "tables.properties"})
+    # Readers must bypass the front of fake-gcs-server: it runs in this process, and PyArrow holds the GIL while it waits.
+    (node.folder / "tables.properties").write_text(f"iceberg.s3.endpoint=http://127.0.0.1:{cloud.port}\n")
     node.start()
     node.create("events", "raw")
     catalog = load_catalog("cloud", type="rest", uri=node.catalog, **cloud.pyiceberg)
