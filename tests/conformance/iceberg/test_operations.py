@@ -7,7 +7,6 @@ import subprocess
 import requests
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
-
 from readers import catalog, expect, expect_of_duckdb, row
 from servers import BINARY, PATIENCE, free_ports, until
 
@@ -84,7 +83,7 @@ def monitored_node(new_node, settings=()):
 
 
 def status(node):
-    return subprocess.run([BINARY, "status", "--bootstrap-server", node.bootstrap], capture_output=True, text=True).stdout
+    return subprocess.run([BINARY, "status", "--bootstrap-server", node.bootstrap], capture_output=True, text=True, check=False).stdout
 
 
 def test_retention_and_compaction_wait_for_a_writer_that_is_away(new_node):
