@@ -99,6 +99,11 @@ impl Source {
         self.columns.iter().filter(|column| column.role == ColumnRole::Key)
     }
 
+    /// Returns true if the source has a key column.
+    pub(crate) fn has_key(&self) -> bool {
+        self.key().next().is_some()
+    }
+
     /// Columns of the value.
     pub fn value(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|column| column.role == ColumnRole::Value)

@@ -9,6 +9,7 @@ mod gate;
 mod joins;
 mod materialized;
 mod serdes;
+mod shared_topic;
 mod sink;
 mod source;
 mod state;
@@ -26,6 +27,7 @@ use ottla_streams_core::functions::{Mapper, Nullable, Predicate};
 use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::{Window, WindowedKey};
 
+use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::error::refuse;
 use crate::expression::{Settings, Typed};
@@ -56,6 +58,8 @@ pub(crate) struct Builder<'b> {
     /// Id of the application, with which the names of its topics begin.
     pub application: String,
     pub schemas: Arc<dyn Schemas>,
+    /// All sources of the query.
+    pub sources: Vec<Arc<Source>>,
     /// True if a record without a readable time ends the query.
     pub fails_on_invalid_time: bool,
     /// Zone of times that name none.

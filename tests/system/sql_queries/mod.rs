@@ -4,6 +4,7 @@
 //! - `server`: a node with SQL and a schema registry, and requests to it
 //! - `generated`: seeded queries, compared with a model
 //! - `backlogs`: persistent queries that repartition a long backlog
+//! - `shared_topics`: joins of sources that read the same topic
 //! - `push`, `pull`: particular cases of these kinds of query; `output`: warnings and `PRINT`
 
 mod backlogs;
@@ -12,3 +13,4 @@ mod output;
 mod pull;
 mod push;
 mod server;
+mod shared_topics;

@@ -24,6 +24,28 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Bytes of a refusal that are shown.
 const REFUSAL_BYTES_MAX: usize = 4096;
 
+/// The reason why partitions were not read.
+pub(super) enum ReadError {
+    /// The server is down, or did not respond in time.
+    Unreachable(String),
+    /// The server responded with an error, for example during a rebalance.
+    Failed(String),
+}
+
+impl From<String> for ReadError {
+    fn from(message: String) -> Self {
+        Self::Failed(message)
+    }
+}
+
+impl ReadError {
+    pub fn into_message(self) -> String {
+        match self {
+            Self::Unreachable(message) | Self::Failed(message) => message,
+        }
+    }
+}
+
 /// Rows of a result as another server sends them. It stops when they are dropped.
 pub(super) struct ForwardedRows {
     host: String,
@@ -39,7 +61,7 @@ impl ForwardedRows {
         (statement, session): (&str, &Session),
         partitions: &BTreeSet<i32>,
         timeout: Duration,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ReadError> {
         let partitions: Vec<_> = partitions.iter().map(ToString::to_string).collect();
         let own =
             object([(SKIPS_FORWARDING, text("true")), (PARTITIONS, text(partitions.join(",")))]);
@@ -57,7 +79,8 @@ impl ForwardedRows {
         let user = session.authorization.clone().map(|user| (header::AUTHORIZATION, user));
         request.headers_mut().extend(user);
         let response = server.http.open(request, timeout).await;
-        let (head, mut body) = response.map_err(|error| error.to_string())?.into_parts();
+        let response = response.map_err(|error| ReadError::Unreachable(error.to_string()))?;
+        let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
             let mut answer = Vec::new();
             while let (Ok(Ok(Some(bytes))), true) =
@@ -69,7 +92,8 @@ impl ForwardedRows {
             let message = Json::parse_exact(&answer)
                 .ok()
                 .and_then(|answer| answer.get("message")?.as_str().map(str::to_owned));
-            return Err(format!("the server {host} answered: {}", message.unwrap_or(answer)));
+            let message = message.unwrap_or(answer);
+            return Err(ReadError::Failed(format!("the server {host} answered: {message}")));
         }
         Ok(Self { host: host.to_owned(), body, lines: Lines::default() })
     }

@@ -14,6 +14,8 @@ use crate::json::{number, object, text};
 pub(crate) struct Warning {
     unreadable_records: i64,
     failed_values: i64,
+    /// The servers that a pull query could not search for keys from another partitioner.
+    skipped_servers: i64,
     /// The position and the cause of the first problem.
     first: String,
 }
@@ -48,6 +50,7 @@ impl Problems {
         let total = &mut state.total;
         total.unreadable_records = total.unreadable_records.saturating_add(more.unreadable_records);
         total.failed_values = total.failed_values.saturating_add(more.failed_values);
+        total.skipped_servers = total.skipped_servers.saturating_add(more.skipped_servers);
         if total.first.is_empty() {
             total.first = more.first;
         }
@@ -61,6 +64,10 @@ impl Problems {
 }
 
 impl Warning {
+    pub fn of_skipped_server(cause: String) -> Self {
+        Self { skipped_servers: 1, first: cause, ..Self::default() }
+    }
+
     pub fn to_json(&self) -> Json {
         object([
             ("message", text(self.to_string())),
@@ -74,6 +81,7 @@ impl Warning {
         Some(Self {
             unreadable_records: json.get("unreadableRecords")?.as_i64()?,
             failed_values: json.get("failedValues")?.as_i64()?,
+            skipped_servers: 0,
             first: json.get("first")?.as_str()?.to_owned(),
         })
     }
@@ -88,6 +96,7 @@ impl From<&Problem> for Warning {
         Self {
             unreadable_records: i64::from(problem.unreadable.is_some()),
             failed_values: i64::from(problem.unreadable.is_none()),
+            skipped_servers: 0,
             first,
         }
     }
@@ -98,6 +107,11 @@ impl fmt::Display for Warning {
         let kinds = [
             (self.unreadable_records, "record", "could not be read"),
             (self.failed_values, "value", "could not be computed"),
+            (
+                self.skipped_servers,
+                "server",
+                "could not be searched for keys from another partitioner",
+            ),
         ];
         let counts: Vec<_> = kinds
             .into_iter()

@@ -18,8 +18,8 @@ use ottla_streams::{KafkaStreams, KeyQueryMetadata, State};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::forward::ForwardedRows;
-use super::problems::Problems;
+use super::forward::{ForwardedRows, ReadError};
+use super::problems::{Problems, Warning};
 use super::table::{FoundRows, StoredRows};
 use super::{Answer, Item, Rows};
 use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
@@ -36,7 +36,7 @@ const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait for a server if another one has a copy.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest wait for a server that may have a key against the rules.
+/// Longest wait for a server that may have a key from another partitioner.
 const STRAY_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -205,16 +205,26 @@ impl Pull {
             return self.read_here(self.session.partitions.as_ref(), result).await;
         }
         let mut progress = Progress::new();
-        while let Err(problem) = self.read_missing(&mut progress, result).await {
+        while let Err(problem) = self.try_read(&mut progress, result).await {
             let is_final = progress.is_torn || self.running.is_unbuilt();
             if is_final || Instant::now() >= progress.deadline {
                 return Err(problem);
             }
             tokio::time::sleep(PAUSE).await;
         }
+        Ok(())
+    }
+
+    /// Makes one attempt to read all partitions that the query still needs.
+    async fn try_read(
+        &self,
+        progress: &mut Progress,
+        result: &mut ResultRows,
+    ) -> Result<(), String> {
+        self.read_missing(progress, result).await?;
         match &self.query.keys {
             Some(keys) if result.left > 0 && result.found_keys.len() < keys.len() => {
-                self.read_strays(&progress, result).await
+                self.read_strays(progress, result).await
             }
             _ => Ok(()),
         }
@@ -295,11 +305,13 @@ impl Pull {
                 return Ok(());
             }
             let sent = result.sent;
-            let patience = match has_copies {
-                true => COPY_TIMEOUT,
-                false => progress.deadline.saturating_duration_since(Instant::now()),
+            let timeout = if has_copies {
+                COPY_TIMEOUT
+            } else {
+                progress.deadline.saturating_duration_since(Instant::now())
             };
-            match self.read_at(&host, &partitions, patience, result).await {
+            let outcome = self.read_at(&host, &partitions, timeout, result).await;
+            match outcome.map_err(ReadError::into_message) {
                 Ok(()) => {
                     progress.read.extend(partitions);
                     progress.deadline = Instant::now() + RESTORE_TIMEOUT;
@@ -338,10 +350,10 @@ impl Pull {
     }
 
     /// Looks for keys in the partitions where they do not belong. Clients with another partitioner have written them
-    /// there if the table takes them from a topic as they are. A server that does not answer at once is left out.
+    /// there if the table takes them from a topic as they are. An unreachable server is skipped with a warning.
     async fn read_strays(
         &self,
-        progress: &Progress,
+        progress: &mut Progress,
         result: &mut ResultRows,
     ) -> Result<(), String> {
         let mut places = self.places(&*self.streams()?)?;
@@ -354,16 +366,24 @@ impl Pull {
             let host = authority(&place.active_host.host, place.active_host.port);
             hosts.entry(host).or_default().insert(place.partition);
         }
-        hosts.retain(|host, _| is_alive(&self.server, host));
         for (host, partitions) in hosts {
             let sent = result.sent;
-            match self.read_at(&host, &partitions, STRAY_TIMEOUT, result).await {
-                Err(error) if result.sent > sent => return Err(error),
-                Err(error) => {
-                    tracing::debug!(error, host, "cannot read misplaced keys from another server")
-                }
+            let outcome = if is_alive(&self.server, &host) {
+                self.read_at(&host, &partitions, STRAY_TIMEOUT, result).await
+            } else {
+                Err(ReadError::Unreachable(format!("{host} sends no heartbeats")))
+            };
+            match outcome {
                 Ok(()) => {}
+                Err(ReadError::Unreachable(cause)) => {
+                    result.problems.add(Warning::of_skipped_server(cause));
+                }
+                Err(ReadError::Failed(error)) => {
+                    progress.is_torn = result.sent > sent;
+                    return Err(error);
+                }
             }
+            progress.read.extend(partitions);
         }
         Ok(())
     }
@@ -374,9 +394,9 @@ impl Pull {
         partitions: &BTreeSet<i32>,
         timeout: Duration,
         result: &mut ResultRows,
-    ) -> Result<(), String> {
+    ) -> Result<(), ReadError> {
         if self.is_here(host) {
-            return self.read_here(Some(partitions), result).await;
+            return Ok(self.read_here(Some(partitions), result).await?);
         }
         let query = (&self.text[..], &self.session);
         let mut rows = ForwardedRows::read(&self.server, host, query, partitions, timeout).await?;

@@ -132,8 +132,9 @@ impl Engine {
         let name = &source.name;
         let (streams, mut config) = self.application(&id)?;
         let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
-        let builder: Builder<'_> = self.builder(&streams, &id)?;
-        builder.materialize(&Arc::new(source.clone())).map_err(refused)?;
+        let table = Arc::new(source.clone());
+        let builder: Builder<'_> = self.builder(&streams, &id, vec![Arc::clone(&table)])?;
+        builder.materialize(&table).map_err(refused)?;
         let topology = streams.build().map_err(refused)?;
         builder.guard(&topology, &mut config).map_err(refused)?;
         let running = RunningQuery {

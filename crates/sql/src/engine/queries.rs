@@ -181,7 +181,7 @@ impl Engine {
     ) -> Result<PersistentQuery> {
         let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let (streams, mut config) = self.application(&id)?;
-        let builder = self.builder(&streams, &id)?;
+        let builder = self.builder(&streams, &id, self.sources_of(query))?;
         builder.write(&Sink { source: sink, planned }).map_err(refused)?;
         let topology = streams.build().map_err(refused)?;
         builder.guard(&topology, &mut config).map_err(refused)?;

@@ -87,19 +87,19 @@ impl Engine {
         let handler = ReportUnreadable { query: String::new(), reporter };
         config.register_handler(HANDLER, Arc::new(handler));
         let streams = StreamsBuilder::new(config.clone()).map_err(refused)?;
-        let mut builder = self.builder(&streams, "")?;
+        let mut builder = self.builder(&streams, "", self.sources_of(query))?;
         // The query writes to no topic, so no topic's limits apply.
         builder.limits = None;
         builder.deliver(&planned, receiver).map_err(refused)?;
         let topology = streams.build().map_err(refused)?;
         let resets = Resets::new(&self.settings)?;
-        let sources = || query.sources().filter_map(|name| self.catalog.sources.get(name));
+        let sources = self.sources_of(query);
         // A stream that starts at the latest offset has only records that are written after the tables' existing records.
         let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
-            && sources().any(|source| source.kind == SourceKind::Stream);
+            && sources.iter().any(|source| source.kind == SourceKind::Stream);
         let reads_tables_first =
             self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"));
-        let topics = sources().map(|source| ReadTopic {
+        let topics = sources.iter().map(|source| ReadTopic {
             name: source.format.topic.clone(),
             is_from_beginning: !is_push || resets.is_earliest(source.kind),
             is_read_first: source.kind == SourceKind::Table && has_newer_stream
@@ -181,8 +181,18 @@ impl Engine {
         source.is_some_and(|source| source.kind == SourceKind::Table)
     }
 
+    /// Returns the sources that a query reads, in the order of its `FROM` clause.
+    pub(super) fn sources_of(&self, query: &Query) -> Vec<Arc<Source>> {
+        query.sources().filter_map(|name| self.catalog.sources.get(name)).cloned().collect()
+    }
+
     /// Builder for the nodes of a query.
-    pub(super) fn builder<'b>(&self, streams: &'b StreamsBuilder, id: &str) -> Result<Builder<'b>> {
+    pub(super) fn builder<'b>(
+        &self,
+        streams: &'b StreamsBuilder,
+        id: &str,
+        sources: Vec<Arc<Source>>,
+    ) -> Result<Builder<'b>> {
         let throws = self.setting("ksql.timestamp.throw.on.invalid");
         let reporter = self.reporter.clone();
         let has_extractor = |(key, _): (&str, &str)| key == "default.timestamp.extractor";
@@ -190,6 +200,7 @@ impl Engine {
             streams,
             application: self.application_id(id),
             schemas: self.schemas.clone(),
+            sources,
             fails_on_invalid_time: throws.is_some_and(|throws| throws.eq_ignore_ascii_case("true")),
             zone: self.functions.zone.clone(),
             resets: Resets::new(&self.settings)?,

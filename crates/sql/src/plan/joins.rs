@@ -7,7 +7,7 @@ use super::partitioning::Copartitioned;
 use super::query::Planner;
 use super::result::Keys;
 use super::{Partitioning, PlanVersion, Relation, Step, TABLE_FIRST};
-use crate::catalog::KeyWindow;
+use crate::catalog::{KeyWindow, Source};
 use crate::error::{Result, refuse};
 use crate::expression::Typed;
 use crate::formats::FormatKind;
@@ -41,6 +41,44 @@ pub(super) fn synthetic_name(names: &Names) -> String {
         Some(number) => format!("ROWKEY_{}", number + 1),
         None => "ROWKEY".to_owned(),
     }
+}
+
+/// Rejects sources on one topic that define its key or its timestamp differently, because a record has only one of each.
+pub(super) fn check_shared_topics(names: &Names) -> Result<()> {
+    let sources: Vec<&Source> = names.sources.iter().map(|named| &*named.source).collect();
+    for (index, one) in sources.iter().enumerate() {
+        let topic = &one.format.topic;
+        for other in sources[index + 1..].iter().filter(|other| other.format.topic == *topic) {
+            let difference = if one.timestamp != other.timestamp {
+                "TIMESTAMP columns"
+            } else if one.has_key() && other.has_key() && !have_same_key(one, other) {
+                "keys"
+            } else {
+                continue;
+            };
+            refuse!(
+                "Can not join '{}' to '{}': both read the topic '{topic}', but with different {difference}. \
+                 Copy one of them to another topic with CREATE ... AS SELECT, and join the copy.",
+                one.name,
+                other.name
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Returns true if both sources decode a key to the same values.
+fn have_same_key(one: &Source, other: &Source) -> bool {
+    let has_names = !one.format.has_bare_key && one.format.key.kind != FormatKind::Kafka;
+    let columns = |source: &Source| -> Vec<_> {
+        let describe =
+            |column: &Column| (has_names.then(|| column.name.clone()), column.kind.clone());
+        source.key().map(describe).collect()
+    };
+    one.format.key == other.format.key
+        && one.format.has_bare_key == other.format.has_bare_key
+        && one.format.window == other.format.window
+        && columns(one) == columns(other)
 }
 
 fn describe(kind: JoinType) -> &'static str {

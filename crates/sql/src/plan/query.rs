@@ -3,7 +3,7 @@
 use ottla_java::similar::nearest;
 
 use super::items::{Item, expand};
-use super::joins::check_formats;
+use super::joins::{check_formats, check_shared_topics};
 use super::names::{Named, Names};
 use super::result::{Keys, check_names};
 use super::{Columns, PlanVersion, Planned, Relation, RowsCall, Step};
@@ -193,10 +193,14 @@ impl Planner<'_> {
         let version = target.map_or(PlanVersion::LATEST, |target| target.version);
         self.check_functions(query)?;
         self.check_rows(query)?;
-        if target.is_none_or(|target| !target.is_stored) {
+        let is_new = target.is_none_or(|target| !target.is_stored);
+        if is_new {
             self.check_places_of_rows(query)?;
         }
         let mut names = self.names(query, version)?;
+        if is_new {
+            check_shared_topics(&names)?;
+        }
         names.is_for_client = sink.is_none();
         if names.sources.len() > 1 {
             check_formats(&names, "JOIN")?;

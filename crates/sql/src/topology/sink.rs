@@ -45,10 +45,7 @@ impl Builder<'_> {
         let format = &sink.source.format;
         let columns: Vec<_> =
             sink.source.value().map(|column| (column.name.clone(), column.kind.clone())).collect();
-        let subject = format!("{}-value", format.topic);
-        let layout =
-            Layout { columns: &columns, is_bare: format.has_bare_value, subject: &subject };
-        let value = codec(&format.value, &layout, &self.schemas).map_err(|error| broken(&error))?;
+        let value = self.value_codec(sink.source)?;
         let rows = &sink.planned.rows.columns;
         let values: Vec<_> =
             sink.planned.values.iter().map(|value| self.reported(value, rows)).collect();

@@ -8,17 +8,19 @@ use ottla_streams_core::error::{Error, ErrorKind, Result};
 use ottla_streams_core::extractor::{ConsumedRecord, TimestampExtractor};
 use ottla_streams_core::functions::Nullable;
 use ottla_streams_core::record::{Header, Headers};
+use ottla_streams_core::serde::SerdeRef;
 use ottla_streams_core::task::ProcessorContext;
 use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::Window;
 
 use super::flow::Flow;
-use super::serdes::{CodecSerde, windowed};
+use super::serdes::CodecSerde;
+use super::shared_topic::{ConcatenatingSerde, select_columns};
 use super::used::Used;
 use super::{Builder, TableUse, key_of};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
-use crate::formats::codec::{Layout, codec};
+use crate::formats::codec::{CodecRef, Layout, codec};
 use crate::limits::QueryLimits;
 use crate::problems::{Problem, RecordPlace, Reporter, UNKNOWN};
 use crate::row::RowValue;
@@ -70,41 +72,76 @@ impl Builder<'_> {
 
     /// Records of a source as a stream of rows. Columns that are not used are null.
     pub(super) fn records(&self, source: &Source, used: &Used) -> Result<Flow> {
-        let format = &source.format;
-        let (keys, values) = (pairs(source.key()), pairs(source.value()));
-        let subject = |part: &str| format!("{}-{part}", format.topic);
-        let layout =
-            Layout { columns: &keys, is_bare: format.has_bare_key, subject: &subject("key") };
-        let key = codec(&format.key, &layout, &self.schemas).map_err(|error| broken(&error))?;
-        let layout =
-            Layout { columns: &values, is_bare: format.has_bare_value, subject: &subject("value") };
-        let value = codec(&format.value, &layout, &self.schemas).map_err(|error| broken(&error))?;
-        let has_key = !keys.is_empty();
-        let key_serde = match has_key {
-            true => windowed(CodecSerde::of_keys(key), format.window),
-            false => <bytes::Bytes as ottla_streams_core::serde::Basic>::serde(),
+        let topic = &source.format.topic;
+        let readers = self.sources.iter().map(Arc::as_ref);
+        let readers: Vec<_> = readers.filter(|reader| reader.format.topic == *topic).collect();
+        let mut stream = if readers.len() > 1 {
+            self.shared_records(source, &readers)?
+        } else {
+            self.own_records(source, used)?
         };
-        let time = source.timestamp.as_ref().and_then(|timestamp| {
-            let mut names = values.iter().chain(&keys).map(|(name, _)| name);
-            let place = names.position(|name| *name == timestamp.name)?;
-            Some((place, timestamp.format.as_deref()))
-        });
-        let column = time.map(|(place, format)| self.clock(Some(place), values.len(), format));
-        let clock = column.or_else(|| self.checks_times.then(|| self.clock(None, 0, None)));
-        let extractor = clock.map(|clock| Arc::new(clock) as Arc<dyn TimestampExtractor>);
-        let is_used = |place| used.contains(place) || time.is_some_and(|(time, _)| time == place);
-        let consumed = Consumed {
-            key_serde: Some(key_serde),
-            value_serde: Some(CodecSerde::of_used(value, (0..values.len()).map(is_used).collect())),
-            timestamp_extractor: extractor,
-            offset_reset_policy: Some(self.resets.of(source.kind)),
-            ..Consumed::default()
-        };
-        let mut stream: Stream = self.streams.stream(&format.topic[..], consumed)?;
-        if !has_key {
+        if !source.has_key() {
             stream = stream.map(Arc::new(|_, value| Ok((None, value.cloned()))), None)?;
         }
         Ok(Flow::of_records(stream, ToRow::new(source, used)))
+    }
+
+    /// Reads a topic for its only source, and decodes only the columns that are used.
+    fn own_records(&self, source: &Source, used: &Used) -> Result<Stream> {
+        let is_used = |(place, column): (usize, &Column)| {
+            used.contains(place)
+                || source.timestamp.as_ref().is_some_and(|time| time.name == column.name)
+        };
+        let columns = source.value().enumerate().map(is_used).collect();
+        let values = CodecSerde::of_used(self.value_codec(source)?, columns);
+        self.streams.stream(&source.format.topic[..], self.consumed(source, &[source], values)?)
+    }
+
+    /// Reads a topic for all its `readers`, and selects the columns of one of them.
+    fn shared_records(&self, source: &Source, readers: &[&Source]) -> Result<Stream> {
+        let mut parts = Vec::new();
+        for reader in readers {
+            parts.push((CodecSerde::of_values(self.value_codec(reader)?), reader.value().count()));
+        }
+        let consumed = self.consumed(source, readers, Arc::new(ConcatenatingSerde { parts }))?;
+        let stream = self.streams.stream(&source.format.topic[..], consumed)?;
+        let earlier = readers.iter().take_while(|reader| reader.name != source.name);
+        let start: usize = earlier.map(|reader| reader.value().count()).sum();
+        select_columns(&stream, start..start + source.value().count())
+    }
+
+    /// Returns the options for the topic of a source. `values` decodes the value columns of all its `readers`.
+    fn consumed(&self, source: &Source, readers: &[&Source], values: SerdeRef) -> Result<Consumed> {
+        let keyed = readers.iter().find(|reader| reader.has_key());
+        let key_serde = match keyed {
+            Some(keyed) => self.key_serde(keyed)?,
+            None => <bytes::Bytes as ottla_streams_core::serde::Basic>::serde(),
+        };
+        let value_columns = || readers.iter().flat_map(|reader| reader.value());
+        let column = source.timestamp.as_ref().and_then(|timestamp| {
+            let mut columns = value_columns().chain(source.key());
+            let place = columns.position(|column| column.name == timestamp.name)?;
+            Some(self.clock(Some(place), value_columns().count(), timestamp.format.as_deref()))
+        });
+        let clock = column.or_else(|| self.checks_times.then(|| self.clock(None, 0, None)));
+        Ok(Consumed {
+            key_serde: Some(key_serde),
+            value_serde: Some(values),
+            timestamp_extractor: clock.map(|clock| Arc::new(clock) as Arc<dyn TimestampExtractor>),
+            offset_reset_policy: Some(self.resets.of(source.kind)),
+            ..Consumed::default()
+        })
+    }
+
+    pub(super) fn value_codec(&self, source: &Source) -> Result<CodecRef> {
+        let format = &source.format;
+        let subject = format!("{}-value", format.topic);
+        let layout = Layout {
+            columns: &pairs(source.value()),
+            is_bare: format.has_bare_value,
+            subject: &subject,
+        };
+        codec(&format.value, &layout, &self.schemas).map_err(|error| broken(&error))
     }
 }
 
