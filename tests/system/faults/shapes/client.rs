@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_wire::api::Request;
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;
-use ottla_wire::messages::metadata_response::MetadataResponseTopic;
+use ottla_wire::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use ottla_wire::messages::{FindCoordinatorRequest, MetadataRequest};
 
 use super::model::PartitionId;
@@ -90,15 +90,33 @@ impl<'a> ClusterClient<'a> {
 
     /// Returns the leader of a partition, as one broker knows it.
     pub fn leader_known_to(&self, broker: i32, partition: PartitionId) -> Attempt<i32> {
+        Ok(self.metadata(broker, partition)?.leader_id)
+    }
+
+    /// Returns the leader of a partition without going back to an earlier leader epoch, as real clients do (KIP-320).
+    pub fn latest_leader(&self, partition: PartitionId, latest_epoch: &mut i32) -> Attempt<i32> {
+        let broker = self.any_broker()?;
+        let known = self.metadata(broker, partition)?;
+        eventually!(
+            known.leader_epoch >= *latest_epoch,
+            "broker {broker} knows only an earlier leader of {partition}"
+        );
+        *latest_epoch = known.leader_epoch;
+        Ok(known.leader_id)
+    }
+
+    /// Returns one broker's metadata of a partition that has a leader.
+    fn metadata(&self, broker: i32, partition: PartitionId) -> Attempt<MetadataResponsePartition> {
         let topic =
             MetadataRequestTopic { topic_id: partition.topic_id, name: None, ..Default::default() };
         let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
         let response = self.call(broker, &request, METADATA_VERSION)?;
-        let mut known = response.topics.iter().flat_map(|topic| &topic.partitions);
-        let known = known.find(|known| known.partition_index == partition.index);
-        let leader = known.map_or(-1, |known| known.leader_id);
-        eventually!(leader > 0, "broker {broker} knows no leader of {partition}");
-        Ok(leader)
+        let mut known = response.topics.into_iter().flat_map(|topic| topic.partitions);
+        known
+            .find(|known| known.partition_index == partition.index && known.leader_id > 0)
+            .ok_or_else(|| {
+                Problem::Transient(format!("broker {broker} knows no leader of {partition}"))
+            })
     }
 
     pub fn leader(&self, partition: PartitionId) -> Attempt<i32> {

@@ -61,6 +61,9 @@ pub struct IdempotentProducer {
     producer: Option<ProducerId>,
     /// The index and the base sequence of the last batch in each partition.
     last_batches: BTreeMap<PartitionId, (usize, i32)>,
+    /// The latest leader epoch of each partition. A former leader that has not learned of its successor lacks the batches
+    /// that were written since, and would reject the next one as out of order.
+    leader_epochs: BTreeMap<PartitionId, i32>,
 }
 
 impl IdempotentProducer {
@@ -80,8 +83,9 @@ impl IdempotentProducer {
         let sequence =
             last_batch.map_or(0, |(batch, sequence)| sequence + model.batches[*batch].records);
         let batch = model.add_batch(partition, records, None);
-        if let Some(base_offset) = deliver(client, model, batch, &producer.batch_options(sequence))?
-        {
+        let leader_epoch = self.leader_epochs.entry(partition).or_default();
+        let options = producer.batch_options(sequence);
+        if let Some(base_offset) = deliver(client, model, batch, &options, leader_epoch)? {
             model.acknowledge_batch(batch, base_offset);
             self.last_batches.insert(partition, (batch, sequence));
         } else {
@@ -98,7 +102,9 @@ impl IdempotentProducer {
             let Some(state) = model.partitions.get(partition) else { continue };
             let original = model.batches[*batch].base_offset;
             if original >= Some(state.max_start_offset) {
-                let repeated = deliver(client, model, *batch, &producer.batch_options(*sequence))?;
+                let mut leader_epoch = self.leader_epochs[partition];
+                let options = producer.batch_options(*sequence);
+                let repeated = deliver(client, model, *batch, &options, &mut leader_epoch)?;
                 always!(
                     repeated == original,
                     "{partition}: the batch at offset {original:?} was appended again at {repeated:?}"
@@ -146,7 +152,9 @@ impl TransactionalProducer {
             let batch = model.add_batch(*partition, records, Some(index));
             // Every transaction has a new producer epoch (KIP-890), so its sequence numbers start at 0.
             let options = BatchOptions { is_transactional: true, ..producer.batch_options(0) };
-            let Some(base_offset) = deliver(client, model, batch, &options)? else { return Ok(()) };
+            let Some(base_offset) = deliver(client, model, batch, &options, &mut 0)? else {
+                return Ok(());
+            };
             model.acknowledge_batch(batch, base_offset);
         }
         transaction.is_complete =
@@ -239,9 +247,11 @@ fn deliver(
     model: &Model,
     batch: usize,
     options: &BatchOptions,
+    leader_epoch: &mut i32,
 ) -> Attempt<Option<i64>> {
     client.retry(|| {
-        send(client, model, client.leader(model.batches[batch].partition)?, batch, options)
+        let leader = client.latest_leader(model.batches[batch].partition, leader_epoch)?;
+        send(client, model, leader, batch, options)
     })
 }
 
