@@ -20,7 +20,7 @@ use crate::json::{self, Json};
 use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find};
 use crate::types::SqlType;
 use binary::{decode, encode};
-use unions::StructUnions;
+use unions::Resolution;
 
 /// Record that values are written as unless a name is given.
 pub const VALUE_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
@@ -118,7 +118,7 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
 /// A writer's schema as the codec reads it.
 struct ReaderSchema {
     schema: AvroSchema,
-    unions: StructUnions,
+    resolution: Option<Arc<Resolution>>,
 }
 
 /// Codec of AVRO.
@@ -156,13 +156,8 @@ impl AvroCodec {
             return Ok(reader.clone());
         }
         let schema = parse(&find(&*self.schemas, id)?)?;
-        let row_type = match &self.columns[..] {
-            [(_, kind)] if self.is_bare => kind.clone(),
-            columns => SqlType::Struct(columns.to_vec()),
-        };
-        let mut unions = StructUnions::new();
-        unions::find(&schema, schema.root(), &row_type, &mut unions);
-        let reader = Arc::new(ReaderSchema { schema, unions });
+        let resolution = unions::resolve(&schema, &self.columns, self.is_bare);
+        let reader = Arc::new(ReaderSchema { schema, resolution });
         readers.insert(id, reader.clone());
         Ok(reader)
     }
@@ -184,7 +179,7 @@ impl Codec for AvroCodec {
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
         let framed = unframed(id, bytes)?;
         let reader = self.reader(framed.id)?;
-        let value = decode(&reader.schema, &reader.unions, framed.data())?;
+        let value = decode(&reader.schema, reader.resolution.as_deref(), framed.data())?;
         row(value, &self.columns, self.is_bare, &mut Budget::for_input(bytes.len()))
     }
 }
@@ -207,5 +202,5 @@ pub fn decode_with(
 ) -> std::result::Result<Datum, String> {
     let schema = find(schemas, framed.id)?;
     let parsed = parse(&schema)?;
-    decode(&parsed, &StructUnions::new(), framed.data())
+    decode(&parsed, None, framed.data())
 }

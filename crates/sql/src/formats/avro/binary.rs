@@ -16,7 +16,7 @@ use ottla_registry::schema::avro::binary::{
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::super::registered::{decimal, member};
-use super::unions::{self, StructUnions};
+use super::unions::{self, Resolution};
 use crate::datum::Datum;
 
 fn meaning(schema: &AvroSchema, id: TypeId) -> Option<Meaning> {
@@ -176,50 +176,62 @@ fn default_value(default: &SchemaJson) -> Datum {
     }
 }
 
-/// Reads a value. The `unions` become structs with a field for their branch.
+/// Reads a value. The resolution says which of its parts become structs with a field for their branch.
 pub(super) fn decode(
     schema: &AvroSchema,
-    unions: &StructUnions,
+    resolution: Option<&Resolution>,
     data: &[u8],
 ) -> Result<Datum, String> {
-    let mut decoder = Decoder { schema, unions, reader: Reader::new(data) };
-    decoder.value(schema.root()).map_err(|error| error.to_string())
+    let mut decoder = Decoder { schema, reader: Reader::new(data) };
+    decoder.value(schema.root(), resolution).map_err(|error| error.to_string())
 }
 
 struct Decoder<'a> {
     schema: &'a AvroSchema,
-    unions: &'a StructUnions,
     reader: Reader<'a>,
 }
 
 impl Decoder<'_> {
-    fn value(&mut self, id: TypeId) -> Result<Datum, InvalidData> {
+    fn value(&mut self, id: TypeId, resolution: Option<&Resolution>) -> Result<Datum, InvalidData> {
         match self.schema.kind(id) {
             Kind::Union(_) => self.reader.enter_union()?,
             _ => self.reader.enter()?,
         }
-        let value = self.content(id);
+        let value = self.content(id, resolution);
         self.reader.leave();
-        value
+        let Some(field) = resolution.and_then(|resolution| resolution.field.as_deref()) else {
+            return value;
+        };
+        let value = value?;
+        if value.is_null() {
+            return Ok(value);
+        }
+        let name = Arc::<str>::from(self.reader.copy(field)?);
+        Ok(Datum::Struct(Arc::new([(name, value)])))
     }
 
-    fn content(&mut self, id: TypeId) -> Result<Datum, InvalidData> {
+    fn content(
+        &mut self,
+        id: TypeId,
+        resolution: Option<&Resolution>,
+    ) -> Result<Datum, InvalidData> {
         let schema = self.schema;
+        let part = |index: usize| resolution.and_then(|resolution| resolution.part(index));
         Ok(match schema.kind(id) {
-            Kind::Primitive(primitive) => self.primitive(id, *primitive)?,
+            Kind::Primitive(primitive) => {
+                let promoted = resolution.and_then(|resolution| resolution.decode_as);
+                self.primitive(id, promoted.unwrap_or(*primitive))?
+            }
             Kind::Fixed(_, size) => bytes(schema, id, self.reader.fixed(*size)?),
             Kind::Enum(_, symbols) => Datum::text(self.reader.symbol(&symbols.symbols)?),
             Kind::Union(branches) => {
-                let branch = *self.reader.one_of(branches)?;
-                let value = self.value(branch)?;
-                if value.is_null() || !self.unions.contains(&id) {
-                    return Ok(value);
-                }
-                let name = self.reader.copy(schema.kind(branch).simple_name())?;
-                Datum::Struct(Arc::new([(Arc::from(name), value)]))
+                let index = usize::try_from(self.reader.number()?).ok();
+                let index = index.filter(|index| *index < branches.len());
+                let index = index.ok_or(InvalidData::Part("index"))?;
+                self.value(branches[index], part(index))?
             }
             Kind::Array(element) => {
-                let elements = self.items(|decoder| decoder.value(*element))?;
+                let elements = self.items(|decoder| decoder.value(*element, part(0)))?;
                 if !schema.is_map_entry(*element) {
                     return Ok(Datum::array(elements));
                 }
@@ -230,14 +242,14 @@ impl Decoder<'_> {
                     _ => None,
                 }))
             }
-            Kind::Map(value) => {
-                Datum::map(self.items(|decoder| Ok((decoder.text()?, decoder.value(*value)?)))?)
-            }
+            Kind::Map(value) => Datum::map(
+                self.items(|decoder| Ok((decoder.text()?, decoder.value(*value, part(0))?)))?,
+            ),
             Kind::Record(_, record) => {
                 let mut fields = Vec::with_capacity(record.fields.len());
-                for field in &record.fields {
+                for (index, field) in record.fields.iter().enumerate() {
                     let name = Arc::from(self.reader.copy(&field.name)?);
-                    fields.push((name, self.value(field.schema)?));
+                    fields.push((name, self.value(field.schema, part(index))?));
                 }
                 Datum::Struct(fields.into())
             }

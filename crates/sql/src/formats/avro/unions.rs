@@ -1,67 +1,286 @@
 //! Avro unions whose columns are structs with a field for each branch, named after the branch's type.
 //!
-//! A column can also have the type of the branches themselves, such as `STRING`. The column's type decides which form is read.
+//! A column can also have the type of the branches themselves, such as `STRING`, or be a struct with the fields of the records
+//! among them. The column's type decides which form is read.
+//!
+//! The writer's schema can be older than the columns, so a type that is not a union is treated as a union with one branch. As in
+//! Avro's schema resolution, a branch goes to the field with its name, or else to the first field that it can be promoted to.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
+use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, Record, TypeId};
 
 use crate::datum::Datum;
 use crate::types::SqlType;
 
-/// The unions of a schema that are read as structs.
-pub type StructUnions = HashSet<TypeId>;
+type Field = (String, SqlType);
 
-/// Adds the unions within a type that its column wants as structs.
-pub fn find(schema: &AvroSchema, id: TypeId, column: &SqlType, found: &mut StructUnions) {
-    match (schema.kind(id), column) {
-        (Kind::Union(branches), SqlType::Struct(fields))
-            if has_branches(schema, branches, fields) =>
-        {
-            found.insert(id);
-            for branch in branches {
-                if let Some(field) = field(fields, schema.kind(*branch).simple_name()) {
-                    find(schema, *branch, field, found);
-                }
-            }
-        }
-        (Kind::Union(branches), _) => {
-            branches.iter().for_each(|branch| find(schema, *branch, column, found));
-        }
-        (Kind::Record(_, record), SqlType::Struct(fields)) => {
-            for declared in &record.fields {
-                if let Some(field) = field(fields, &declared.name) {
-                    find(schema, declared.schema, field, found);
-                }
-            }
-        }
-        (Kind::Array(entry), SqlType::Map(_, value)) => {
-            let entry_type = SqlType::Struct(vec![("value".to_owned(), (**value).clone())]);
-            find(schema, *entry, &entry_type, found);
-        }
-        (Kind::Array(item), SqlType::Array(element))
-        | (Kind::Map(item), SqlType::Map(_, element)) => {
-            find(schema, *item, element, found);
-        }
-        _ => {}
+/// How the values of a type are read into a column. A type has no resolution if no struct of branches is involved.
+#[derive(Default)]
+pub struct Resolution {
+    /// The field that holds the value, if the column is a struct of branches.
+    pub field: Option<String>,
+    /// The type to decode instead of the writer's, for a promotion between `string` and `bytes`.
+    pub decode_as: Option<Primitive>,
+    /// The resolutions of a record's fields, a union's branches, or the items of an array or a map.
+    parts: Vec<Option<Arc<Resolution>>>,
+}
+
+impl Resolution {
+    /// Returns the resolution of the field or the branch with this index. Items have the index 0.
+    pub fn part(&self, index: usize) -> Option<&Self> {
+        self.parts.get(index)?.as_deref()
+    }
+
+    fn from_parts(parts: Vec<Option<Arc<Self>>>) -> Option<Arc<Self>> {
+        parts.iter().any(Option::is_some).then(|| Arc::new(Self { parts, ..Self::default() }))
     }
 }
 
-/// Returns true if the fields of a struct are named after branches, and not after the fields of a record among them.
-fn has_branches(schema: &AvroSchema, branches: &[TypeId], fields: &[(String, SqlType)]) -> bool {
-    let kinds = || branches.iter().map(|branch| schema.kind(*branch)).filter(|kind| !is_null(kind));
-    let by_branch = kinds().filter(|kind| field(fields, kind.simple_name()).is_some()).count();
-    let by_record = kinds().map(|kind| match kind {
-        Kind::Record(_, record) => {
-            record.fields.iter().filter(|declared| field(fields, &declared.name).is_some()).count()
+/// Resolves a writer's schema against the columns of a key or a value.
+pub fn resolve(schema: &AvroSchema, columns: &[Field], is_bare: bool) -> Option<Arc<Resolution>> {
+    let mut resolver = Resolver { schema, resolved: HashMap::new(), fitting: HashMap::new() };
+    match columns {
+        [(_, column)] if is_bare => resolver.resolve(schema.root(), column),
+        // A single column takes every value that is not a record, whatever the column's name is.
+        _ => resolver.resolve_struct(schema.root(), columns, columns.len() > 1),
+    }
+}
+
+/// Caches results by the type and the column's address, because nested unions reach the same pair along many paths.
+struct Resolver<'a> {
+    schema: &'a AvroSchema,
+    resolved: HashMap<(TypeId, *const SqlType), Option<Arc<Resolution>>>,
+    fitting: HashMap<(TypeId, *const SqlType), bool>,
+}
+
+impl Resolver<'_> {
+    fn resolve(&mut self, id: TypeId, column: &SqlType) -> Option<Arc<Resolution>> {
+        let key = (id, std::ptr::from_ref(column));
+        if let Some(resolution) = self.resolved.get(&key) {
+            return resolution.clone();
         }
-        _ => 0,
+        let resolution = match column {
+            SqlType::Struct(fields) => self.resolve_struct(id, fields, true),
+            _ => Resolution::from_parts(self.parts(id, column)),
+        };
+        self.resolved.insert(key, resolution.clone());
+        resolution
+    }
+
+    /// Resolves a type against a struct. Unless `wraps_any_type` is set, only records are read as branches.
+    fn resolve_struct(
+        &mut self,
+        id: TypeId,
+        fields: &[Field],
+        wraps_any_type: bool,
+    ) -> Option<Arc<Resolution>> {
+        let schema = self.schema;
+        let branches = match schema.kind(id) {
+            Kind::Union(branches) => branches.as_slice(),
+            _ => std::slice::from_ref(&id),
+        };
+        let wraps_records = !self.has_record_fields(branches, fields);
+        let targets: Vec<_> = branches
+            .iter()
+            .map(|branch| {
+                let is_record = matches!(schema.kind(*branch), Kind::Record(..));
+                let is_wrapped = if is_record { wraps_records } else { wraps_any_type };
+                branch_field(schema, *branch, fields).filter(|_| is_wrapped)
+            })
+            .collect();
+        let has_branches = wraps_any_type && targets.iter().any(Option::is_some);
+
+        let mut parts = Vec::with_capacity(branches.len());
+        for (branch, target) in branches.iter().zip(targets) {
+            let kind = schema.kind(*branch);
+            parts.push(match (target, kind) {
+                (Some((name, column)), _) => Some(Arc::new(Resolution {
+                    field: Some(name.clone()),
+                    decode_as: text_promotion(kind, name),
+                    parts: self.parts(*branch, column),
+                })),
+                (None, Kind::Record(_, record)) => {
+                    Resolution::from_parts(self.record_parts(record, fields))
+                }
+                // A branch that the struct omits leaves all of its fields null.
+                (None, _) if has_branches => {
+                    let field = Some(kind.simple_name().to_owned());
+                    Some(Arc::new(Resolution { field, ..Resolution::default() }))
+                }
+                (None, _) => None,
+            });
+        }
+        match schema.kind(id) {
+            Kind::Union(_) => Resolution::from_parts(parts),
+            _ => parts.pop().flatten(),
+        }
+    }
+
+    /// Resolves the types directly inside a type that is itself read into the column.
+    fn parts(&mut self, id: TypeId, column: &SqlType) -> Vec<Option<Arc<Resolution>>> {
+        let schema = self.schema;
+        match (schema.kind(id), column) {
+            (Kind::Union(branches), _) => {
+                branches.iter().map(|branch| self.resolve(*branch, column)).collect()
+            }
+            (Kind::Record(_, record), SqlType::Struct(fields)) => self.record_parts(record, fields),
+            (Kind::Record(_, record), SqlType::Map(_, value)) => {
+                record.fields.iter().map(|declared| self.resolve(declared.schema, value)).collect()
+            }
+            (Kind::Array(entry), SqlType::Map(key, value)) => {
+                let Kind::Record(_, entry) = schema.kind(*entry) else { return Vec::new() };
+                let parts = entry.fields.iter().map(|declared| {
+                    let column =
+                        if declared.name.eq_ignore_ascii_case("key") { key } else { value };
+                    self.resolve(declared.schema, column)
+                });
+                vec![Resolution::from_parts(parts.collect())]
+            }
+            (Kind::Array(item), SqlType::Array(element))
+            | (Kind::Map(item), SqlType::Map(_, element)) => vec![self.resolve(*item, element)],
+            _ => Vec::new(),
+        }
+    }
+
+    fn record_parts(&mut self, record: &Record, fields: &[Field]) -> Vec<Option<Arc<Resolution>>> {
+        let parts = record.fields.iter().map(|declared| {
+            let (_, column) = field(fields, &declared.name)?;
+            self.resolve(declared.schema, column)
+        });
+        parts.collect()
+    }
+
+    /// Returns true if a struct has the fields of the records among the branches.
+    ///
+    /// A name can stand for both a record's field and a branch. The struct is then one of branches only if the branches fill
+    /// every field that the records' own fields would fill, and at least one more.
+    fn has_record_fields(&mut self, branches: &[TypeId], fields: &[Field]) -> bool {
+        let schema = self.schema;
+        let mut by_record = HashSet::new();
+        let mut by_branch = HashSet::new();
+        for branch in branches {
+            if let Some((name, column)) = branch_field(schema, *branch, fields)
+                && self.fits(*branch, column)
+            {
+                by_branch.insert(name);
+            }
+            let Kind::Record(_, record) = schema.kind(*branch) else { continue };
+            for declared in &record.fields {
+                if let Some((name, column)) = field(fields, &declared.name)
+                    && self.fits(declared.schema, column)
+                {
+                    by_record.insert(name);
+                }
+            }
+        }
+        let branches_fill_more =
+            by_branch.len() > by_record.len() && by_branch.is_superset(&by_record);
+        !(by_record.is_empty() || branches_fill_more)
+    }
+
+    /// Returns true if a column can hold at least a part of a type's values.
+    fn fits(&mut self, id: TypeId, column: &SqlType) -> bool {
+        let key = (id, std::ptr::from_ref(column));
+        if let Some(fits) = self.fitting.get(&key) {
+            return *fits;
+        }
+        let schema = self.schema;
+        let fits = match (schema.kind(id), column) {
+            (Kind::Union(branches), SqlType::Struct(fields))
+                if type_count(schema, branches) > 1 =>
+            {
+                branches.iter().any(|branch| {
+                    branch_field(schema, *branch, fields).is_some() || self.fits(*branch, column)
+                })
+            }
+            (Kind::Union(branches), _) => branches.iter().any(|branch| self.fits(*branch, column)),
+            (Kind::Record(_, record), SqlType::Struct(fields)) => {
+                fields.is_empty()
+                    || record.fields.iter().any(|declared| {
+                        field(fields, &declared.name)
+                            .is_some_and(|(_, column)| self.fits(declared.schema, column))
+                    })
+            }
+            (kind, _) => has_shape(kind, column),
+        };
+        self.fitting.insert(key, fits);
+        fits
+    }
+}
+
+/// Returns the field that holds a branch in a struct of branches.
+fn branch_field<'f>(schema: &AvroSchema, id: TypeId, fields: &'f [Field]) -> Option<&'f Field> {
+    let kind = schema.kind(id);
+    let named = field(fields, kind.simple_name()).filter(|(_, column)| match (kind, column) {
+        (Kind::Record(..), SqlType::Struct(_)) => true,
+        // `STRING` is inferred for a record inside itself.
+        (Kind::Record(..), SqlType::String) => is_recursive(schema, id),
+        (Kind::Record(..), _) => false,
+        _ => has_shape(kind, column),
     });
-    // A nullable record stays a record, even if the struct has none of its fields.
-    let is_nullable_record =
-        kinds().count() == 1 && kinds().all(|kind| matches!(kind, Kind::Record(..)));
-    !is_nullable_record && by_branch > by_record.max().unwrap_or(0)
+    named.or_else(|| fields.iter().find(|(name, column)| is_promotion(kind, name, column)))
+}
+
+/// Returns true if Avro promotes a type to the branch that a field stands for.
+fn is_promotion(kind: &Kind, name: &str, column: &SqlType) -> bool {
+    let Kind::Primitive(primitive) = kind else { return false };
+    let is_named = |branch: &str| name.eq_ignore_ascii_case(branch);
+    match (primitive, column) {
+        (Primitive::Int, SqlType::Bigint) => is_named("long"),
+        (Primitive::Int | Primitive::Long | Primitive::Float, SqlType::Double) => {
+            is_named("float") || is_named("double")
+        }
+        (Primitive::String, SqlType::Bytes) => is_named("bytes"),
+        (Primitive::Bytes, SqlType::String) => is_named("string"),
+        _ => false,
+    }
+}
+
+/// Returns the type to decode if a `string` goes to the field for `bytes`, or the reverse. A cast would use Base64 instead.
+fn text_promotion(kind: &Kind, name: &str) -> Option<Primitive> {
+    match kind {
+        Kind::Primitive(Primitive::String) if name.eq_ignore_ascii_case("bytes") => {
+            Some(Primitive::Bytes)
+        }
+        Kind::Primitive(Primitive::Bytes) if name.eq_ignore_ascii_case("string") => {
+            Some(Primitive::String)
+        }
+        _ => None,
+    }
+}
+
+/// Returns true if a column holds this kind of value, without regard to nested types.
+fn has_shape(kind: &Kind, column: &SqlType) -> bool {
+    match (kind, column) {
+        (Kind::Primitive(Primitive::Null), _) => false,
+        (_, SqlType::String) => true,
+        (Kind::Record(..), _) => matches!(column, SqlType::Struct(_) | SqlType::Map(..)),
+        (Kind::Array(_), _) => matches!(column, SqlType::Array(_) | SqlType::Map(..)),
+        (Kind::Map(_), _) => matches!(column, SqlType::Map(..)),
+        _ => !matches!(column, SqlType::Struct(_) | SqlType::Array(_) | SqlType::Map(..)),
+    }
+}
+
+fn is_recursive(schema: &AvroSchema, record: TypeId) -> bool {
+    let mut visited = HashSet::new();
+    let mut pending = vec![record];
+    while let Some(id) = pending.pop() {
+        if !visited.insert(id) {
+            if id == record {
+                return true;
+            }
+            continue;
+        }
+        match schema.kind(id) {
+            Kind::Record(_, inner) => pending.extend(inner.fields.iter().map(|field| field.schema)),
+            Kind::Union(branches) => pending.extend_from_slice(branches),
+            Kind::Array(item) | Kind::Map(item) => pending.push(*item),
+            _ => {}
+        }
+    }
+    false
 }
 
 /// Returns the index of the branch and the value, if a value is a struct of the branches of a union with several types.
@@ -75,7 +294,7 @@ pub fn selected<'a>(
         let is_named = |id: &TypeId| schema.kind(*id).simple_name().eq_ignore_ascii_case(name);
         branches.iter().position(is_named)
     };
-    let types = branches.iter().filter(|branch| !is_null(schema.kind(**branch))).count();
+    let types = type_count(schema, branches);
     if types < 2 || fields.len() < 2 || !fields.iter().all(|(name, _)| index_of(name).is_some()) {
         return None;
     }
@@ -89,6 +308,13 @@ fn is_null(kind: &Kind) -> bool {
     matches!(kind, Kind::Primitive(Primitive::Null))
 }
 
-fn field<'a>(fields: &'a [(String, SqlType)], name: &str) -> Option<&'a SqlType> {
-    fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name)).map(|(_, kind)| kind)
+/// Returns the number of branches other than null.
+fn type_count(schema: &AvroSchema, branches: &[TypeId]) -> usize {
+    branches.iter().filter(|branch| !is_null(schema.kind(**branch))).count()
+}
+
+/// Returns the field with this name, or else one whose name differs only in case.
+fn field<'f>(fields: &'f [Field], name: &str) -> Option<&'f Field> {
+    let exact = fields.iter().find(|(field, _)| field == name);
+    exact.or_else(|| fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name)))
 }

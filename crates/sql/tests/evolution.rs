@@ -1,0 +1,161 @@
+//! Records whose schema is older than the columns, and declared columns that resemble those of a union.
+
+use std::sync::Arc;
+
+use ottla_registry::schema::SchemaType;
+use ottla_sql::datum::{Datum, Row};
+use ottla_sql::formats::codec::{CodecRef, Layout, framed};
+use ottla_sql::formats::{Format, FormatKind, codec, registered};
+use ottla_sql::plan::PlanVersion;
+use ottla_sql::schemas::{MemorySchemas, Schemas};
+use ottla_sql::types::SqlType;
+
+const SUBJECT: &str = "t-value";
+const CARD: &str = r#"{"type":"record","name":"Card","fields":[{"name":"no","type":"string"}]}"#;
+const BANK: &str = r#"{"type":"record","name":"Bank","fields":[{"name":"iban","type":"string"}]}"#;
+const EMAIL: &str =
+    r#"{"type":"record","name":"Email","fields":[{"name":"email","type":"string"}]}"#;
+const PHONE: &str =
+    r#"{"type":"record","name":"Phone","fields":[{"name":"phone","type":"string"}]}"#;
+
+/// Returns a codec for a subject whose versions have the IDs 1, 2 and so on. It has the declared column `X`, or else the
+/// columns of the latest version.
+fn codec_for(kind: SchemaType, versions: &[&str], declared: Option<SqlType>) -> CodecRef {
+    let schemas: Arc<dyn Schemas> = Arc::new(MemorySchemas::default());
+    for version in versions {
+        schemas.register(SUBJECT, kind, version).expect("a valid schema");
+    }
+    let format = Format::from(match kind {
+        SchemaType::Avro => FormatKind::Avro,
+        SchemaType::Json => FormatKind::JsonSr,
+        SchemaType::Protobuf => FormatKind::Protobuf,
+    });
+    let columns = match declared {
+        Some(column) => vec![("X".to_owned(), column)],
+        None => {
+            let latest = schemas.latest(SUBJECT).expect("a schema");
+            let inferred = registered::infer(&format, &latest, false, false, PlanVersion::LATEST);
+            let row_type = registered::upper(SqlType::Struct(inferred.expect("columns")));
+            let SqlType::Struct(columns) = row_type else { panic!("expected a struct") };
+            columns
+        }
+    };
+    let layout = Layout { columns: &columns, is_bare: false, subject: SUBJECT };
+    codec(&format, &layout, &schemas).expect("a codec")
+}
+
+/// Returns an Avro record with the field `x`.
+fn avro_record(field_type: &str) -> String {
+    format!(r#"{{"type":"record","name":"R","fields":[{{"name":"x","type":{field_type}}}]}}"#)
+}
+
+fn struct_type(names: &[&str], field_type: &SqlType) -> SqlType {
+    SqlType::Struct(names.iter().map(|name| ((*name).to_owned(), field_type.clone())).collect())
+}
+
+/// Lists the values of a row that are not null, with their paths within the columns.
+fn leaves(row: Result<Row, String>) -> String {
+    fn add(path: &str, value: &Datum, found: &mut Vec<String>) {
+        match value {
+            Datum::Null => {}
+            Datum::Struct(fields) => {
+                for (name, value) in fields.iter() {
+                    add(&format!("{path}/{name}"), value, found);
+                }
+            }
+            Datum::Array(items) => items.iter().for_each(|item| add(path, item, found)),
+            _ => found.push(format!("{path}={value}")),
+        }
+    }
+    let mut found = Vec::new();
+    for value in row.expect("a row") {
+        add("", &value, &mut found);
+    }
+    found.join(" ")
+}
+
+/// Reads a value of the type `old` into the column that is inferred from the type `new`.
+fn read_older_avro(old: &str, new: &str, data: &[u8]) -> String {
+    let codec = codec_for(SchemaType::Avro, &[&avro_record(old), &avro_record(new)], None);
+    leaves(codec.read(&framed(1, data)))
+}
+
+fn read_avro(field_type: &str, declared: Option<SqlType>, data: &[u8]) -> String {
+    let codec = codec_for(SchemaType::Avro, &[&avro_record(field_type)], declared);
+    leaves(codec.read(&framed(1, data)))
+}
+
+#[test]
+fn declared_fields_of_avro_records_are_not_taken_for_branches() {
+    let union = format!("[{EMAIL},{PHONE}]");
+    for names in [&["EMAIL", "PHONE"][..], &["EMAIL"], &["EMAIL", "PHONE", "FAX"]] {
+        let declared = struct_type(names, &SqlType::String);
+        assert_eq!(read_avro(&union, Some(declared), b"\x00\x02a"), "/EMAIL=a");
+    }
+    assert_eq!(read_avro(&union, None, b"\x00\x02a"), "/EMAIL/EMAIL=a");
+}
+
+#[test]
+fn declared_struct_fields_of_avro_records_are_not_taken_for_branches() {
+    let union = format!(
+        r#"[{{"type":"record","name":"From","fields":[{{"name":"from","type":{CARD}}}]}},
+            {{"type":"record","name":"To","fields":[{{"name":"to","type":"Card"}}]}}]"#
+    );
+    let declared = struct_type(&["FROM", "TO"], &struct_type(&["NO"], &SqlType::String));
+    assert_eq!(read_avro(&union, Some(declared), b"\x02\x02a"), "/TO/NO=a");
+    assert_eq!(read_avro(&union, None, b"\x02\x02a"), "/TO/TO/NO=a");
+}
+
+#[test]
+fn avro_branch_may_have_a_field_named_after_another_branch() {
+    let union = format!(
+        r#"[{CARD},{{"type":"record","name":"Bank","fields":[{{"name":"card","type":"Card"}}]}}]"#
+    );
+    assert_eq!(read_avro(&union, None, b"\x02\x02a"), "/BANK/CARD/NO=a");
+}
+
+#[test]
+fn recursive_avro_branch_is_read_as_text() {
+    assert_eq!(read_avro(r#"["int","R"]"#, None, b"\x02\x00\x0e"), "/R=Struct{x=7}");
+}
+
+#[test]
+fn avro_branch_without_a_declared_field_is_null() {
+    let declared = struct_type(&["INT"], &SqlType::Integer);
+    assert_eq!(read_avro(r#"["int","string"]"#, Some(declared), b"\x02\x02a"), "");
+}
+
+#[test]
+fn older_avro_value_is_read_into_the_branch_with_its_name() {
+    let union = format!(r#"["null",{CARD},{BANK}]"#);
+    let nullable = format!(r#"["null",{CARD}]"#);
+    assert_eq!(read_older_avro(&nullable, &union, b"\x02\x02a"), "/CARD/NO=a");
+    assert_eq!(read_older_avro(&nullable, &union, b"\x00"), "");
+    assert_eq!(read_older_avro(CARD, &union, b"\x02a"), "/CARD/NO=a");
+    assert_eq!(read_older_avro(r#""int""#, r#"["long","int"]"#, b"\x0e"), "/INT=7");
+
+    let old = r#"{"type":"array","items":"int"}"#;
+    let new = r#"{"type":"array","items":["int","string"]}"#;
+    assert_eq!(read_older_avro(old, new, b"\x02\x0e\x00"), "/INT=7");
+}
+
+#[test]
+fn older_avro_value_is_promoted_to_a_branch() {
+    let old = r#"["int","string"]"#;
+    assert_eq!(read_older_avro(old, r#"["long","string"]"#, b"\x00\x0e"), "/LONG=7");
+    assert_eq!(read_older_avro(old, r#"["double","string"]"#, b"\x00\x0e"), "/DOUBLE=7.0");
+    assert_eq!(read_older_avro(old, r#"["int","bytes"]"#, b"\x02\x02a"), "/BYTES=YQ==");
+    assert_eq!(read_older_avro(r#""bytes""#, old, b"\x02a"), "/STRING=a");
+}
+
+#[test]
+fn avro_record_that_is_used_twice_is_resolved_for_each_column() {
+    let schema = r#"{"type":"record","name":"Pair","fields":[
+        {"name":"a","type":{"type":"record","name":"Item","fields":[{"name":"v","type":["int","string"]}]}},
+        {"name":"b","type":"Item"}]}"#;
+    let declared = SqlType::Struct(vec![
+        ("A".to_owned(), struct_type(&["V"], &struct_type(&["INT"], &SqlType::Integer))),
+        ("B".to_owned(), struct_type(&["V"], &SqlType::String)),
+    ]);
+    assert_eq!(read_avro(schema, Some(declared), b"\x00\x02\x00\x04"), "/A/V/INT=1 /B/V=2");
+}
