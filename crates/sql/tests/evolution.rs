@@ -159,3 +159,14 @@ fn avro_record_that_is_used_twice_is_resolved_for_each_column() {
     ]);
     assert_eq!(read_avro(schema, Some(declared), b"\x00\x02\x00\x04"), "/A/V/INT=1 /B/V=2");
 }
+
+#[test]
+fn declared_fields_of_avro_records_are_written_as_they_were_read() {
+    let schema = avro_record(&format!("[{EMAIL},{PHONE}]"));
+    for declared in [Some(struct_type(&["EMAIL", "PHONE"], &SqlType::String)), None] {
+        let codec = codec_for(SchemaType::Avro, &[&schema], declared);
+        let record = framed(1, b"\x02\x02a");
+        let row = codec.read(&record).expect("a row");
+        assert_eq!(codec.write(&row), Ok(record));
+    }
+}

@@ -298,10 +298,28 @@ pub fn selected<'a>(
     if types < 2 || fields.len() < 2 || !fields.iter().all(|(name, _)| index_of(name).is_some()) {
         return None;
     }
-    match fields.iter().find(|(_, value)| !value.is_null()) {
+    let chosen = fields.iter().find(|(_, value)| !value.is_null());
+    // The names may also be those of the records' own fields. The struct then has branches only if it holds a branch's record.
+    let is_record_field = |name: &str| branches.iter().any(|id| has_field(schema, *id, name));
+    let holds_record = match chosen {
+        Some((name, Datum::Struct(members))) => {
+            let branch = branches[index_of(name)?];
+            members.iter().any(|(member, _)| has_field(schema, branch, member))
+        }
+        _ => false,
+    };
+    if !holds_record && fields.iter().all(|(name, _)| is_record_field(name)) {
+        return None;
+    }
+    match chosen {
         Some((name, value)) => Some((index_of(name)?, value)),
         None => Some((branches.iter().position(|id| is_null(schema.kind(*id)))?, &fields[0].1)),
     }
+}
+
+fn has_field(schema: &AvroSchema, id: TypeId, name: &str) -> bool {
+    let Kind::Record(_, record) = schema.kind(id) else { return false };
+    record.fields.iter().any(|declared| declared.name.eq_ignore_ascii_case(name))
 }
 
 fn is_null(kind: &Kind) -> bool {
