@@ -170,3 +170,27 @@ fn declared_fields_of_avro_records_are_written_as_they_were_read() {
         assert_eq!(codec.write(&row), Ok(record));
     }
 }
+
+#[test]
+fn older_json_value_is_read_into_a_branch() {
+    let old = r#"{"properties":{"x":{"type":"integer"}}}"#;
+    let new = r#"{"properties":{"x":{"oneOf":[{"type":"string"},{"type":"integer"}]}}}"#;
+    let codec = codec_for(SchemaType::Json, &[old, new], None);
+    assert_eq!(leaves(codec.read(&framed(1, br#"{"x":7}"#))), "/CONNECT_UNION_FIELD_1=7");
+}
+
+#[test]
+fn json_member_named_after_a_branch_is_read_next_to_other_members() {
+    let declared = struct_type(&["CONNECT_UNION_FIELD_0"], &SqlType::String);
+    let codec = codec_for(SchemaType::Json, &[r#"{"type":"object"}"#], Some(declared));
+    let record = framed(1, br#"{"x":{"connect_union_field_0":"a","other":1}}"#);
+    assert_eq!(leaves(codec.read(&record)), "/CONNECT_UNION_FIELD_0=a");
+}
+
+#[test]
+fn json_decimal_string_that_is_not_base64_is_read_as_a_number() {
+    let schema = r#"{"properties":{"x":{"type":"string","title":"org.apache.kafka.connect.data.Decimal",
+        "connect.type":"bytes","connect.parameters":{"scale":"2"}}}}"#;
+    let codec = codec_for(SchemaType::Json, &[schema], Some(SqlType::Decimal(6, 2)));
+    assert_eq!(leaves(codec.read(&framed(1, br#"{"x":"12.50"}"#))), "=12.50");
+}

@@ -12,7 +12,7 @@ use ottla_registry::decoding::Budget;
 use ottla_registry::model::{JsonShape, JsonTarget, select_branches};
 
 use super::codec::Codec;
-use super::infer::are_union_fields;
+use super::infer::{are_union_fields, union_field_index};
 use crate::datum::{Datum, Row};
 use crate::json::Json;
 use crate::time;
@@ -153,7 +153,8 @@ fn text_of(value: &Json) -> String {
 /// Returns true if the fields stand for the branches of a union, and the value is that of a branch. A query writes such a
 /// struct as an ordinary object.
 fn is_branch(value: &Json, fields: &[(String, SqlType)]) -> bool {
-    are_union_fields(fields) && !are_union_fields(value.members())
+    are_union_fields(fields)
+        && value.members().iter().all(|(name, _)| union_field_index(name).is_none())
 }
 
 /// Reads the values of one document.
@@ -225,7 +226,8 @@ impl Reader<'_> {
     fn number(&self, value: &Json) -> Option<Decimal> {
         match (value, self.scales.get(&std::ptr::from_ref(value))) {
             (Json::String(text), Some(scale)) => {
-                let unscaled = BigInt::from_signed_bytes_be(&STANDARD.decode(text).ok()?);
+                let Ok(bytes) = STANDARD.decode(text) else { return Decimal::parse(text.trim()) };
+                let unscaled = BigInt::from_signed_bytes_be(&bytes);
                 // Parsing rejects a scale whose digits would fill the memory.
                 Decimal::parse(&format!("{unscaled}e{}", -i64::from(*scale)))
             }
