@@ -194,3 +194,30 @@ fn json_decimal_string_that_is_not_base64_is_read_as_a_number() {
     let codec = codec_for(SchemaType::Json, &[schema], Some(SqlType::Decimal(6, 2)));
     assert_eq!(leaves(codec.read(&framed(1, br#"{"x":"12.50"}"#))), "=12.50");
 }
+
+/// Reads a message whose field 1 is "a" into the columns of a later version.
+fn read_older_protobuf(old: &str, new: &str) -> String {
+    let schema = |fields: &str| format!(r#"syntax = "proto3"; message M {{ {fields} }}"#);
+    let codec = codec_for(SchemaType::Protobuf, &[&schema(old), &schema(new)], None);
+    leaves(codec.read(&framed(1, b"\x00\x0a\x01a")))
+}
+
+#[test]
+fn older_protobuf_field_is_read_into_the_oneof_that_it_moved_to() {
+    let new = "oneof kind { string card = 1; string bank = 2; }";
+    assert_eq!(read_older_protobuf("string card = 1;", new), "/CARD=a");
+    assert_eq!(read_older_protobuf("oneof method { string card = 1; }", new), "/CARD=a");
+}
+
+#[test]
+fn protobuf_oneof_is_read_after_its_index_changed() {
+    let old = "oneof kind { string card = 1; }";
+    let new = "oneof other { string note = 2; } oneof kind { string card = 1; }";
+    assert_eq!(read_older_protobuf(old, new), "/CARD=a");
+}
+
+#[test]
+fn added_protobuf_message_named_like_a_oneof_is_null_in_older_records() {
+    let new = "string card = 1; Inner kind_0 = 2; message Inner { string card = 1; }";
+    assert_eq!(read_older_protobuf("string card = 1;", new), "=a");
+}

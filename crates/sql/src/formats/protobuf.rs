@@ -107,7 +107,7 @@ impl ProtobufCodec {
         };
         Ok(Self {
             columns: layout.columns.to_vec(),
-            structs: StructNames::new(layout.columns),
+            structs: StructNames::new(layout.columns, writer.as_ref().map(|(_, message)| message)),
             name: name.map(str::to_owned),
             writer,
             refusal,

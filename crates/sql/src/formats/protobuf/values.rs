@@ -248,11 +248,12 @@ pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
         };
         (Arc::<str>::from(field.name()), value)
     };
-    let unions = oneofs(&descriptor)
-        .filter(|(name, _)| structs.contains(name))
-        .filter(|(_, oneof)| oneof.fields().any(|field| message.has_field(&field)))
-        .map(|(name, oneof)| {
-            (Arc::from(name), Datum::Struct(oneof.fields().map(column).collect()))
+    let unions = structs
+        .members(&descriptor)
+        .into_iter()
+        .filter(|(_, fields)| fields.iter().any(|field| message.has_field(field)))
+        .map(|(name, fields)| {
+            (Arc::from(name), Datum::Struct(fields.into_iter().map(column).collect()))
         });
     Datum::Struct(descriptor.fields().map(column).chain(unions).collect())
 }
