@@ -10,7 +10,8 @@ use crate::stores::{Platform, until};
 const SOURCE: &str =
     "connector.class=io.confluent.connect.jdbc.JdbcSourceConnector\npoll.interval.ms=100";
 const SINK: &str = "connector.class=io.confluent.connect.jdbc.JdbcSinkConnector";
-const TOPICS: [&str; 8] = [
+const TOPICS: [&str; 9] = [
+    "limited-tied",
     "local-recent",
     "instant-recent",
     "query",
@@ -46,6 +47,7 @@ impl Subject<'_> {
         self.new_rows_are_found_on_the_clock_of_the_server(&platform);
         self.queries_run_in_the_zone_of_the_server(&platform);
         self.columns_of_the_mode_are_checked(&platform);
+        self.a_row_limit_skips_no_rows_with_the_same_time(&platform);
         self.written_times_keep_their_meaning(&platform);
         self.read_times_keep_their_meaning_over_a_restart(&mut platform);
     }
@@ -121,6 +123,31 @@ impl Subject<'_> {
         );
         assert_eq!(numbers(platform, "auto-numbered", "id", 2), [1, 2]);
         assert_eq!(numbers(platform, "lax-numbered", "id", 1), [2]);
+    }
+
+    /// The first query's limit falls within the second time, and the third time has more rows than the limit.
+    fn a_row_limit_skips_no_rows_with_the_same_time(&self, platform: &Platform) {
+        let Subject { sql, local, .. } = self;
+        let seconds = [1, 1, 2, 2, 3, 3, 3, 3, 3, 4];
+        let values: Vec<String> = seconds
+            .iter()
+            .enumerate()
+            .map(|(id, second)| format!("({id}, '2024-01-01 00:00:0{second}')"))
+            .collect();
+        sql(&format!(
+            "CREATE TABLE tied (id int PRIMARY KEY, wall {local} NOT NULL); INSERT INTO tied VALUES {}",
+            values.join(", ")
+        ));
+        self.source(
+            platform,
+            "limited",
+            "table.whitelist=tied\nmode=timestamp\ntimestamp.column.name=wall\nquery.suffix=LIMIT 3",
+        );
+        let mut ids = numbers(platform, "limited-tied", "id", seconds.len());
+        ids.sort_unstable();
+        assert_eq!(ids, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+        let records = platform.read("limited-tied", |records| records.len() >= seconds.len());
+        assert_eq!(records.len(), seconds.len(), "no row is read twice");
     }
 
     fn written_times_keep_their_meaning(&self, platform: &Platform) {

@@ -95,6 +95,19 @@ impl ModeColumns {
         self.incrementing.is_some()
     }
 
+    /// True if a `query.suffix` can end a query between two rows that have the same position.
+    pub fn is_split_by(&self, suffix: &str) -> bool {
+        let mut words = suffix.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        let has_limit = words
+            .any(|word| word.eq_ignore_ascii_case("LIMIT") || word.eq_ignore_ascii_case("FETCH"));
+        has_limit && self.time.is_some() && !self.is_unique()
+    }
+
+    /// The limit for a query that includes all rows with this time.
+    pub fn limit_after_us(&self, time_us: i64) -> i64 {
+        time_us.saturating_add(self.time.as_ref().map_or(1, |time| time.resolution_us))
+    }
+
     /// True if the position is a local time.
     pub fn is_local(&self) -> bool {
         self.time.as_ref().is_some_and(|time| time.sql.kind == TimeKind::Local)
@@ -261,6 +274,18 @@ mod tests {
         ] {
             let condition = condition(timestamps, incrementing);
             assert!(condition.contains(part), "{condition}");
+        }
+    }
+
+    #[test]
+    fn only_a_row_limit_in_timestamp_mode_splits_rows_with_the_same_position() {
+        for suffix in ["LIMIT 100", ", id limit 5", "FETCH FIRST 10 ROWS ONLY"] {
+            assert!(columns("at", "").is_split_by(suffix), "{suffix}");
+            assert!(!columns("at", "id").is_split_by(suffix), "{suffix}");
+            assert!(!columns("", "").is_split_by(suffix), "{suffix}");
+        }
+        for suffix in ["", "LOCK IN SHARE MODE", ", credit_limit"] {
+            assert!(!columns("at", "").is_split_by(suffix), "{suffix}");
         }
     }
 

@@ -171,7 +171,21 @@ impl Reader {
         let mut complete = self.position(rows, clock);
         let delay_us = self.config.delay_ms.saturating_mul(1000);
         let limit_us = rows.mode.earliest_time_us(clock, &zone, delay_us);
-        let sql = rows.select::<D>(complete, limit_us, &self.config.suffix);
+        let suffix = &self.config.suffix;
+        let sql = if rows.mode.is_split_by(suffix) {
+            // The next query begins after the last row's time, so this one must return all rows with that time.
+            // The suffix therefore only chooses the time at which this query ends.
+            let positions = rows.select_positions::<D>(complete, limit_us, suffix);
+            let last_us =
+                last_time_us(connection, rows, &positions, self.config.batch_rows).await?;
+            let Some(last_us) = last_us else {
+                self.positions.insert(rows.name.clone(), complete);
+                return Ok(());
+            };
+            rows.select::<D>(complete, rows.mode.limit_after_us(last_us).min(limit_us), "")
+        } else {
+            rows.select::<D>(complete, limit_us, suffix)
+        };
         connection.select(&sql).await.map_err(unread)?;
         // A row's time is an offset only when no other row of that time follows: a record waits for the next one.
         let mut waiting: Option<(ConnectRecord, Place)> = None;
@@ -202,6 +216,25 @@ impl Reader {
             }
         }
     }
+}
+
+/// Runs a query for positions, and returns the time of its last row, or `None` if it has no rows.
+async fn last_time_us<D: SourceDialect>(
+    connection: &mut D,
+    rows: &Rows<D::Form>,
+    sql: &str,
+    batch_rows: usize,
+) -> Result<Option<i64>, ConnectError> {
+    let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
+    connection.select(sql).await.map_err(unread)?;
+    let mut last_us = None;
+    loop {
+        let fetched = connection.fetch(batch_rows).await.map_err(unread)?;
+        let Some(row) = fetched.last() else { break };
+        last_us = rows.position::<D>(row)?.timestamp_us;
+    }
+    connection.run("COMMIT").await.map_err(unread)?;
+    Ok(last_us)
 }
 
 /// Fails if a table has rows that no query finds, because a column of the mode is null.

@@ -74,6 +74,27 @@ impl<Form> Rows<Form> {
     pub fn select<D: SourceDialect>(&self, position: Place, limit_us: i64, suffix: &str) -> String {
         let selected = self.columns.iter().map(|column| column.selected.as_str());
         let selected: Vec<&str> = selected.chain(self.mode.selected()).collect();
+        self.query::<D>(&selected, position, limit_us, suffix)
+    }
+
+    /// The same query as [`select`](Self::select), for only the positions of the rows.
+    pub fn select_positions<D: SourceDialect>(
+        &self,
+        position: Place,
+        limit_us: i64,
+        suffix: &str,
+    ) -> String {
+        let selected: Vec<&str> = self.mode.selected().collect();
+        self.query::<D>(&selected, position, limit_us, suffix)
+    }
+
+    fn query<D: SourceDialect>(
+        &self,
+        selected: &[&str],
+        position: Place,
+        limit_us: i64,
+        suffix: &str,
+    ) -> String {
         format!(
             "SELECT {} FROM {}{} {suffix}",
             selected.join(", "),
