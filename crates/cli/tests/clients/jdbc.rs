@@ -10,7 +10,8 @@ use crate::stores::{Platform, until};
 const SOURCE: &str =
     "connector.class=io.confluent.connect.jdbc.JdbcSourceConnector\npoll.interval.ms=100";
 const SINK: &str = "connector.class=io.confluent.connect.jdbc.JdbcSinkConnector";
-const TOPICS: [&str; 9] = [
+const TOPICS: [&str; 10] = [
+    "daily-dated",
     "limited-tied",
     "local-recent",
     "instant-recent",
@@ -48,6 +49,7 @@ impl Subject<'_> {
         self.queries_run_in_the_zone_of_the_server(&platform);
         self.columns_of_the_mode_are_checked(&platform);
         self.a_row_limit_skips_no_rows_with_the_same_time(&platform);
+        self.numbered_rows_with_todays_date_are_read_today(&platform);
         self.written_times_keep_their_meaning(&platform);
         self.read_times_keep_their_meaning_over_a_restart(&mut platform);
     }
@@ -148,6 +150,21 @@ impl Subject<'_> {
         assert_eq!(ids, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
         let records = platform.read("limited-tied", |records| records.len() >= seconds.len());
         assert_eq!(records.len(), seconds.len(), "no row is read twice");
+    }
+
+    fn numbered_rows_with_todays_date_are_read_today(&self, platform: &Platform) {
+        let Subject { sql, .. } = self;
+        sql("CREATE TABLE dated (id int PRIMARY KEY, created date NOT NULL);
+            INSERT INTO dated VALUES (1, '2024-01-01'), (2, current_date)");
+        let columns = "timestamp.column.name=created\nincrementing.column.name=id";
+        self.source(
+            platform,
+            "daily",
+            &format!("table.whitelist=dated\nmode=timestamp+incrementing\n{columns}"),
+        );
+        assert_eq!(numbers(platform, "daily-dated", "id", 2), [1, 2]);
+        sql("INSERT INTO dated VALUES (3, current_date)");
+        assert_eq!(numbers(platform, "daily-dated", "id", 3), [1, 2, 3]);
     }
 
     fn written_times_keep_their_meaning(&self, platform: &Platform) {

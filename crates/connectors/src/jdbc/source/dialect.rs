@@ -19,6 +19,9 @@ pub trait SourceDialect: Dialect {
     /// The time of a row: the first of these columns that is not null.
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime;
 
+    /// A local time in SQL, for comparison with a [`RowTime`]. It keeps its time of day when it is compared with a date.
+    fn local_time(us: i64) -> String;
+
     /// An instant in SQL, for comparison with a [`RowTime`].
     fn instant(us: i64) -> String;
 

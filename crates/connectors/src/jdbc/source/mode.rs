@@ -34,6 +34,8 @@ pub struct ModeColumns {
 struct TimeColumns {
     sql: RowTime,
     resolution_us: i64,
+    /// True if all of the columns are dates.
+    is_date: bool,
 }
 
 impl ModeColumns {
@@ -50,6 +52,7 @@ impl ModeColumns {
         let mut null_conditions = Vec::new();
         let mut times = Vec::new();
         let mut coarsest_us = 1;
+        let mut is_date = true;
         let mut is_time_required = false;
         for name in &mode.timestamps {
             let column = find(table, columns, name)?;
@@ -60,6 +63,7 @@ impl ModeColumns {
                 )));
             };
             times.push((column.name.as_str(), kind));
+            is_date &= resolution_us == DAY_US;
             is_time_required |= !column.schema.optional;
             // Today's rows need not wait for midnight if their numbers tell them apart.
             if resolution_us < DAY_US || mode.incrementing.is_none() {
@@ -85,8 +89,11 @@ impl ModeColumns {
             }
             incrementing = Some(quoted);
         }
-        let time = (!times.is_empty())
-            .then(|| TimeColumns { sql: D::row_time(&times), resolution_us: coarsest_us });
+        let time = (!times.is_empty()).then(|| TimeColumns {
+            sql: D::row_time(&times),
+            resolution_us: coarsest_us,
+            is_date,
+        });
         Ok(ModeColumns { time, incrementing, null_conditions })
     }
 
@@ -157,15 +164,19 @@ impl ModeColumns {
     /// The condition and order of the rows after a position and before a time.
     pub fn condition<D: SourceDialect>(&self, position: Place, limit_us: i64) -> String {
         let number = position.incrementing.unwrap_or(-1);
-        let Some(TimeColumns { sql, resolution_us }) = &self.time else {
+        let Some(TimeColumns { sql, resolution_us, is_date }) = &self.time else {
             let condition = |id: &String| format!(" WHERE {id} > {number} ORDER BY {id}");
             return self.incrementing.as_ref().map(condition).unwrap_or_default();
         };
         let literal = |us: i64| match sql.kind {
-            TimeKind::Local => format!("'{}'", time::timestamp_text(us)),
+            TimeKind::Local => D::local_time(us),
             TimeKind::Instant => D::instant(us),
         };
-        let since_us = position.timestamp_us.unwrap_or(0);
+        let mut since_us = position.timestamp_us.unwrap_or(0);
+        if *is_date {
+            // `timestamp.initial` can be within a day, and the rows that are still to come on that day have its midnight.
+            since_us -= since_us.rem_euclid(DAY_US);
+        }
         let since = literal(since_us);
         // A column without fractions gives the current second to rows that are still to come.
         let limit_us = limit_us.max(0);
@@ -270,6 +281,7 @@ mod tests {
             ("at,instant", "", "ORDER BY COALESCE(`at`, `instant`)"),
             ("day", "", "`day` < '1970-01-02 00:00:00.000000'"),
             ("day", "id", "`day` < '1970-01-02 00:00:02.700000'"),
+            ("day", "id", "`day` = '1970-01-01 00:00:00.000000' AND `id` > 7"),
             ("instant", "", "UNIX_TIMESTAMP(`instant`) < 86402.000000 ORDER BY `instant`"),
         ] {
             let condition = condition(timestamps, incrementing);

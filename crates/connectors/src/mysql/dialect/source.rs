@@ -41,6 +41,10 @@ impl SourceDialect for MySql {
         time
     }
 
+    fn local_time(us: i64) -> String {
+        format!("'{}'", time::timestamp_text(us))
+    }
+
     fn instant(us: i64) -> String {
         let us = us.max(0);
         format!("{}.{:06}", us / SECOND_US, us % SECOND_US)

@@ -31,6 +31,11 @@ impl SourceDialect for Postgres {
         RowTime::first_of(columns.iter().map(|(name, _)| catalog::identifier(name)), kind)
     }
 
+    fn local_time(us: i64) -> String {
+        // A literal without a type takes the type of the column, and a date would drop the time of day.
+        format!("TIMESTAMP '{}'", time::timestamp_text(us))
+    }
+
     fn instant(us: i64) -> String {
         format!("'{}'", in_utc(&time::timestamp_text(us)))
     }
