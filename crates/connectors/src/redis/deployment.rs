@@ -18,6 +18,11 @@ use crate::outbound::Address;
 /// Open connections. They are dropped after any error, and the servers are then looked up again.
 pub enum Deployment {
     Single(Connection),
+    /// A primary, and the sentinel that named it last.
+    Monitored {
+        primary: Connection,
+        sentinel: Box<Connection>,
+    },
     Cluster(Cluster),
 }
 
@@ -41,7 +46,7 @@ impl Deployment {
             Topology::Sentinel(sentinel) => {
                 let primaries =
                     addresses.map(|address| primary(transport, server, sentinel, address));
-                first_success(primaries).await.map(Deployment::Single)
+                first_success(primaries).await
             }
             Topology::Cluster => {
                 let mut nodes = known_nodes.clone();
@@ -65,10 +70,14 @@ impl Deployment {
         writes: Vec<Write>,
     ) -> Result<Refused, ConnectError> {
         match self {
-            Deployment::Single(connection) if config.is_transactional => {
+            Deployment::Single(connection) | Deployment::Monitored { primary: connection, .. }
+                if config.is_transactional =>
+            {
                 write_transaction(connection, writes).await
             }
-            Deployment::Single(connection) => write_pipeline(connection, &writes).await,
+            Deployment::Single(connection) | Deployment::Monitored { primary: connection, .. } => {
+                write_pipeline(connection, &writes).await
+            }
             Deployment::Cluster(cluster) => cluster.write(transport, &config.server, writes).await,
         }
     }
@@ -83,12 +92,43 @@ impl Deployment {
     ) -> Result<Option<(Address, i64)>, ConnectError> {
         let connections = match self {
             _ if config.replicas == 0 => return Ok(None),
-            Deployment::Single(connection) => vec![connection],
+            Deployment::Single(connection) | Deployment::Monitored { primary: connection, .. } => {
+                vec![connection]
+            }
             Deployment::Cluster(cluster) => cluster.written(),
         };
         let waits: Vec<_> =
             connections.into_iter().map(|connection| count_replicas(connection, config)).collect();
         Ok(try_join_all(waits).await?.into_iter().find(|(_, count)| *count < config.replicas))
+    }
+
+    /// Returns the new primary if a sentinel names another one than the server that is written to.
+    ///
+    /// After `SENTINEL FAILOVER`, the old primary accepts writes for several seconds, and discards them when it becomes a replica.
+    ///
+    /// # Errors
+    /// No sentinel names a primary.
+    pub async fn new_primary(
+        &mut self,
+        transport: &Transport,
+        server: &Server,
+    ) -> Result<Option<Address>, ConnectError> {
+        let Deployment::Monitored { primary, sentinel } = self else { return Ok(None) };
+        let Topology::Sentinel(settings) = &server.topology else { return Ok(None) };
+        let named = match primary_address(sentinel, settings).await {
+            Ok(named) => named,
+            Err(error) => {
+                tracing::debug!(%error, "cannot ask the last sentinel, asking all sentinels");
+                let answers = server
+                    .addresses
+                    .iter()
+                    .map(|address| ask_sentinel(transport, settings, address));
+                let (asked, named) = first_success(answers).await?;
+                **sentinel = asked;
+                named
+            }
+        };
+        Ok((named != primary.address).then_some(named))
     }
 }
 
@@ -119,18 +159,8 @@ async fn primary(
     server: &Server,
     sentinel: &Sentinel,
     address: &Address,
-) -> Result<Connection, ConnectError> {
-    let name = &sentinel.primary_name;
-    let asked = Connection::open(transport, address, &sentinel.credentials, 0).await?;
-    let reply = asked.run(cmd("SENTINEL").arg("get-master-addr-by-name").arg(name)).await?;
-    if reply == Value::Nil {
-        return Err(ConnectError::connect(format!(
-            "the sentinel at {address} does not monitor the primary that redis.uri names; hint: SENTINEL MASTERS lists the names"
-        )));
-    }
-    let (host, port) =
-        redis::from_redis_value::<(String, u16)>(reply).map_err(|_| asked.malformed())?;
-    let address = Address { host, port };
+) -> Result<Deployment, ConnectError> {
+    let (asked, address) = ask_sentinel(transport, sentinel, address).await?;
     let connection =
         Connection::open(transport, &address, &server.credentials, server.database).await?;
     // A sentinel may not know of a failover yet. If the user may not run ROLE, the first write to a replica shows it.
@@ -139,8 +169,33 @@ async fn primary(
         Some([Value::BulkString(role), ..]) if role != b"master" => {
             Err(ConnectError::retriable(format!("Redis at {address} is no longer the primary")))
         }
-        _ => Ok(connection),
+        _ => Ok(Deployment::Monitored { primary: connection, sentinel: Box::new(asked) }),
     }
+}
+
+/// Connects to the sentinel at `address`, and returns the connection and the address of the primary.
+async fn ask_sentinel(
+    transport: &Transport,
+    sentinel: &Sentinel,
+    address: &Address,
+) -> Result<(Connection, Address), ConnectError> {
+    let asked = Connection::open(transport, address, &sentinel.credentials, 0).await?;
+    let named = primary_address(&asked, sentinel).await?;
+    Ok((asked, named))
+}
+
+async fn primary_address(asked: &Connection, sentinel: &Sentinel) -> Result<Address, ConnectError> {
+    let name = &sentinel.primary_name;
+    let reply = asked.run(cmd("SENTINEL").arg("get-master-addr-by-name").arg(name)).await?;
+    if reply == Value::Nil {
+        return Err(ConnectError::connect(format!(
+            "the sentinel at {} does not monitor the primary that redis.uri names; hint: SENTINEL MASTERS lists the names",
+            asked.address
+        )));
+    }
+    let (host, port) =
+        redis::from_redis_value::<(String, u16)>(reply).map_err(|_| asked.malformed())?;
+    Ok(Address { host, port })
 }
 
 /// Runs attempts concurrently, so that a server that does not respond delays no other. The error is retriable if any attempt's is.

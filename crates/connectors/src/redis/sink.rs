@@ -75,7 +75,7 @@ impl SinkConnector for RedisSink {
                 known_nodes: BTreeSet::new(),
                 backoff: Backoff::new(FIRST_PAUSE, None),
                 refused: Vec::new(),
-                awaits_replicas: false,
+                awaits_confirmation: false,
             };
             Ok(Box::new(task) as Box<dyn SinkTask>)
         })
@@ -90,9 +90,9 @@ struct RedisTask {
     known_nodes: BTreeSet<Address>,
     backoff: Backoff,
     refused: Refused,
-    /// True while the batch is written over the open connections, and only replicas are missing. Writing it at each attempt
-    /// would fill streams and lists with copies.
-    awaits_replicas: bool,
+    /// True while the batch is written over the open connections, and only replicas or a sentinel have yet to confirm it.
+    /// Writing it at each attempt would fill streams and lists with copies.
+    awaits_confirmation: bool,
 }
 
 impl SinkTask for RedisTask {
@@ -118,7 +118,7 @@ impl SinkTask for RedisTask {
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         // Without the records of these partitions the next batch is another one.
-        self.awaits_replicas &= taken.is_empty();
+        self.awaits_confirmation &= taken.is_empty();
         Box::pin(std::future::ready(Ok(())))
     }
 }
@@ -126,7 +126,7 @@ impl SinkTask for RedisTask {
 impl RedisTask {
     async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
         let config = &self.config;
-        let is_written = std::mem::take(&mut self.awaits_replicas);
+        let is_written = std::mem::take(&mut self.awaits_confirmation);
         let mut deployment = match self.deployment.take() {
             Some(deployment) => deployment,
             None => {
@@ -147,9 +147,20 @@ impl RedisTask {
             self.refused = refused;
         }
         let lacking = deployment.await_replicas(config).await?;
+        let new_primary = deployment.new_primary(&self.transport, &config.server).await;
+        if let Ok(Some(address)) = &new_primary {
+            // The connections are dropped, so the next attempt writes the batch to the new primary.
+            return Err(ConnectError::retriable(format!(
+                "Redis at {address} is the new primary, and may lack the last batch"
+            )));
+        }
         self.deployment = Some(deployment);
+        if let Err(error) = new_primary {
+            self.awaits_confirmation = true;
+            return Err(error);
+        }
         if let Some((address, replicas)) = lacking {
-            self.awaits_replicas = true;
+            self.awaits_confirmation = true;
             return Err(ConnectError::retriable(format!(
                 "{replicas} replicas of Redis at {address} have the records, and redis.wait.replicas is {}",
                 config.replicas

@@ -80,6 +80,43 @@ fn writes_follow_the_primary_that_a_sentinel_promotes() {
     }
 }
 
+#[test]
+fn writes_leave_a_running_primary_as_soon_as_the_sentinel_names_another() {
+    let Some(primary) = Redis::start(FAST_SYNC) else { return };
+    let replica = Redis::start(&format!("{FAST_SYNC}\nreplicaof 127.0.0.1 {}", primary.0.port))
+        .expect("installed");
+    replica.await_text("INFO replication", "master_link_status:up");
+    let mut sentinel = Server::prepare();
+    let config = format!(
+        "bind 127.0.0.1\nport {}\nsentinel monitor main 127.0.0.1 {} 1\n",
+        sentinel.port, primary.0.port
+    );
+    std::fs::write(sentinel.folder().join("sentinel.conf"), config).expect("written");
+    let program = program("redis-server", "apt-get install redis-server").expect("installed");
+    sentinel.start(&program, &["sentinel.conf", "--sentinel"].map(str::to_owned));
+    let sentinel = Redis(sentinel);
+
+    let platform = Platform::start(&["t"]);
+    let sink = format!(
+        "{CLASS}\ntopics=t\nredis.type=STRING\n{TEXTS}\nredis.uri=redis-sentinel://{}#main",
+        sentinel.address()
+    );
+    platform.configure("sink", &sink);
+    write_keys(&platform, 0..50, "before");
+    replica.expect("DBSIZE", "50");
+
+    sentinel.await_text("SENTINEL REPLICAS main", "master-link-status ok");
+    until(
+        || sentinel.ask("SENTINEL FAILOVER main"),
+        |answer| answer == "OK" || answer.contains("INPROG"),
+    );
+    sentinel.await_text("SENTINEL get-master-addr-by-name main", &replica.0.port.to_string());
+    // The old primary still accepts writes, but no longer replicates them.
+    write_keys(&platform, 50..100, "after");
+    replica.expect("DBSIZE", "100");
+    platform.worker().wait_for_states("sink", "RUNNING,RUNNING");
+}
+
 /// A node of a cluster whose clients are sent to its port with TLS.
 struct ClusterNode {
     redis: Redis,
