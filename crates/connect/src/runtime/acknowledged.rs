@@ -67,7 +67,12 @@ impl Acknowledged {
         let place = match outcome {
             Some(Ok(written)) => Some(place(written)),
             Some(Err(error)) => {
-                refused(&self.id, self.tolerates_all, error)?;
+                if let Err(failure) = refused(&self.id, self.tolerates_all, error) {
+                    // The task ends. The finished delivery must not be polled again, and the offset of a later
+                    // record must not be committed, because a restart would then skip this record.
+                    self.in_flight.clear();
+                    return Err(failure);
+                }
                 None
             }
             None => None,
@@ -109,10 +114,11 @@ impl Acknowledged {
         limit: Duration,
         task: &mut dyn SourceTask,
     ) -> Result<(), ConnectError> {
-        self.batch_sent(task).await?;
+        // The offsets before a rejected record are committed too.
+        let settled = self.batch_sent(task).await;
         let pairs = written_out(task, std::mem::take(&mut self.offsets));
         if pairs.is_empty() {
-            return Ok(());
+            return settled;
         }
         match timeout(limit, offsets.commit(pairs.clone())).await {
             Ok(Ok(())) => tell_committed(&self.id, task, &pairs, limit).await,
@@ -124,7 +130,7 @@ impl Acknowledged {
                 tracing::warn!(task = %self.id, "offsets not written within offset.flush.timeout.ms")
             }
         }
-        Ok(())
+        settled
     }
 }
 

@@ -127,6 +127,28 @@ fn source_and_sink_go_on_when_their_topic_is_deleted() {
 }
 
 #[test]
+fn a_rejected_record_fails_the_source_and_only_earlier_offsets_are_committed() {
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
+    let input = folder.path().join("in.txt");
+    // The topic's limit is below the producer's, so it is the broker that rejects the second line.
+    std::fs::write(&input, format!("one\n{}\nthree\n", "x".repeat(100_000))).expect("written");
+    let source = format!(
+        "name=source\nconnector.class=FileStreamSource\ntopic=lines\nfile={}\n\
+         topic.creation.default.partitions=1\ntopic.creation.default.replication.factor=1\n\
+         topic.creation.default.max.message.bytes=50000\n",
+        input.display()
+    );
+    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let status = worker.wait_for_states("source", "RUNNING,FAILED");
+    assert!(status.contains("producer send callback") && !status.contains("panicked"), "{status}");
+    assert!(status.contains("larger than the max message size"), "{status}");
+    let (_, offsets) = worker.send("GET", "/connectors/source/offsets", None);
+    assert!(offsets.contains(r#""position":4}"#), "{offsets}");
+    worker.stop();
+}
+
+#[test]
 fn failed_records_become_dead_letters_and_leave_other_tasks_alone() {
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");
