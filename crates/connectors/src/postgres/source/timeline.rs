@@ -2,6 +2,9 @@
 //!
 //! A promoted standby starts a new timeline at the end of the WAL that it had received. If the connector has read beyond that point,
 //! the offset's LSN refers to other data on the new primary. The server would accept it and skip every transaction before it.
+//!
+//! A restored copy of the disk keeps its timeline and its slot, and is detected only while its WAL ends before the offset. A slot that
+//! is behind the offset proves nothing, because an ordinary crash leaves it there too. `docs/connectors.md` has the steps for a restore.
 
 use ottla_connect_api::ConnectError;
 
