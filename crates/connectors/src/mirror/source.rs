@@ -34,6 +34,13 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 const CONFIG_FILTER: &str = "org.apache.kafka.connect.mirror.DefaultConfigPropertyFilter";
 
+/// Default of `config.properties.exclude`. Kafka lists the two timestamp limits by their broker-level names (KAFKA-20163),
+/// which match no topic setting. A target topic with these limits would reject records that have aged on the source.
+const EXCLUDED_CONFIGS: &str = "follower\\.replication\\.throttled\\.replicas, \
+    leader\\.replication\\.throttled\\.replicas, message\\.timestamp\\.difference\\.max\\.ms, \
+    message\\.timestamp\\.before\\.max\\.ms, message\\.timestamp\\.after\\.max\\.ms, \
+    message\\.timestamp\\.type, unclean\\.leader\\.election\\.enable, min\\.insync\\.replicas";
+
 /// Kafka's `MirrorSourceConnector`.
 pub struct MirrorSource;
 
@@ -43,12 +50,7 @@ fn keys() -> Vec<ConfigKey> {
     let interval = |name, text| key(name, ConfigType::Long, text).or("600");
     let own = vec![
         key("config.properties.exclude", ConfigType::List, "Topic configurations to leave out.")
-            .or("follower\\.replication\\.throttled\\.replicas, \
-                 leader\\.replication\\.throttled\\.replicas, \
-                 message\\.timestamp\\.difference\\.max\\.ms, \
-                 log\\.message\\.timestamp\\.before\\.max\\.ms, \
-                 log\\.message\\.timestamp\\.after\\.max\\.ms, message\\.timestamp\\.type, \
-                 unclean\\.leader\\.election\\.enable, min\\.insync\\.replicas")
+            .or(EXCLUDED_CONFIGS)
             .importance(Importance::High)
             .check(patterns),
         key("config.property.filter.class", ConfigType::Class, "Filter of topic configurations.")
@@ -366,5 +368,20 @@ async fn synchronise(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Dur
                 retry = (retry * 2).min(RETRY_PAUSE_MAX);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamp_limits_of_topics_are_excluded_by_default() {
+        let patterns: Vec<String> =
+            EXCLUDED_CONFIGS.split(',').map(|pattern| pattern.trim().to_owned()).collect();
+        let excluded = NameFilter::new(&patterns, &[]).expect("valid patterns");
+        assert!(excluded.matches("message.timestamp.before.max.ms"));
+        assert!(excluded.matches("message.timestamp.after.max.ms"));
+        assert!(!excluded.matches("retention.ms"));
     }
 }

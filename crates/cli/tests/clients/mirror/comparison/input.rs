@@ -33,7 +33,7 @@ const CONFIGS: [(&str, [&str; 2], bool); 7] = [
     ("segment.bytes", ["2000000", "50000000"], true),
     ("max.message.bytes", ["900000", "1500000"], true),
     ("compression.type", ["gzip", "zstd"], true),
-    ("message.timestamp.before.max.ms", ["864000000", "964000000"], true),
+    ("delete.retention.ms", ["864000000", "964000000"], true),
     ("message.timestamp.type", ["CreateTime", "CreateTime"], false),
     ("unclean.leader.election.enable", ["true", "false"], false),
 ];
