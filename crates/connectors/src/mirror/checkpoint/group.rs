@@ -1,6 +1,6 @@
 //! The offsets of one consumer group: read on the source cluster, translated, and written to the target cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -37,8 +37,13 @@ pub struct GroupReplicator {
 impl GroupReplicator {
     /// Emits a group's checkpoints in each round and, if configured, commits them on the target cluster.
     pub async fn run(self: Arc<Self>, group: String, rounds: watch::Receiver<()>) {
+        // The checkpoints of an earlier task identify the offsets that it has committed on the target cluster.
+        let synced = self.emitted.lock().get(&group).cloned().unwrap_or_default();
         // Commits continue while the source cluster is unavailable, which is when consumers need them.
-        tokio::join!(self.emit_in_each_round(&group, rounds), self.commit_periodically(&group));
+        tokio::join!(
+            self.emit_in_each_round(&group, rounds),
+            self.commit_periodically(&group, synced)
+        );
     }
 
     /// Records a checkpoint as emitted.
@@ -49,8 +54,9 @@ impl GroupReplicator {
     }
 
     async fn emit_in_each_round(&self, group: &str, mut rounds: watch::Receiver<()>) {
+        let mut untranslated = BTreeSet::new();
         loop {
-            if let Err(error) = self.emit(group).await {
+            if let Err(error) = self.emit(group, &mut untranslated).await {
                 tracing::warn!(group, %error, "cannot read the offsets of a group on the source cluster, will retry");
             }
             if rounds.changed().await.is_err() {
@@ -59,8 +65,13 @@ impl GroupReplicator {
         }
     }
 
-    /// Hands the worker a checkpoint for each offset that has changed.
-    async fn emit(&self, group: &str) -> Result<(), Error> {
+    /// Hands the worker a checkpoint for each offset that has changed. `untranslated` holds the partitions with a
+    /// rewind that could not be translated and has been logged.
+    async fn emit(
+        &self,
+        group: &str,
+        untranslated: &mut BTreeSet<TopicPartition>,
+    ) -> Result<(), Error> {
         let mut checkpoints = Vec::new();
         for (partition, committed) in self.source.list_group_offsets(group, None).await? {
             if !self.topics.matches(&partition.topic) {
@@ -68,7 +79,12 @@ impl GroupReplicator {
             }
             match committed {
                 Ok(Some(committed)) => {
-                    checkpoints.extend(self.new_checkpoint(group, &partition, committed));
+                    checkpoints.extend(self.new_checkpoint(
+                        group,
+                        &partition,
+                        committed,
+                        untranslated,
+                    ));
                 }
                 Ok(None) => {}
                 Err(error) => {
@@ -94,17 +110,27 @@ impl GroupReplicator {
         group: &str,
         partition: &TopicPartition,
         committed: CommittedOffset,
+        untranslated: &mut BTreeSet<TopicPartition>,
     ) -> Option<Checkpoint> {
-        let downstream = self.translator.lock().translate(partition, committed.offset)?;
+        let downstream = self.translator.lock().translate(partition, committed.offset);
+        let target_partition = self.target_partition(partition);
+        let emitted = self.emitted.lock();
+        let previous = emitted.get(group).and_then(|emitted| emitted.get(&target_partition));
+        let Some(downstream) = downstream else {
+            let is_rewound = previous.is_some_and(|previous| committed.offset < previous.upstream);
+            if is_rewound && untranslated.insert(partition.clone()) {
+                tracing::warn!(group, %partition, "the group was rewound on the source cluster to an offset that cannot be translated; hint: reset its offset on the target cluster");
+            }
+            return None;
+        };
+        untranslated.remove(partition);
         let checkpoint = Checkpoint {
             group: group.to_owned(),
-            partition: self.target_partition(partition),
+            partition: target_partition,
             upstream: committed.offset,
             downstream,
             metadata: committed.metadata,
         };
-        let emitted = self.emitted.lock();
-        let previous = emitted.get(group).and_then(|emitted| emitted.get(&checkpoint.partition));
         supersedes(&checkpoint, previous).then_some(checkpoint)
     }
 
@@ -135,20 +161,20 @@ impl GroupReplicator {
         }
     }
 
-    async fn commit_periodically(&self, group: &str) {
+    async fn commit_periodically(&self, group: &str, mut synced: GroupCheckpoints) {
         let Some(interval) = self.config.interval("sync.group.offsets") else { return };
         let mut started = Instant::now();
         loop {
             sleep(interval.saturating_sub(started.elapsed()).max(INTERVAL_MIN)).await;
             started = Instant::now();
-            if let Err(error) = self.commit(group).await {
+            if let Err(error) = self.commit(group, &mut synced).await {
                 tracing::warn!(group, %error, "cannot commit the offsets of a group on the target cluster, will retry");
             }
         }
     }
 
     /// Commits a group's checkpoints on the target cluster, unless the group has members there.
-    async fn commit(&self, group: &str) -> Result<(), Error> {
+    async fn commit(&self, group: &str, synced: &mut GroupCheckpoints) -> Result<(), Error> {
         let Some(checkpoints) = self.emitted.lock().get(group).cloned() else { return Ok(()) };
         if !self.is_idle_on_target(group).await? {
             tracing::debug!(
@@ -160,13 +186,15 @@ impl GroupReplicator {
         // A request for all partitions would omit the topics that cannot be described, instead of reporting an error.
         let partitions: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
         let committed = self.target.list_group_offsets(group, Some(&partitions)).await?;
-        let offsets = offsets_to_commit(group, &checkpoints, committed);
+        let offsets = offsets_to_commit(group, &checkpoints, synced, committed);
         if offsets.is_empty() {
             return Ok(());
         }
         for (partition, outcome) in self.target.alter_group_offsets(group, &offsets).await? {
             if let Err(error) = outcome {
                 tracing::warn!(group, %partition, %error, "cannot commit an offset on the target cluster, will retry");
+            } else if let Some(checkpoint) = checkpoints.get(&partition) {
+                synced.insert(partition, checkpoint.clone());
             }
         }
         Ok(())
@@ -192,19 +220,30 @@ fn supersedes(checkpoint: &Checkpoint, previous: Option<&Checkpoint>) -> bool {
     })
 }
 
-/// Selects the checkpoints that are ahead of the offsets committed on the target cluster. A partition whose offset
+/// Selects the checkpoints to commit: those that are ahead of the offsets on the target cluster, and those of a group
+/// that was rewound on the source cluster while its offset on the target is still MirrorMaker's. A partition whose offset
 /// could not be read is skipped, because a commit might rewind the group.
+///
+/// `synced` holds the checkpoint of each partition that was last committed or needed no commit. This function records
+/// the checkpoints that need no commit, and the caller records the others once their commit has succeeded.
 fn offsets_to_commit(
     group: &str,
     checkpoints: &GroupCheckpoints,
+    synced: &mut GroupCheckpoints,
     committed: Vec<(TopicPartition, Result<Option<CommittedOffset>, ApiError>)>,
 ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
     let mut offsets = Vec::new();
     for (partition, committed) in committed {
         let Some(checkpoint) = checkpoints.get(&partition) else { continue };
-        match committed {
-            Ok(Some(committed)) if committed.offset >= checkpoint.downstream => {}
-            Ok(_) => {
+        let target_offset = match committed {
+            Ok(committed) => committed.map(|committed| committed.offset),
+            Err(error) => {
+                tracing::warn!(group, %partition, %error, "cannot read an offset on the target cluster, will retry");
+                continue;
+            }
+        };
+        match sync_action(checkpoint, synced.get(&partition), target_offset) {
+            SyncAction::Commit => {
                 let offset = OffsetAndMetadata {
                     offset: checkpoint.downstream,
                     leader_epoch: None,
@@ -212,12 +251,51 @@ fn offsets_to_commit(
                 };
                 offsets.push((partition, offset));
             }
-            Err(error) => {
-                tracing::warn!(group, %partition, %error, "cannot read an offset on the target cluster, will retry");
+            SyncAction::KeepOwnOffset => {}
+            SyncAction::Skip => {
+                synced.insert(partition, checkpoint.clone());
+            }
+            SyncAction::SkipRewind => {
+                tracing::warn!(group, %partition, "the group was rewound on the source cluster, but keeps its offset on the target cluster, which is not the one that MirrorMaker last committed; hint: reset the offset on the target cluster");
+                synced.insert(partition, checkpoint.clone());
             }
         }
     }
     offsets
+}
+
+/// The effect of a checkpoint on the group's offset on the target cluster.
+#[derive(Debug, PartialEq, Eq)]
+enum SyncAction {
+    Commit,
+    /// MirrorMaker's last commit is a better translation than the checkpoint.
+    KeepOwnOffset,
+    /// The offset on the target is at the checkpoint, or another client has moved it further.
+    Skip,
+    /// The group was rewound on the source, but another client has committed the offset on the target.
+    SkipRewind,
+}
+
+fn sync_action(
+    checkpoint: &Checkpoint,
+    synced: Option<&Checkpoint>,
+    target_offset: Option<i64>,
+) -> SyncAction {
+    let Some(target_offset) = target_offset.filter(|offset| *offset >= checkpoint.downstream)
+    else {
+        return SyncAction::Commit;
+    };
+    if target_offset == checkpoint.downstream {
+        return SyncAction::Skip;
+    }
+    let is_rewound = synced.is_some_and(|synced| checkpoint.upstream < synced.upstream);
+    let is_own_offset = synced.is_some_and(|synced| synced.downstream == target_offset);
+    match (is_rewound, is_own_offset) {
+        (true, true) => SyncAction::Commit,
+        (true, false) => SyncAction::SkipRewind,
+        (false, true) => SyncAction::KeepOwnOffset,
+        (false, false) => SyncAction::Skip,
+    }
 }
 
 #[cfg(test)]
@@ -245,11 +323,38 @@ mod tests {
     }
 
     #[test]
+    fn a_rewind_is_committed_only_over_mirror_makers_own_offset() {
+        let synced = checkpoint(1000, 900);
+        let rewound = checkpoint(200, 150);
+        assert_eq!(sync_action(&rewound, Some(&synced), Some(900)), SyncAction::Commit);
+        assert_eq!(sync_action(&rewound, Some(&synced), Some(950)), SyncAction::SkipRewind);
+        assert_eq!(
+            sync_action(&rewound, Some(&rewound), Some(950)),
+            SyncAction::Skip,
+            "warns once"
+        );
+        assert_eq!(sync_action(&rewound, None, Some(900)), SyncAction::Skip);
+    }
+
+    #[test]
+    fn a_group_that_advances_never_goes_back_on_the_target() {
+        let synced = checkpoint(1000, 900);
+        let action = |downstream, target_offset| {
+            sync_action(&checkpoint(1100, downstream), Some(&synced), Some(target_offset))
+        };
+        assert_eq!(action(850, 900), SyncAction::KeepOwnOffset);
+        assert_eq!(action(900, 900), SyncAction::Skip);
+        assert_eq!(action(950, 900), SyncAction::Commit);
+        assert_eq!(action(950, 990), SyncAction::Skip);
+    }
+
+    #[test]
     fn an_offset_that_cannot_be_read_is_not_overwritten() {
         let partition = TopicPartition::new("a.t", 0);
         let checkpoints = GroupCheckpoints::from([(partition.clone(), checkpoint(100, 50))]);
         let commits = |committed| {
-            offsets_to_commit("g", &checkpoints, vec![(partition.clone(), committed)]).len()
+            let committed = vec![(partition.clone(), committed)];
+            offsets_to_commit("g", &checkpoints, &mut GroupCheckpoints::new(), committed).len()
         };
         assert_eq!(commits(Ok(None)), 1);
         let denied = ApiError::check(ErrorCode::TopicAuthorizationFailed.code(), None);
