@@ -34,6 +34,8 @@ pub struct ModeColumns {
 struct TimeColumns {
     sql: RowTime,
     resolution_us: i64,
+    /// True if all of the columns are dates.
+    is_date: bool,
 }
 
 impl ModeColumns {
@@ -50,6 +52,7 @@ impl ModeColumns {
         let mut null_conditions = Vec::new();
         let mut times = Vec::new();
         let mut coarsest_us = 1;
+        let mut is_date = true;
         let mut is_time_required = false;
         for name in &mode.timestamps {
             let column = find(table, columns, name)?;
@@ -60,6 +63,7 @@ impl ModeColumns {
                 )));
             };
             times.push((column.name.as_str(), kind));
+            is_date &= resolution_us == DAY_US;
             is_time_required |= !column.schema.optional;
             // Today's rows need not wait for midnight if their numbers tell them apart.
             if resolution_us < DAY_US || mode.incrementing.is_none() {
@@ -85,14 +89,30 @@ impl ModeColumns {
             }
             incrementing = Some(quoted);
         }
-        let time = (!times.is_empty())
-            .then(|| TimeColumns { sql: D::row_time(&times), resolution_us: coarsest_us });
+        let time = (!times.is_empty()).then(|| TimeColumns {
+            sql: D::row_time(&times),
+            resolution_us: coarsest_us,
+            is_date,
+        });
         Ok(ModeColumns { time, incrementing, null_conditions })
     }
 
     /// True if no two rows have the same position.
     pub fn is_unique(&self) -> bool {
         self.incrementing.is_some()
+    }
+
+    /// True if a `query.suffix` can end a query between two rows that have the same position.
+    pub fn is_split_by(&self, suffix: &str) -> bool {
+        let mut words = suffix.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        let has_limit = words
+            .any(|word| word.eq_ignore_ascii_case("LIMIT") || word.eq_ignore_ascii_case("FETCH"));
+        has_limit && self.time.is_some() && !self.is_unique()
+    }
+
+    /// The limit for a query that includes all rows with this time.
+    pub fn limit_after_us(&self, time_us: i64) -> i64 {
+        time_us.saturating_add(self.time.as_ref().map_or(1, |time| time.resolution_us))
     }
 
     /// True if the position is a local time.
@@ -144,15 +164,19 @@ impl ModeColumns {
     /// The condition and order of the rows after a position and before a time.
     pub fn condition<D: SourceDialect>(&self, position: Place, limit_us: i64) -> String {
         let number = position.incrementing.unwrap_or(-1);
-        let Some(TimeColumns { sql, resolution_us }) = &self.time else {
+        let Some(TimeColumns { sql, resolution_us, is_date }) = &self.time else {
             let condition = |id: &String| format!(" WHERE {id} > {number} ORDER BY {id}");
             return self.incrementing.as_ref().map(condition).unwrap_or_default();
         };
         let literal = |us: i64| match sql.kind {
-            TimeKind::Local => format!("'{}'", time::timestamp_text(us)),
+            TimeKind::Local => D::local_time(us),
             TimeKind::Instant => D::instant(us),
         };
-        let since_us = position.timestamp_us.unwrap_or(0);
+        let mut since_us = position.timestamp_us.unwrap_or(0);
+        if *is_date {
+            // `timestamp.initial` can be within a day, and the rows that are still to come on that day have its midnight.
+            since_us -= since_us.rem_euclid(DAY_US);
+        }
         let since = literal(since_us);
         // A column without fractions gives the current second to rows that are still to come.
         let limit_us = limit_us.max(0);
@@ -257,10 +281,23 @@ mod tests {
             ("at,instant", "", "ORDER BY COALESCE(`at`, `instant`)"),
             ("day", "", "`day` < '1970-01-02 00:00:00.000000'"),
             ("day", "id", "`day` < '1970-01-02 00:00:02.700000'"),
+            ("day", "id", "`day` = '1970-01-01 00:00:00.000000' AND `id` > 7"),
             ("instant", "", "UNIX_TIMESTAMP(`instant`) < 86402.000000 ORDER BY `instant`"),
         ] {
             let condition = condition(timestamps, incrementing);
             assert!(condition.contains(part), "{condition}");
+        }
+    }
+
+    #[test]
+    fn only_a_row_limit_in_timestamp_mode_splits_rows_with_the_same_position() {
+        for suffix in ["LIMIT 100", ", id limit 5", "FETCH FIRST 10 ROWS ONLY"] {
+            assert!(columns("at", "").is_split_by(suffix), "{suffix}");
+            assert!(!columns("at", "id").is_split_by(suffix), "{suffix}");
+            assert!(!columns("", "").is_split_by(suffix), "{suffix}");
+        }
+        for suffix in ["", "LOCK IN SHARE MODE", ", credit_limit"] {
+            assert!(!columns("at", "").is_split_by(suffix), "{suffix}");
         }
     }
 
