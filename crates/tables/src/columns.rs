@@ -7,6 +7,7 @@
 //! - `decoder`: one of these three, and the part of a value that is the row
 //! - `evolve`: columns for the fields of that type; `placement`: values in their order
 //! - `layout`: the table's columns, and our own among them
+//! - `legacy`: columns whose type does not say which form of a value they hold
 //! - `bounds`: limits of schemas
 
 pub mod avro;
@@ -16,6 +17,7 @@ mod decoder;
 mod evolve;
 mod json_schema;
 mod layout;
+mod legacy;
 mod placement;
 mod plan;
 mod protobuf;
@@ -30,6 +32,7 @@ use ottla_registry::schema::ParsedSchema;
 use self::decoder::Decoders;
 pub use self::layout::{Columns, KAFKA, first_schema};
 use self::layout::{Layout, error_field, value_field};
+pub use self::legacy::{LAST_LEGACY_ID, last_legacy_id};
 pub use self::placement::Placement;
 use crate::record::{Mode, Record, Source, WriteMode};
 

@@ -33,7 +33,7 @@ use self::keys::Keys;
 use self::pending::Pending;
 use self::placeholder::Placeholder;
 use self::unchanged::Unchanged;
-use crate::columns::{Columns, Outcome, Rows};
+use crate::columns::{Columns, LAST_LEGACY_ID, Outcome, Rows, last_legacy_id};
 use crate::error::Error;
 use crate::files::{Files, Names, digest};
 use crate::memory::{MemoryPool, Reservation};
@@ -148,7 +148,8 @@ impl Writer {
             return Err(Error::Unsupported(reason.to_owned()));
         }
         let (schema, unpartitioned_id) = table.writable()?;
-        let mut columns = Columns::new(schema.fields.clone(), table.last_column_id);
+        let mut columns =
+            Columns::new(schema.fields.clone(), table.last_column_id, last_legacy_id(table));
         if let Some(placeholder) = options.placeholder {
             columns.placeholder = placeholder;
         }
@@ -432,7 +433,9 @@ impl Writer {
             "overwrite"
         };
         let mut commit = draft.finish(operation, Some(&self.progress), now_ms).await?;
-        commit.updates.push(Update::SetProperties { updates: self.progress.properties() });
+        let mut properties = self.progress.properties();
+        properties.insert(LAST_LEGACY_ID.to_owned(), columns.last_legacy_id.to_string());
+        commit.updates.push(Update::SetProperties { updates: properties });
         if let Some(spec) = spec {
             set_default_spec(&mut commit, table, &spec);
         }

@@ -1,6 +1,6 @@
 //! Conversions of decoded values to the columns of their logical types, such as Base64 to a decimal.
 //!
-//! A new column gets the converted type. If a table already has a column of the underlying type for the field, that column
+//! A new column gets the converted type. If a table has a legacy column of the underlying type for the field, that column
 //! continues to get the underlying values.
 
 use base64::Engine as _;
@@ -143,7 +143,7 @@ impl Conversion {
         Some(placeholder.bytes().map(item).collect())
     }
 
-    /// Prepares a value for an existing column of the underlying type.
+    /// Prepares a value for a legacy column of the underlying type.
     pub fn skip(self, value: Value) -> Result<Value, String> {
         match (self, value) {
             (Self::Time, Value::Long(micros)) if !(0..DAY_MICROS).contains(&micros) => {

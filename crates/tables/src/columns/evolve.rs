@@ -20,8 +20,13 @@ const RESERVED: [&str; 10] = [
 ];
 
 /// Makes the table's `columns` hold `fields`. New ones get the ids after `last_id`.
-pub fn extend(columns: &mut Vec<Field>, fields: &[Field], last_id: &mut i32) -> Placement {
-    extend_struct(columns, fields, &RESERVED, last_id)
+pub fn extend(
+    columns: &mut Vec<Field>,
+    fields: &[Field],
+    last_id: &mut i32,
+    last_legacy_id: i32,
+) -> Placement {
+    extend_struct(columns, fields, &RESERVED, last_id, last_legacy_id)
 }
 
 /// One of the two forms in which a column can hold a field: converted to its logical type, or as it is decoded.
@@ -46,7 +51,11 @@ impl Form {
         vec![converted, Self { innermost: Some(unconverted), ..decoded }]
     }
 
-    fn fits(&self, column: &Field) -> bool {
+    fn fits(&self, column: &Field, last_legacy_id: i32) -> bool {
+        let is_unconverted = matches!(self.innermost, Some(Placement::Unconverted { .. }));
+        if is_unconverted && column.id > last_legacy_id {
+            return false;
+        }
         conversion_doc(column) == self.doc && fits(&column.kind, &self.kind)
     }
 }
@@ -56,13 +65,14 @@ fn extend_struct(
     fields: &[Field],
     reserved: &[&str],
     last_id: &mut i32,
+    last_legacy_id: i32,
 ) -> Placement {
     let mut places: Vec<Option<(usize, Placement)>> = Vec::with_capacity(fields.len());
     for field in fields {
         let mut forms = Form::all(field);
         let form_for = |index: usize| {
             let is_free = places.iter().flatten().all(|(taken, _)| *taken != index);
-            forms.iter().position(|form| is_free && form.fits(&columns[index]))
+            forms.iter().position(|form| is_free && form.fits(&columns[index], last_legacy_id))
         };
         let (index, form) = match find(columns, &field.name, reserved, form_for) {
             Ok(found) => found,
@@ -72,7 +82,8 @@ fn extend_struct(
             }
         };
         let Form { kind, innermost, .. } = forms.swap_remove(form);
-        places.push(Some((index, widen(&mut columns[index].kind, &kind, innermost, last_id))));
+        let placement = widen(&mut columns[index].kind, &kind, innermost, last_id, last_legacy_id);
+        places.push(Some((index, placement)));
     }
     Placement::Struct { width: columns.len(), places }
 }
@@ -156,18 +167,19 @@ fn widen(
     written: &Type,
     innermost: Option<Placement>,
     last_id: &mut i32,
+    last_legacy_id: i32,
 ) -> Placement {
     use Primitive::{Decimal, Double, Float, Int, Long};
     match (column, written) {
         (Type::Struct { fields: columns }, Type::Struct { fields }) => {
-            extend_struct(columns, fields, &[], last_id)
+            extend_struct(columns, fields, &[], last_id, last_legacy_id)
         }
         (Type::List { element: column, .. }, Type::List { element, .. }) => {
-            let element = Box::new(widen(column, element, innermost, last_id));
+            let element = Box::new(widen(column, element, innermost, last_id, last_legacy_id));
             Placement::List { leaves: column.leaves(), element }
         }
         (Type::Map { value: column, .. }, Type::Map { value, .. }) => {
-            let value = Box::new(widen(column, value, innermost, last_id));
+            let value = Box::new(widen(column, value, innermost, last_id, last_legacy_id));
             Placement::Map { leaves: 1 + column.leaves(), value }
         }
         (Type::Primitive(column), Type::Primitive(written)) => {

@@ -20,6 +20,8 @@ const ERROR: &str = "kafka_error";
 pub struct Columns {
     pub fields: Vec<Field>,
     pub last_id: i32,
+    /// The highest ID of the [legacy](super::legacy) columns.
+    pub last_legacy_id: i32,
     /// Counts the changes.
     pub version: u64,
     /// The string that change events have in place of an unchanged value.
@@ -108,8 +110,14 @@ impl Layout {
 }
 
 impl Columns {
-    pub fn new(fields: Vec<Field>, last_id: i32) -> Self {
-        Self { fields, last_id, version: 0, placeholder: DEFAULT_PLACEHOLDER.to_owned() }
+    pub fn new(fields: Vec<Field>, last_id: i32, last_legacy_id: i32) -> Self {
+        Self {
+            fields,
+            last_id,
+            last_legacy_id,
+            version: 0,
+            placeholder: DEFAULT_PLACEHOLDER.to_owned(),
+        }
     }
 
     /// The row of a record whose value has these fields. Adds the columns that they need, unless there would be too many.
@@ -143,7 +151,8 @@ impl Columns {
 
     fn extend(&mut self, layout: &Layout) -> Result<Placement, String> {
         let (mut fields, mut last_id) = (self.fields.clone(), self.last_id);
-        let placement = evolve::extend(&mut fields, &layout.fields, &mut last_id);
+        let placement =
+            evolve::extend(&mut fields, &layout.fields, &mut last_id, self.last_legacy_id);
         if layout.is_bounded && last_id > self.last_id && last_id as usize > FIELDS_MAX {
             return Err(format!("the table would have more than {FIELDS_MAX} fields"));
         }

@@ -1,5 +1,6 @@
 //! Schemas as columns, and records that fit none.
 
+mod json;
 mod leaves;
 
 use ottla_registry::schema::{ParsedSchema, SchemaType};
