@@ -41,6 +41,8 @@ pub enum Conversion {
     TimeParts,
     /// A decimal to a `decimal` if one can hold it, and to a string otherwise.
     Decimal(Encoding, Digits),
+    /// JSON text, which stays as it is in a column that is marked as JSON.
+    Json,
 }
 
 /// The form in which a decimal is decoded.
@@ -90,6 +92,7 @@ impl Conversion {
             Self::Timestamp => Primitive::Timestamptz,
             Self::Base64 => Primitive::Binary,
             Self::DateParts => Primitive::Date,
+            Self::Json => Primitive::String,
             Self::Decimal(_, digits) => match digits.column() {
                 Some((precision, scale)) => Primitive::Decimal { precision, scale },
                 None => Primitive::String,
@@ -101,6 +104,7 @@ impl Conversion {
     pub fn doc(self) -> Option<&'static str> {
         match self.primitive() {
             Primitive::Long => Some(TIME_DOC),
+            Primitive::String if self == Self::Json => Some(JSON_DOC),
             Primitive::String => Some(DECIMAL_DOC),
             _ => None,
         }
@@ -110,7 +114,7 @@ impl Conversion {
     pub fn apply(self, value: Value, budget: &mut Budget) -> Result<Value, String> {
         match (self, value) {
             (_, Value::Null) => Ok(Value::Null),
-            (Self::Time, value) => Ok(value),
+            (Self::Time | Self::Json, value) => Ok(value),
             (Self::Timestamp, Value::String(text)) => {
                 let invalid = || format!("{text:.100} is not a timestamp with an offset");
                 zoned_micros(&text).map(Value::Long).ok_or_else(invalid)
@@ -159,11 +163,12 @@ impl Conversion {
 
 const TIME_DOC: &str = "Microseconds since midnight";
 const DECIMAL_DOC: &str = "Decimal number";
+const JSON_DOC: &str = "JSON text";
 const MISMATCH: &str = "the value is not of its logical type";
 
 /// Returns the `doc` of a column, if a [`Conversion`] has written it.
 pub fn conversion_doc(column: &Field) -> Option<&str> {
-    column.other.get("doc")?.as_str().filter(|doc| [TIME_DOC, DECIMAL_DOC].contains(doc))
+    column.other.get("doc")?.as_str().filter(|doc| [TIME_DOC, DECIMAL_DOC, JSON_DOC].contains(doc))
 }
 
 /// Returns true if a decoded timestamp or decimal is the placeholder of an unchanged value.

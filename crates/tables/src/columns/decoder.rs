@@ -91,20 +91,20 @@ impl Decoder {
                 (kind.clone(), Format::Protobuf(message, kind))
             }
         };
-        let mut fields = fields_of(kind);
+        let mut fields = fields_of(Field::optional(VALUE, kind));
         let envelope = is_envelope.then(|| Envelope::find(&fields)).transpose()?;
         if let Some(envelope) = envelope {
-            fields = fields_of(fields.swap_remove(envelope.after).kind);
+            fields = fields_of(fields.swap_remove(envelope.after));
         }
         Ok(Self { format, envelope, layout: Layout::written(fields) })
     }
 }
 
-/// A value that has no fields is one.
-fn fields_of(kind: Type) -> Vec<Field> {
-    match kind {
+/// Returns the fields of a struct. Any other value is the only field, and keeps its conversion.
+fn fields_of(field: Field) -> Vec<Field> {
+    match field.kind {
         Type::Struct { fields } => fields,
-        other => vec![Field::optional(VALUE, other)],
+        kind => vec![Field { other: field.other, ..Field::optional(VALUE, kind) }],
     }
 }
 

@@ -63,7 +63,9 @@ pub enum Step {
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
 pub fn plan(model: &Model) -> Result<(Type, Step), String> {
     let planned = Planner { model, around: Vec::new(), fields: 0 }.plan(model.root())?;
-    if planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
+    // Protobuf is read by its type and not by steps, so its type cannot be wrapped.
+    let is_protobuf = model.format() == SchemaType::Protobuf;
+    if is_protobuf || planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
         return Ok((planned.kind, planned.step));
     }
     // Only a field can carry a conversion.
@@ -84,7 +86,7 @@ impl Planned {
     }
 
     fn json(id: TypeId) -> Self {
-        Self::new(Primitive::String, Step::Json(id))
+        Self::new(Primitive::String, Step::Json(id)).converted(Conversion::Json)
     }
 
     fn converted(self, conversion: Conversion) -> Self {
@@ -173,7 +175,9 @@ impl Planner<'_> {
         let keeps_additional = record.has_additional_members;
         if keeps_additional {
             self.count_field()?;
-            columns.push(Field::optional(ADDITIONAL_MEMBERS, Primitive::String));
+            let mut column = Field::optional(ADDITIONAL_MEMBERS, Primitive::String);
+            Conversion::Json.attach_to(&mut column);
+            columns.push(column);
         }
         let step = Step::Record { fields, keeps_additional };
         Ok(Planned::new(Type::Struct { fields: columns }, step))

@@ -4,6 +4,7 @@ use ottla_registry::schema::SchemaType;
 use serde_json::{Value as Json, json};
 
 use super::{bench, json_decimal};
+use crate::metadata::{Field, Primitive};
 use crate::tests::bench::Bench;
 
 /// Commits the values with this schema, and restarts the writer.
@@ -32,4 +33,36 @@ fn field_that_becomes_a_decimal_gets_a_new_column() {
     assert_eq!(bench.columns(), "a string, b double, a__2 decimal(38, 2), b__2 decimal(38, 2)");
     assert_eq!(bench.values()[1], json!({"a__2": "1234", "b__2": "125"}));
     assert_eq!(bench.table.properties["ottla.last-legacy-column-id"], "9");
+}
+
+/// Returns a table with legacy string columns of these names.
+fn legacy_bench(names: &[&str]) -> Bench {
+    let mut bench = bench();
+    for name in names {
+        bench.table.last_column_id += 1;
+        let id = bench.table.last_column_id;
+        bench.table.schemas[0]
+            .fields
+            .push(Field { id, ..Field::optional(name, Primitive::String) });
+    }
+    bench.restart();
+    bench
+}
+
+#[test]
+fn json_text_and_plain_strings_share_only_legacy_columns() {
+    let mut bench = legacy_bench(&["old"]);
+    let plain = json!({"type": "string"});
+    let mixed = json!({"type": ["string", "integer"]});
+    let first = object(json!({"old": mixed, "x": plain, "y": mixed}));
+    let second = object(json!({"old": mixed, "x": mixed, "y": plain}));
+    for schema in [first, second] {
+        write(&mut bench, &schema, &[json!({"old": 1, "x": "a", "y": "b"})]);
+    }
+    let rows = json!([
+        {"old": "1", "x": "a", "y": "\"b\""},
+        {"old": "1", "x__2": "\"a\"", "y__2": "b"},
+    ]);
+    assert_eq!(bench.values(), rows);
+    assert_eq!(bench.table.current_schema().unwrap().fields[3].other["doc"], "JSON text");
 }
