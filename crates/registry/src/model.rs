@@ -118,6 +118,9 @@ pub struct Field {
     /// The type of the first declaration, if a JSON Schema declares the member several times. Otherwise it equals `id`.
     pub first_declared: TypeId,
     pub presence: Presence,
+    /// True if only conditional subschemas of a JSON Schema declare the member, even if it is required. A valid value can then
+    /// have another type than `id`.
+    pub has_conditional_type: bool,
     /// The index and the name of the Protobuf `oneof` that contains the field.
     pub oneof: Option<(usize, String)>,
 }
@@ -217,6 +220,13 @@ impl Kind {
 
 impl Field {
     fn new(name: &str, id: TypeId, presence: Presence) -> Self {
-        Self { name: name.to_owned(), id, first_declared: id, presence, oneof: None }
+        Self {
+            name: name.to_owned(),
+            id,
+            first_declared: id,
+            presence,
+            has_conditional_type: false,
+            oneof: None,
+        }
     }
 }

@@ -475,6 +475,7 @@ impl<'a> Resolver<'a> {
             };
             let id = self.declared(&member.certain, &member.conditional)?;
             let mut field = Field::new(name, id, presence);
+            field.has_conditional_type = member.certain.is_empty();
             if member.certain.len() > 1 {
                 field.first_declared = self.declared(&member.certain[..1], &[])?;
             }

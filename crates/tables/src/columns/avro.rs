@@ -79,6 +79,7 @@ impl Decoder<'_, '_> {
                 Value::Struct(values)
             }
             Step::Wrapped(step) => Value::Struct(vec![self.value(step)?]),
+            Step::Conditional(step) | Step::Convertible(_, step) => self.value(step)?,
             Step::Array(step) => Value::List(self.items(|decoder| decoder.value(step))?),
             Step::Map(step) => {
                 let entries = self.items(|decoder| Ok((decoder.text()?, decoder.value(step)?)))?;

@@ -27,6 +27,7 @@ fn value(step: &Step, json: Json, budget: &mut Budget) -> Result<Value, String> 
     Ok(match (step, json) {
         (Step::Wrapped(step), json) => Value::Struct(vec![value(step, json, budget)?]),
         (_, Json::Null) => Value::Null,
+        (Step::Conditional(step) | Step::Convertible(_, step), json) => value(step, json, budget)?,
         (Step::Json(_), json) => text(&json, budget)?,
         (Step::Boolean, Json::Boolean(flag)) => Value::Boolean(flag),
         (Step::Long, Json::Number(digits)) => Value::Long(integer(&digits).ok_or_else(mismatch)?),
@@ -78,7 +79,9 @@ fn record(
     let mut values = vec![Value::Null; fields.len() + usize::from(keeps_additional)];
     let mut additional = Vec::new();
     for (name, json) in members {
-        if let Some((index, _, step)) = fields.get_full(&name) {
+        if let Some((index, _, step)) = fields.get_full(&name)
+            && belongs_in_field(step, &json)
+        {
             values[index] =
                 value(step, json, budget).map_err(|reason| format!("{name}: {reason}"))?;
             continue;
@@ -92,6 +95,35 @@ fn record(
         values[fields.len()] = text(&Json::Object(additional), budget)?;
     }
     Ok(Value::Struct(values))
+}
+
+/// Returns false for the value of a conditional member that does not have the member's type.
+fn belongs_in_field(step: &Step, json: &Json) -> bool {
+    match step {
+        Step::Conditional(step) => has_type(step, json),
+        _ => true,
+    }
+}
+
+/// Returns true if the step can read the value.
+fn has_type(step: &Step, json: &Json) -> bool {
+    match (step, json) {
+        // A nested conditional member accepts any value, because its own object keeps the value.
+        (Step::Json(_) | Step::Conditional(_), _) => true,
+        (Step::Record { fields, .. }, Json::Object(members)) => members
+            .iter()
+            .all(|(name, json)| fields.get(name).is_none_or(|step| has_type(step, json))),
+        (Step::Array(step), Json::Array(items)) => items.iter().all(|item| has_type(step, item)),
+        (Step::Map(step), Json::Object(members)) => {
+            members.iter().all(|(_, json)| has_type(step, json))
+        }
+        (Step::Convertible(conversion, step), _) => {
+            let mut budget = Budget::for_input(0);
+            let decoded = value(step, json.clone(), &mut budget);
+            decoded.and_then(|decoded| conversion.apply(decoded, &mut budget)).is_ok()
+        }
+        _ => value(step, json.clone(), &mut Budget::unlimited()).is_ok(),
+    }
 }
 
 fn text(json: &Json, budget: &mut Budget) -> Result<Value, String> {

@@ -14,7 +14,7 @@ use super::conversion::{Conversion, Digits, Encoding, PRECISION_MAX};
 use super::layout::VALUE;
 use crate::metadata::{Field, Primitive, Type};
 
-/// The field for the members that a JSON Schema declares without naming them.
+/// The field for the members of a JSON object that no other field holds.
 const ADDITIONAL_MEMBERS: &str = "additional_properties";
 
 /// The way to read a value of one type.
@@ -47,6 +47,10 @@ pub enum Step {
     },
     /// A value that is the only field of a struct.
     Wrapped(Box<Step>),
+    /// A member of a JSON object that may have another type. Such a value is kept with the additional members.
+    Conditional(Box<Step>),
+    /// A value inside a conditional member, which has its type only if the conversion accepts it.
+    Convertible(Conversion, Box<Step>),
     Array(Box<Step>),
     Map(Box<Step>),
     /// An Avro union with at most one type besides null.
@@ -62,7 +66,8 @@ pub enum Step {
 
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
 pub fn plan(model: &Model) -> Result<(Type, Step), String> {
-    let planned = Planner { model, around: Vec::new(), fields: 0 }.plan(model.root())?;
+    let planned = Planner { model, around: Vec::new(), fields: 0, is_conditional: false }
+        .plan(model.root())?;
     // Protobuf is read by its type and not by steps, so its type cannot be wrapped.
     let is_protobuf = model.format() == SchemaType::Protobuf;
     if is_protobuf || planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
@@ -108,6 +113,8 @@ struct Planner<'a> {
     around: Vec<TypeId>,
     /// The number of fields so far.
     fields: usize,
+    /// True inside a conditional member.
+    is_conditional: bool,
 }
 
 impl Planner<'_> {
@@ -125,7 +132,7 @@ impl Planner<'_> {
             return Ok(Planned::json(id));
         }
         if let Some(planned) = self.scalar(id) {
-            return Ok(planned);
+            return Ok(self.checked(planned));
         }
         // The lists and maps of Protobuf cannot contain each other, so only its messages count as levels.
         let is_level =
@@ -158,21 +165,64 @@ impl Planner<'_> {
                 if !record.fields.is_empty() || self.around.len() == 1 && !self.is_json() =>
             {
                 let planned = self.record(record)?;
-                Planned { conversion: self.struct_conversion(id, record), ..planned }
+                self.checked(Planned { conversion: self.struct_conversion(id, record), ..planned })
             }
             _ => Planned::json(id),
         })
     }
 
-    fn record(&mut self, record: &Record) -> Result<Planned, String> {
-        let mut columns = Vec::with_capacity(record.fields.len());
-        let mut fields = IndexMap::with_capacity(record.fields.len());
-        for field in &record.fields {
-            let (column, step) = self.field(field)?.into_field(&field.name);
-            columns.push(column);
-            fields.insert(field.name.clone(), step);
+    /// Lets a conditional member check its conversion while it is read, because a later failure would fail the record.
+    fn checked(&self, planned: Planned) -> Planned {
+        match planned.conversion {
+            Some(conversion) if self.is_conditional && conversion != Conversion::Json => {
+                Planned { step: Step::Convertible(conversion, Box::new(planned.step)), ..planned }
+            }
+            _ => planned,
         }
-        let keeps_additional = record.has_additional_members;
+    }
+
+    fn record(&mut self, record: &Record) -> Result<Planned, String> {
+        let mut members = Vec::with_capacity(record.fields.len());
+        for field in &record.fields {
+            let planned =
+                self.member(field.has_conditional_type, |planner| planner.field(field))?;
+            members.push(planned.into_field(&field.name));
+        }
+        self.structure(members, record.has_additional_members)
+    }
+
+    /// Plans one member of a record with `plan`.
+    fn member(
+        &mut self,
+        is_conditional: bool,
+        plan: impl FnOnce(&mut Self) -> Result<Planned, String>,
+    ) -> Result<Planned, String> {
+        self.count_field()?;
+        let was_conditional = self.is_conditional;
+        self.is_conditional |= is_conditional;
+        let planned = plan(self);
+        self.is_conditional = was_conditional;
+        let mut planned = planned?;
+        if is_conditional && !matches!(planned.step, Step::Json(_)) {
+            planned.step = Step::Conditional(Box::new(planned.step));
+        }
+        Ok(planned)
+    }
+
+    /// Plans a struct of the members, with a last field for additional members if there can be any.
+    fn structure(
+        &mut self,
+        members: Vec<(Field, Step)>,
+        has_additional_members: bool,
+    ) -> Result<Planned, String> {
+        let mut columns = Vec::with_capacity(members.len());
+        let mut fields = IndexMap::with_capacity(members.len());
+        for (column, step) in members {
+            fields.insert(column.name.clone(), step);
+            columns.push(column);
+        }
+        let keeps_additional = has_additional_members
+            || fields.values().any(|step| matches!(step, Step::Conditional(_)));
         if keeps_additional {
             self.count_field()?;
             let mut column = Field::optional(ADDITIONAL_MEMBERS, Primitive::String);
@@ -184,7 +234,6 @@ impl Planner<'_> {
     }
 
     fn field(&mut self, field: &model::Field) -> Result<Planned, String> {
-        self.count_field()?;
         // The first declaration of a member decides whether it is a JSON string. Existing tables depend on that.
         let first = self.model.get(self.model.unwrap_nullable(field.first_declared).0);
         if first.is_loose || matches!(first.kind, Kind::Any) {

@@ -384,7 +384,8 @@ fn members_of_branches_and_unnamed_members_have_columns() {
     bench.commit();
     assert_eq!(
         bench.columns(),
-        "id long, kind string, number string, at {a double, b boolean}, additional_properties string"
+        "id long, kind string, number string, at {a double, b boolean, additional_properties string}, \
+         additional_properties string"
     );
     let row = json!({
         "id": 1, "kind": "iban", "number": "\"AT61\"", "at": {"b": true}, "additional_properties": r#"{"x-a":"y"}"#,

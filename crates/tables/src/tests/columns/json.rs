@@ -66,3 +66,35 @@ fn json_text_and_plain_strings_share_only_legacy_columns() {
     assert_eq!(bench.values(), rows);
     assert_eq!(bench.table.current_schema().unwrap().fields[3].other["doc"], "JSON text");
 }
+
+#[test]
+fn conditional_member_of_another_type_is_kept_as_an_additional_member() {
+    let zip = json!({"properties": {"zip": {"type": "integer"}}});
+    let is_us = json!({"properties": {"country": {"const": "US"}}});
+    for mut schema in [
+        json!({"if": is_us, "then": zip}),
+        json!({"if": is_us, "then": zip, "required": ["zip"]}),
+        json!({"if": zip}),
+        json!({"dependencies": {"state": zip}}),
+        json!({"anyOf": [zip, {"required": ["country"]}]}),
+    ] {
+        schema["type"] = json!("object");
+        schema["properties"] = json!({"country": {"type": "string"}});
+        let mut bench = bench();
+        let us = json!({"country": "US", "zip": 10001});
+        write(&mut bench, &schema, &[us.clone(), json!({"country": "CA", "zip": "K1A 0B1"})]);
+        let canada = json!({"country": "CA", "additional_properties": r#"{"zip":"K1A 0B1"}"#});
+        assert_eq!(bench.values(), json!([us, canada]), "{schema}");
+    }
+}
+
+#[test]
+fn conditional_member_that_cannot_be_converted_is_kept_as_an_additional_member() {
+    let mut bench = bench();
+    let zoned = json!({"type": "string", "title": "io.debezium.time.ZonedTimestamp"});
+    let mut schema = object(json!({"id": {"type": "integer"}}));
+    schema["if"] = object(json!({"at": {"type": "array", "items": zoned}}));
+    write(&mut bench, &schema, &[json!({"at": ["1970-01-01T00:00:01Z"]}), json!({"at": ["soon"]})]);
+    let rows = json!([{"at": [1_000_000]}, {"additional_properties": r#"{"at":["soon"]}"#}]);
+    assert_eq!(bench.values(), rows);
+}
