@@ -118,7 +118,7 @@ impl Rows {
             Some(Err(reason)) => return Err(of_schema(reason)),
             None => return Err(of_schema("it was not looked up")),
         };
-        match decoders.decode(framed).map_err(|reason| of_schema(&reason))? {
+        match decoders.decode(framed, &self.columns).map_err(|reason| of_schema(&reason))? {
             Some((layout, values)) => self.columns.row(layout, record, values).map(Outcome::Row),
             None if record.key.is_some() => Ok(Outcome::Deletion),
             None => Err("a deletion without a key names no row".to_owned()),

@@ -12,13 +12,14 @@ use ottla_registry::model::Model;
 use ottla_registry::schema::avro::binary::{InvalidData, Reader};
 use ottla_registry::schema::avro::{AvroSchema, Primitive};
 
+use super::legacy::LegacyColumns;
 pub use super::plan::Step;
 use super::plan::temporal_value;
 use crate::metadata::Type;
 
 /// Fails if the schema has too many fields.
 pub fn plan(schema: &AvroSchema) -> Result<(Type, Step), String> {
-    super::plan::plan(&Model::from_avro(schema))
+    super::plan::plan(&Model::from_avro(schema), LegacyColumns::default())
 }
 
 /// Reads one value off the beginning of `bytes`, and gives the rest.

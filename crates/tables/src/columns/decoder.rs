@@ -9,7 +9,8 @@ use ottla_registry::schema::ParsedSchema;
 use ottla_registry::schema::avro::AvroSchema;
 use prost_reflect::MessageDescriptor;
 
-use super::layout::{Layout, VALUE};
+use super::layout::{Columns, Layout, VALUE};
+use super::legacy::LegacyColumns;
 use super::{avro, json_schema, protobuf};
 use crate::metadata::{Field, Type};
 
@@ -51,6 +52,7 @@ impl Decoders {
     pub fn decode(
         &mut self,
         framed: Framed<'_>,
+        columns: &Columns,
     ) -> Result<Option<(&mut Layout, Vec<Value>)>, String> {
         let (message, bytes) = match self.schema {
             ParsedSchema::Protobuf(_) => framed.message().ok_or("the value names no message")?,
@@ -59,7 +61,7 @@ impl Decoders {
         let decoder = match self.by_message.entry(message) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
-                let decoder = Decoder::new(&self.schema, place.key(), self.is_envelope)?;
+                let decoder = Decoder::new(&self.schema, place.key(), self.is_envelope, columns)?;
                 place.insert(decoder)
             }
         };
@@ -76,13 +78,19 @@ impl Decoders {
 }
 
 impl Decoder {
-    fn new(schema: &ParsedSchema, message: &[usize], is_envelope: bool) -> Result<Self, String> {
+    fn new(
+        schema: &ParsedSchema,
+        message: &[usize],
+        is_envelope: bool,
+        columns: &Columns,
+    ) -> Result<Self, String> {
         let (kind, format) = match schema {
             ParsedSchema::Avro(schema) => {
                 avro::plan(schema).map(|(kind, step)| (kind, Format::Avro(schema.clone(), step)))?
             }
             ParsedSchema::Json(schema) => {
-                json_schema::plan(schema).map(|(kind, step)| (kind, Format::Json(step)))?
+                let legacy = LegacyColumns::new(columns, is_envelope);
+                json_schema::plan(schema, legacy).map(|(kind, step)| (kind, Format::Json(step)))?
             }
             ParsedSchema::Protobuf(schema) => {
                 let missing = || format!("there is no message at {message:?}");

@@ -140,7 +140,7 @@ fn with_innermost(kind: &Type, primitive: Primitive) -> Type {
 }
 
 /// Iceberg joins the names of nested fields by dots, and these paths must differ.
-fn column_name(field_name: &str) -> String {
+pub fn column_name(field_name: &str) -> String {
     if field_name.is_empty() { "_".to_owned() } else { field_name.replace('.', "_") }
 }
 

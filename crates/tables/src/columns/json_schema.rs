@@ -6,13 +6,14 @@ use ottla_java::json::Json;
 use ottla_registry::decoding::Budget;
 use ottla_registry::schema::json_schema::JsonSchema;
 
+use super::legacy::LegacyColumns;
 pub use super::plan::Step;
 use super::plan::temporal_value;
 use crate::metadata::Type;
 
 /// Fails if the schema has too many fields.
-pub fn plan(schema: &JsonSchema) -> Result<(Type, Step), String> {
-    super::plan::plan(schema.model().map_err(|error| error.to_string())?)
+pub fn plan(schema: &JsonSchema, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
+    super::plan::plan(schema.model().map_err(|error| error.to_string())?, legacy)
 }
 
 pub fn read(step: &Step, bytes: &[u8]) -> Result<Value, String> {

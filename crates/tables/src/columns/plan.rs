@@ -3,6 +3,8 @@
 //! The types here are those of the decoded values. A field whose logical type needs a [`Conversion`] is marked with it, and
 //! the column decides whether the conversion is applied.
 
+mod alternatives;
+
 use indexmap::IndexMap;
 use ottla_data_files::parquet::Value;
 use ottla_java::json::Json;
@@ -12,6 +14,7 @@ use ottla_registry::schema::SchemaType;
 use super::bounds::{DEPTH_MAX, FIELDS_MAX};
 use super::conversion::{Conversion, Digits, Encoding, PRECISION_MAX};
 use super::layout::VALUE;
+use super::legacy::{LegacyColumns, Segment};
 use crate::metadata::{Field, Primitive, Type};
 
 /// The field for the members of a JSON object that no other field holds.
@@ -65,9 +68,11 @@ pub enum Step {
 }
 
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
-pub fn plan(model: &Model) -> Result<(Type, Step), String> {
-    let planned = Planner { model, around: Vec::new(), fields: 0, is_conditional: false }
-        .plan(model.root())?;
+pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
+    // Merging must not make a schema unusable that fits the limit with its unions as JSON text.
+    let planned = Planner::new(model, legacy, true)
+        .plan(model.root())
+        .or_else(|_| Planner::new(model, legacy, false).plan(model.root()))?;
     // Protobuf is read by its type and not by steps, so its type cannot be wrapped.
     let is_protobuf = model.format() == SchemaType::Protobuf;
     if is_protobuf || planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
@@ -113,11 +118,31 @@ struct Planner<'a> {
     around: Vec<TypeId>,
     /// The number of fields so far.
     fields: usize,
+    legacy: LegacyColumns<'a>,
+    /// The path to the current value.
+    path: Vec<Segment>,
+    /// False if unions of objects are kept as JSON text.
+    merges_objects: bool,
+    /// True inside a union of objects.
+    is_merged: bool,
     /// True inside a conditional member.
     is_conditional: bool,
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
+    fn new(model: &'a Model, legacy: LegacyColumns<'a>, merges_objects: bool) -> Self {
+        Self {
+            model,
+            around: Vec::new(),
+            fields: 0,
+            legacy,
+            path: Vec::new(),
+            merges_objects,
+            is_merged: false,
+            is_conditional: false,
+        }
+    }
+
     fn is_json(&self) -> bool {
         self.model.format() == SchemaType::Json
     }
@@ -127,6 +152,9 @@ impl Planner<'_> {
         let declared = model.get(id);
         if let Kind::Union { branches, common } = &declared.kind {
             return self.union(id, branches, *common);
+        }
+        if declared.is_loose && self.is_plain_string(id) {
+            return Ok(Planned::new(Primitive::String, Step::String));
         }
         if declared.is_loose || declared.meaning() == Some(Meaning::Json) {
             return Ok(Planned::json(id));
@@ -152,12 +180,14 @@ impl Planner<'_> {
     fn container(&mut self, id: TypeId) -> Result<Planned, String> {
         Ok(match self.model.kind(id) {
             Kind::Array(item) | Kind::Entries(item) => {
-                let Planned { kind, step, conversion } = self.plan(*item)?;
+                let Planned { kind, step, conversion } =
+                    self.plan_inner(Segment::Element, *item)?;
                 Planned { kind: Type::list(kind), step: Step::Array(Box::new(step)), conversion }
             }
             Kind::Map { key, value } => {
                 let key = self.plan(*key)?.kind;
-                let Planned { kind, step, conversion } = self.plan(*value)?;
+                let Planned { kind, step, conversion } =
+                    self.plan_inner(Segment::MapValue, *value)?;
                 Planned { kind: Type::map(key, kind), step: Step::Map(Box::new(step)), conversion }
             }
             // Parquet has no empty struct.
@@ -169,6 +199,13 @@ impl Planner<'_> {
             }
             _ => Planned::json(id),
         })
+    }
+
+    fn plan_inner(&mut self, segment: Segment, id: TypeId) -> Result<Planned, String> {
+        self.path.push(segment);
+        let planned = self.plan(id);
+        self.path.pop();
+        planned
     }
 
     /// Lets a conditional member check its conversion while it is read, because a later failure would fail the record.
@@ -184,8 +221,8 @@ impl Planner<'_> {
     fn record(&mut self, record: &Record) -> Result<Planned, String> {
         let mut members = Vec::with_capacity(record.fields.len());
         for field in &record.fields {
-            let planned =
-                self.member(field.has_conditional_type, |planner| planner.field(field))?;
+            let planned = self
+                .member(&field.name, field.has_conditional_type, |planner| planner.field(field))?;
             members.push(planned.into_field(&field.name));
         }
         self.structure(members, record.has_additional_members)
@@ -194,13 +231,16 @@ impl Planner<'_> {
     /// Plans one member of a record with `plan`.
     fn member(
         &mut self,
+        name: &str,
         is_conditional: bool,
         plan: impl FnOnce(&mut Self) -> Result<Planned, String>,
     ) -> Result<Planned, String> {
         self.count_field()?;
         let was_conditional = self.is_conditional;
         self.is_conditional |= is_conditional;
+        self.path.push(Segment::Member(name.to_owned()));
         let planned = plan(self);
+        self.path.pop();
         self.is_conditional = was_conditional;
         let mut planned = planned?;
         if is_conditional && !matches!(planned.step, Step::Json(_)) {
@@ -236,7 +276,8 @@ impl Planner<'_> {
     fn field(&mut self, field: &model::Field) -> Result<Planned, String> {
         // The first declaration of a member decides whether it is a JSON string. Existing tables depend on that.
         let first = self.model.get(self.model.unwrap_nullable(field.first_declared).0);
-        if first.is_loose || matches!(first.kind, Kind::Any) {
+        let is_untyped = first.is_loose || matches!(first.kind, Kind::Any);
+        if is_untyped && !self.is_plain_string(field.id) {
             return Ok(Planned::json(field.id));
         }
         self.plan(field.id)
@@ -268,6 +309,7 @@ impl Planner<'_> {
             }
             (_, [only], _) => self.plan(*only),
             (_, _, Some(common)) => self.plan(common),
+            (SchemaType::Json, ..) => self.alternatives(id),
             _ => Ok(Planned::json(id)),
         }
     }

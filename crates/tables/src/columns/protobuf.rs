@@ -9,11 +9,13 @@ use prost_reflect::{
     Value as Written,
 };
 
+use super::legacy::LegacyColumns;
 use crate::metadata::{Primitive, Type};
 
 /// Fails if the message has too many fields.
 pub fn plan(schema: &ProtobufSchema, message: &MessageDescriptor) -> Result<Type, String> {
-    super::plan::plan(&Model::from_protobuf(message, Some(schema))).map(|(kind, _)| kind)
+    super::plan::plan(&Model::from_protobuf(message, Some(schema)), LegacyColumns::default())
+        .map(|(kind, _)| kind)
 }
 
 /// Reads a message whose type is `kind`.

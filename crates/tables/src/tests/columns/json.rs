@@ -98,3 +98,45 @@ fn conditional_member_that_cannot_be_converted_is_kept_as_an_additional_member()
     let rows = json!([{"at": [1_000_000]}, {"additional_properties": r#"{"at":["soon"]}"#}]);
     assert_eq!(bench.values(), rows);
 }
+
+fn payment_schema() -> Json {
+    let card = object(json!({"card": {"type": "string"}, "kind": {"const": "card"}}));
+    let iban = object(json!({"iban": {"type": "string"}, "kind": {"const": "iban"}}));
+    json!({"type": "object", "oneOf": [card, iban]})
+}
+
+fn strings_schema() -> Json {
+    let formats = ["date", "date-time"].map(|format| json!({"type": "string", "format": format}));
+    object(json!({
+        "c": {"oneOf": [{"const": "A"}, {"const": "B"}]}, "d": {"anyOf": formats}, "k": {"const": "K"},
+    }))
+}
+
+#[test]
+fn unions_of_objects_are_merged_and_unions_of_strings_are_plain() {
+    let mut bench = bench();
+    let payments = [json!({"card": "4111", "kind": "card"}), json!({"iban": "AT", "kind": "iban"})];
+    let strings = json!({"c": "A", "d": "2020-01-01", "k": "K"});
+    write(&mut bench, &payment_schema(), &payments);
+    write(&mut bench, &strings_schema(), std::slice::from_ref(&strings));
+    assert_eq!(bench.values(), json!([payments[0], payments[1], strings]));
+}
+
+#[test]
+fn legacy_columns_of_unions_and_constants_keep_json_text() {
+    let mut bench = legacy_bench(&["value", "c", "k"]);
+    write(&mut bench, &payment_schema(), &[json!({"card": "4111"})]);
+    write(&mut bench, &strings_schema(), &[json!({"c": "A", "d": "2020-01-01", "k": "K"})]);
+    assert_eq!(bench.columns(), "value string, c string, k string, d string");
+    let strings = json!({"c": "\"A\"", "d": "2020-01-01", "k": "\"K\""});
+    assert_eq!(bench.values(), json!([{"value": r#"{"card":"4111"}"#}, strings]));
+}
+
+#[test]
+fn recursive_union_of_objects_is_json_text_inside_itself() {
+    let mut bench = bench();
+    let leaf = object(json!({"n": {"type": "integer"}}));
+    let schema = json!({"oneOf": [leaf, object(json!({"not": {"$ref": "#"}}))]});
+    write(&mut bench, &schema, &[json!({"not": {"n": 1}})]);
+    assert_eq!(bench.values(), json!([{"not": r#"{"n":1}"#}]));
+}

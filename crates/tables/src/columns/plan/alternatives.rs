@@ -1,0 +1,122 @@
+//! One column for the alternatives of a JSON Schema, if they are all strings or all objects.
+
+use std::collections::HashSet;
+use std::mem::discriminant;
+
+use indexmap::IndexMap;
+use ottla_registry::model::{Kind, Model, Record, Type, TypeId};
+
+use super::{DEPTH_MAX, Planned, Planner, Primitive, Step, is_string_or_null};
+
+impl Planner<'_> {
+    /// Plans a union. It is JSON text if a legacy column already holds it in that form.
+    pub(super) fn alternatives(&mut self, id: TypeId) -> Result<Planned, String> {
+        if self.has_legacy_string() {
+            return Ok(Planned::json(id));
+        }
+        self.common_type(id, &flatten(self.model, &[id]))
+    }
+
+    /// Returns true if the type allows only strings and null, and no legacy column holds it as JSON text.
+    pub(super) fn is_plain_string(&self, id: TypeId) -> bool {
+        self.is_json()
+            && are_strings(self.model, &flatten(self.model, &[id]))
+            && !self.has_legacy_string()
+    }
+
+    /// The members of merged objects never had columns of their own, so legacy columns of the same name do not count.
+    fn has_legacy_string(&self) -> bool {
+        !self.is_merged && self.legacy.has_string(&self.path)
+    }
+
+    /// Plans a value of any of the `types`, which are not unions. `id` stands for the value if it is kept as JSON text.
+    fn common_type(&mut self, id: TypeId, types: &[TypeId]) -> Result<Planned, String> {
+        let model = self.model;
+        if let [first, others @ ..] = types
+            && others.iter().all(|other| is_same_scalar(model.get(*first), model.get(*other)))
+        {
+            return self.plan(*first);
+        }
+        if are_strings(model, types) {
+            return Ok(Planned::new(Primitive::String, Step::String));
+        }
+        let records: Option<Vec<&Record>> = types.iter().map(|id| object(model.get(*id))).collect();
+        let records = records.unwrap_or_default();
+        // Parquet has no empty struct.
+        let has_fields = records.iter().any(|record| !record.fields.is_empty());
+        let is_recursive = self.around.contains(&id)
+            || types.iter().any(|branch| self.around.contains(&model.origin(*branch)));
+        if !self.merges_objects || !has_fields || is_recursive || self.around.len() >= DEPTH_MAX {
+            return Ok(Planned::json(id));
+        }
+        let was_merged = std::mem::replace(&mut self.is_merged, true);
+        self.around.push(id);
+        let planned = self.merge(&records);
+        self.around.pop();
+        self.is_merged = was_merged;
+        planned
+    }
+
+    /// Plans a struct with the members of all records.
+    fn merge(&mut self, records: &[&Record]) -> Result<Planned, String> {
+        let mut declarations: IndexMap<&str, Vec<TypeId>> = IndexMap::new();
+        for field in records.iter().flat_map(|record| &record.fields) {
+            declarations.entry(field.name.as_str()).or_default().push(field.id);
+        }
+        let mut members = Vec::with_capacity(declarations.len());
+        for (name, ids) in declarations {
+            let types = flatten(self.model, &ids);
+            let planned = self.member(name, true, |planner| planner.common_type(ids[0], &types))?;
+            members.push(planned.into_field(name));
+        }
+        self.structure(members, true)
+    }
+}
+
+/// Replaces unions by their branches, and removes null and duplicates.
+fn flatten(model: &Model, ids: &[TypeId]) -> Vec<TypeId> {
+    let mut types = Vec::new();
+    let mut seen = HashSet::new();
+    let mut stack: Vec<TypeId> = ids.iter().rev().copied().collect();
+    while let Some(id) = stack.pop() {
+        if !seen.insert(id) {
+            continue;
+        }
+        match model.kind(id) {
+            Kind::Null => {}
+            Kind::Union { common: Some(common), .. } => stack.push(*common),
+            Kind::Union { branches, .. } => stack.extend(branches.iter().rev()),
+            _ => types.push(id),
+        }
+    }
+    types
+}
+
+fn are_strings(model: &Model, types: &[TypeId]) -> bool {
+    let is_string = |declared: &Type| match &declared.kind {
+        Kind::String => !declared.is_loose,
+        // The model calls a constant without `type` loose, but it allows no other value.
+        Kind::Enum(symbols) => symbols.iter().all(is_string_or_null),
+        _ => false,
+    };
+    !types.is_empty() && types.iter().all(|id| is_string(model.get(*id)))
+}
+
+fn is_same_scalar(left: &Type, right: &Type) -> bool {
+    let has_parts = matches!(
+        left.kind,
+        Kind::Enum(_) | Kind::Array(_) | Kind::Entries(_) | Kind::Map { .. } | Kind::Record(_)
+    );
+    !has_parts
+        && !left.is_loose
+        && !right.is_loose
+        && discriminant(&left.kind) == discriminant(&right.kind)
+        && left.logical == right.logical
+}
+
+fn object(declared: &Type) -> Option<&Record> {
+    match &declared.kind {
+        Kind::Record(record) if !declared.is_loose => Some(record),
+        _ => None,
+    }
+}
