@@ -118,6 +118,15 @@ impl Progress {
         self.history.partitions.get(&partition)?.last_record
     }
 
+    /// True if the next offset of a partition was committed without a history. The writer of such a commit stopped after the
+    /// last record, so transaction markers and aborted records may follow.
+    #[must_use]
+    pub fn may_end_before_markers(&self, partition: i32) -> bool {
+        self.history.since_ms == 0
+            && self.next_offsets.contains_key(&partition)
+            && !self.history.partitions.contains_key(&partition)
+    }
+
     fn read(properties: &Properties) -> Option<Self> {
         Some(Self {
             topic_id: properties.get(TOPIC_ID)?.clone(),

@@ -205,6 +205,8 @@ impl Writer {
     pub fn skip_to(&mut self, partition: i32, offset: i64) {
         if offset > self.next_offset(partition).unwrap_or(0) {
             self.progress.next_offsets.insert(partition, offset);
+            // The entry records that the offset is past the markers: see `Progress::may_end_before_markers`.
+            self.progress.history.partitions.entry(partition).or_default();
             self.has_pending = true;
         }
     }

@@ -254,11 +254,14 @@ impl Reader {
             }
             let first = writer.next_offset(state.name.partition).unwrap_or(position).max(position);
             if first < start {
-                let description = format!(
-                    "offsets {first} to {} were deleted before they were written",
-                    start - 1
-                );
-                report_gap(writer, &state.name, description);
+                let may_be_markers = writer.progress().may_end_before_markers(state.name.partition);
+                match describe_deletion(first, start - 1, may_be_markers) {
+                    Some(description) => report_gap(writer, &state.name, description),
+                    None => tracing::warn!(
+                        partition = %state.name,
+                        "offset {first} was deleted before the Iceberg table passed it, and is assumed to be a transaction marker"
+                    ),
+                }
                 writer.skip_to(state.name.partition, start);
             }
             state.complete_until = Some(first.max(start));
@@ -293,7 +296,33 @@ impl Reader {
     }
 }
 
+/// Describes the gap of offsets that were deleted before they were read. Returns `None` for a single offset that may be the
+/// commit marker of the table's last record. The log can no longer tell, so a longer range is always reported.
+fn describe_deletion(first: i64, last: i64, may_be_markers: bool) -> Option<String> {
+    if may_be_markers && first == last {
+        return None;
+    }
+    let mut description =
+        format!("offsets {first} to {last} were deleted before they were written");
+    if may_be_markers {
+        description.push_str("; they may have been only transaction markers and aborted records");
+    }
+    Some(description)
+}
+
 fn report_gap(writer: &mut Writer, partition: &TopicPartition, description: String) {
     tracing::warn!(%partition, "the Iceberg table has a gap: {description}");
     writer.note_gap(partition.partition, description);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_single_offset_that_may_be_a_marker_is_not_a_gap() {
+        assert_eq!(describe_deletion(1, 1, true), None);
+        assert!(describe_deletion(1, 1, false).is_some());
+        assert!(describe_deletion(1, 2, true).unwrap().contains("transaction markers"));
+    }
 }

@@ -57,3 +57,18 @@ fn totals_are_counted_from_the_files_if_the_last_snapshot_has_none() {
     assert_eq!(bench.table.current_snapshot().unwrap().summary["total-position-deletes"], "3");
     assert_eq!(bench.rows().len(), 1);
 }
+
+#[test]
+fn only_an_offset_without_a_history_may_end_before_markers() {
+    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
+    bench.send(None, Some(b"v"));
+    bench.commit();
+    assert!(!bench.writer.progress().may_end_before_markers(0));
+    bench.table.properties.remove("ottla.history");
+    bench.restart();
+    assert!(bench.writer.progress().may_end_before_markers(0));
+    bench.writer.skip_to(0, 2);
+    bench.commit();
+    bench.restart();
+    assert!(!bench.writer.progress().may_end_before_markers(0));
+}
