@@ -30,7 +30,7 @@ use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
 use ottla_registry::schema::ParsedSchema;
 
 use self::decoder::Decoders;
-pub use self::layout::{Columns, KAFKA, first_schema};
+pub use self::layout::{Columns, ERROR, KAFKA, first_schema};
 use self::layout::{Layout, error_field, value_field};
 pub use self::legacy::{LAST_LEGACY_ID, last_legacy_id};
 pub use self::placement::Placement;

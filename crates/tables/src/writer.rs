@@ -340,7 +340,7 @@ impl Writer {
         if let Some(Upserts { keys, unchanged }) = &mut self.upserts {
             let key = record.key.map(digest);
             if let Some(key) = key {
-                unchanged.put(key, position, record, row, &self.rows.columns.fields, keys);
+                unchanged.put(key, position, record, row, &self.rows.columns, keys);
             }
             keys.put(key, position);
         }
@@ -388,8 +388,8 @@ impl Writer {
         while let Some(filled) = filling.next(&*files, &columns).await? {
             if !filled.missing.is_empty() {
                 let reason = format!(
-                    "the change leaves out the unchanged columns {}, and the table has no earlier value, so they are \
-                     null; hint: take a new snapshot, or set REPLICA IDENTITY FULL in PostgreSQL",
+                    "the change leaves out the unchanged columns {}, and these columns have no earlier value, so they \
+                     are null; hint: take a new snapshot, or set REPLICA IDENTITY FULL in PostgreSQL",
                     filled.missing.join(", ")
                 );
                 let problem = "leaves out unchanged values that the table does not have";

@@ -13,7 +13,7 @@ use crate::record::{Mode, Record};
 pub const KAFKA: &str = "kafka";
 pub const VALUE: &str = "value";
 pub const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
-const ERROR: &str = "kafka_error";
+pub const ERROR: &str = "kafka_error";
 
 /// The columns of a table, with those that are not committed yet.
 #[derive(Debug)]
@@ -26,6 +26,8 @@ pub struct Columns {
     pub version: u64,
     /// The string that change events have in place of an unchanged value.
     pub placeholder: String,
+    /// The indexes of the columns for which the schema of the most recent row has fields.
+    pub written: Vec<usize>,
 }
 
 /// The fields of some rows, and their places among the columns of one version.
@@ -117,6 +119,7 @@ impl Columns {
             last_legacy_id,
             version: 0,
             placeholder: DEFAULT_PLACEHOLDER.to_owned(),
+            written: Vec::new(),
         }
     }
 
@@ -136,7 +139,12 @@ impl Columns {
         let budget =
             if layout.is_bounded { Budget::for_input(length) } else { Budget::unlimited() };
         values.insert(0, kafka_value(record));
-        placement.as_ref().map_err(String::clone)?.row_with(values, budget, &self.placeholder)
+        let placement = placement.as_ref().map_err(String::clone)?;
+        self.written.clear();
+        if let Placement::Struct { places, .. } = placement {
+            self.written.extend(places.iter().flatten().map(|(index, _)| *index));
+        }
+        placement.row_with(values, budget, &self.placeholder)
     }
 
     /// The same for one of [our own](Layout::own).

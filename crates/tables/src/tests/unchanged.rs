@@ -147,3 +147,31 @@ fn configured_placeholder_replaces_the_default() {
     changes.send(1, &json!({"id": 1, "a": "same", "b": UNAVAILABLE}), None);
     assert_eq!(changes.commit(), json!([{"id": 1, "a": "large", "b": UNAVAILABLE}]));
 }
+
+#[test]
+fn unchanged_value_stays_in_its_old_column_after_a_rename() {
+    for commits_each_change in [false, true] {
+        let mut changes = Changes::new();
+        changes.send(1, &json!({"id": 1, "a": "large", "b": "old"}), None);
+        changes.send(1, &json!({"id": 1, "a": UNAVAILABLE, "b": "newer"}), None);
+        changes.set_columns(&["renamed", "b"]);
+        for _ in 0..2 {
+            if commits_each_change {
+                changes.commit();
+            }
+            changes.send(1, &json!({"id": 1, "renamed": UNAVAILABLE, "b": null}), None);
+        }
+        assert_eq!(changes.commit(), json!([{"id": 1, "a": "large"}]));
+        changes.send(1, &json!({"id": 1, "renamed": "new", "b": null}), None);
+        assert_eq!(changes.commit(), json!([{"id": 1, "renamed": "new"}]));
+    }
+}
+
+#[test]
+fn dropped_column_is_not_carried_over_if_all_unchanged_values_are_found() {
+    let mut changes = Changes::new();
+    changes.send(1, &json!({"id": 1, "a": "large", "b": "dropped"}), None);
+    changes.set_columns(&["a"]);
+    changes.send(1, &json!({"id": 1, "a": UNAVAILABLE}), None);
+    assert_eq!(changes.commit(), json!([{"id": 1, "a": "large"}]));
+}

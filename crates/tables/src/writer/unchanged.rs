@@ -4,6 +4,9 @@
 //! rows are read back, each file with previous rows is read once, and a complete row is appended for each key. As the newest row
 //! of its key it replaces the incomplete ones, so no snapshot shows a placeholder.
 //!
+//! After a field is renamed or changes its type, its previous value is in another column, and nothing says in which one. A row
+//! whose placeholder finds no value therefore keeps the previous values of all columns that its schema does not write.
+//!
 //! An update of the primary key arrives as a deletion, whose header names the new key, and a creation, whose header names the
 //! old key. The two are paired if they are in the same commit.
 //!
@@ -21,6 +24,7 @@ use self::filling::Filling;
 use super::keys::Keys;
 use super::pending::RowPosition;
 use super::placeholder::Placeholder;
+use crate::columns::Columns;
 use crate::data_file;
 use crate::error::Error;
 use crate::files::Files;
@@ -53,6 +57,8 @@ struct Chain {
     origin: Origin,
     /// Rows with placeholders, oldest first.
     incomplete: Vec<RowPosition>,
+    /// For each of these rows, the indexes of the columns that its schema writes.
+    written: Vec<Vec<usize>>,
     /// Partition and offset of the newest record.
     record: (i32, i64),
 }
@@ -76,6 +82,8 @@ pub struct Filled {
     pub row: Vec<Value>,
     /// The columns that had no previous value, and are null.
     pub missing: Vec<String>,
+    /// The indexes of the columns that the rows with placeholders have written.
+    written: HashSet<usize>,
 }
 
 impl Unchanged {
@@ -90,7 +98,7 @@ impl Unchanged {
         position: RowPosition,
         record: &Record<'_>,
         row: &[Value],
-        columns: &[Field],
+        columns: &Columns,
         keys: &Keys,
     ) {
         let Some(placeholder) = &self.placeholder else { return };
@@ -100,11 +108,12 @@ impl Unchanged {
             return;
         }
         let mut chain = self.take_chain(key, keys);
-        if let Some(new_key) = new_key_of_creation(record, row, columns) {
+        if let Some(new_key) = new_key_of_creation(record, row, &columns.fields) {
             chain =
                 self.moved.remove(&new_key).unwrap_or_else(|| Chain::new(Origin::Moved(new_key)));
         }
         chain.incomplete.push(position);
+        chain.written.push(columns.written.clone());
         chain.record = (record.partition, record.offset);
         self.chains.insert(key, chain);
         self.bytes += record.value.map_or(0, <[u8]>::len) + size_of_val(row) + ROW_OVERHEAD_BYTES;
@@ -153,6 +162,7 @@ impl Unchanged {
             {
                 chain.origin = earlier.origin;
                 chain.incomplete.splice(..0, earlier.incomplete);
+                chain.written.splice(..0, earlier.written);
             }
         }
         let mut incomplete = read_incomplete(files, columns, &pending, &chains).await?;
@@ -174,18 +184,24 @@ impl Unchanged {
 
         let mut filling = Filling::new(placeholder);
         for (key, chain) in chains {
-            let rows =
-                chain.incomplete.iter().filter_map(|at| incomplete.remove(&(at.file, at.row)));
-            let Some(row) = rows.reduce(|older, newer| filling.overlay(&older, newer)) else {
-                continue;
-            };
+            let (partition, offset) = chain.record;
+            let rows = chain.incomplete.iter().zip(chain.written).filter_map(|(at, written)| {
+                let row = incomplete.remove(&(at.file, at.row))?;
+                let written = HashSet::from_iter(written);
+                Some(Filled { key, partition, offset, row, missing: Vec::new(), written })
+            });
+            let newest = rows.reduce(|older, mut newer| {
+                filling.overlay(&older.row, &mut newer, columns);
+                newer.written.extend(older.written);
+                newer
+            });
+            let Some(newest) = newest else { continue };
             let origin = match chain.origin {
                 Origin::Committed(key) => locations.get(&key).copied(),
                 Origin::Pending(at) => Some((&pending[at.file].location, at.row)),
                 Origin::None | Origin::Moved(_) => None,
             };
-            let (partition, offset) = chain.record;
-            filling.add(origin, Filled { key, partition, offset, row, missing: Vec::new() });
+            filling.add(origin, newest);
         }
         Ok(filling)
     }
@@ -203,7 +219,7 @@ impl Unchanged {
 
 impl Chain {
     fn new(origin: Origin) -> Self {
-        Self { origin, incomplete: Vec::new(), record: (0, 0) }
+        Self { origin, incomplete: Vec::new(), written: Vec::new(), record: (0, 0) }
     }
 }
 

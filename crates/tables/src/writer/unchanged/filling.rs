@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ottla_data_files::parquet::Value;
 
 use super::Filled;
+use crate::columns::ERROR;
 use crate::data_file::{self, Rows};
 use crate::error::Error;
 use crate::files::Files;
@@ -42,13 +43,31 @@ impl Filling {
     }
 
     /// Replaces the placeholders of a row by the values of an older row. A value that was left out is never null.
-    pub(super) fn overlay(&self, older: &[Value], mut newer: Vec<Value>) -> Vec<Value> {
-        for (value, previous) in newer.iter_mut().zip(older).skip(1) {
-            if self.placeholder.matches(value) && *previous != Value::Null {
+    ///
+    /// If the older row lacks such a value, it may be in a column that the newer row does not write, so those are copied too.
+    pub(super) fn overlay(&self, older: &[Value], newer: &mut Filled, columns: &[Field]) {
+        let mut lacks_value = false;
+        for (value, previous) in newer.row.iter_mut().zip(older).skip(1) {
+            if !self.placeholder.matches(value) {
+                continue;
+            }
+            if *previous == Value::Null {
+                lacks_value = true;
+            } else {
                 value.clone_from(previous);
             }
         }
-        newer
+        if !lacks_value {
+            return;
+        }
+        for (index, (value, previous)) in newer.row.iter_mut().zip(older).enumerate() {
+            if *value == Value::Null
+                && !newer.written.contains(&index)
+                && columns[index].name != ERROR
+            {
+                value.clone_from(previous);
+            }
+        }
     }
 
     /// The next complete row.
@@ -65,7 +84,7 @@ impl Filling {
                 && let Some((position, mut filled)) = reading.waiting.pop_first()
             {
                 let previous = reading.row_at(position)?;
-                filled.row = self.overlay(&previous, filled.row);
+                self.overlay(&previous, &mut filled, columns);
                 return Ok(Some(self.finish(filled, columns)));
             }
             self.reading = None;
