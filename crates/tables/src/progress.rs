@@ -164,6 +164,24 @@ impl History {
     /// The value of `since_ms` before the first commit.
     pub(crate) const NOT_STARTED: i64 = i64::MAX;
 
+    /// Starts the history of a recreated topic with the counts of this history. They move to partition 0, because the new
+    /// topic may have fewer partitions.
+    pub(crate) fn for_new_topic(&self) -> Self {
+        let partitions = || self.partitions.values();
+        let earlier = PartitionHistory {
+            last_record: None,
+            bad_records: Incidents::of_earlier_topic(
+                partitions().filter_map(|one| one.bad_records.as_ref()),
+            ),
+            gaps: Incidents::of_earlier_topic(partitions().filter_map(|one| one.gaps.as_ref())),
+        };
+        let mut history = Self { since_ms: Self::NOT_STARTED, ..Self::default() };
+        if earlier != PartitionHistory::default() {
+            history.partitions.insert(0, earlier);
+        }
+        history
+    }
+
     /// True if the first commit for this topic is part of the history. A partition without an offset was empty then, or did
     /// not exist.
     #[must_use]
@@ -189,6 +207,18 @@ impl History {
 }
 
 impl Incidents {
+    /// Adds up the incidents of a deleted topic's partitions.
+    fn of_earlier_topic<'a>(all: impl Iterator<Item = &'a Self>) -> Option<Self> {
+        const PREFIX: &str = "in an earlier topic of this name, ";
+        let all: Vec<&Self> = all.collect();
+        let newest = all.iter().max_by_key(|incidents| incidents.last_ms)?;
+        Some(Self {
+            count: all.iter().map(|incidents| incidents.count).sum(),
+            last: format!("{PREFIX}{}", newest.last.trim_start_matches(PREFIX)),
+            last_ms: newest.last_ms,
+        })
+    }
+
     pub(crate) fn add(&mut self, description: String) {
         self.count += 1;
         self.last = description;

@@ -39,7 +39,7 @@ use crate::files::{Files, Names, digest};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
 use crate::partitioning::{PartitionBy, Spec, Specs};
-use crate::progress::{History, LastRecord, Progress};
+use crate::progress::{LastRecord, Progress};
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::Draft;
 
@@ -154,12 +154,14 @@ impl Writer {
             columns.placeholder = placeholder;
         }
         let base = Base::of(table);
-        let progress = base.progress.clone().filter(|found| found.topic_id == source.topic_id);
-        let progress = progress.unwrap_or_else(|| Progress {
-            topic_id: source.topic_id.clone(),
-            history: History { since_ms: History::NOT_STARTED, ..History::default() },
-            ..Progress::default()
-        });
+        let progress = match base.progress.clone() {
+            Some(found) if found.topic_id == source.topic_id => found,
+            earlier => Progress {
+                topic_id: source.topic_id.clone(),
+                history: earlier.unwrap_or_default().history.for_new_topic(),
+                ..Progress::default()
+            },
+        };
         let placeholder =
             (source.mode == Mode::Schema).then(|| Placeholder::new(&columns.placeholder));
         let upserts = (source.write_mode != WriteMode::Append).then(|| Upserts {

@@ -72,3 +72,24 @@ fn only_an_offset_without_a_history_may_end_before_markers() {
     bench.restart();
     assert!(!bench.writer.progress().may_end_before_markers(0));
 }
+
+#[test]
+fn counts_of_bad_records_and_gaps_survive_a_recreated_topic() {
+    let mut bench = Bench::new(Mode::Schema, WriteMode::Append);
+    for partition in [0, 3] {
+        let record = Record { partition, value: Some(b"no schema"), ..Record::default() };
+        bench.append(&record).unwrap();
+        bench.writer.note_last_record(&record, 1);
+    }
+    bench.writer.note_gap(3, "a gap".to_owned());
+    bench.commit();
+    bench.source.topic_id = "second".to_owned();
+    bench.restart();
+    assert_eq!(bench.writer.progress().last_record(0), None);
+    bench.send(None, Some(b"no schema"));
+    bench.commit();
+    let history = Progress::of(&bench.table).unwrap().history;
+    assert_eq!(history.partitions.len(), 1);
+    assert_eq!(history.partitions[&0].bad_records.as_ref().unwrap().count, 3);
+    assert_eq!(history.partitions[&0].gaps.as_ref().unwrap().count, 1);
+}
