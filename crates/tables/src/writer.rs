@@ -442,6 +442,12 @@ impl Writer {
         commit.updates.push(Update::SetProperties { updates: properties });
         if let Some(spec) = spec {
             set_default_spec(&mut commit, table, &spec);
+        } else if let Some(id) = self.pending.unpartitioned_spec_id() {
+            // A spec that the setting cannot express was chosen by another program, and stays the default.
+            let known = Spec::all_of(table, current);
+            if known.iter().any(|spec| spec.id == table.default_spec_id()) {
+                set_default_spec(&mut commit, table, &Spec { id, field: None });
+            }
         }
         if is_changed {
             commit.requirements.extend([

@@ -103,3 +103,15 @@ fn more_partitions_than_open_files_keep_their_rows() {
     let offset = |row: &serde_json::Value| row["kafka"]["offset"].as_i64().unwrap();
     assert_eq!(bench.rows().iter().map(offset).collect::<BTreeSet<_>>(), (10..270).collect());
 }
+
+#[test]
+fn turning_partitioning_off_restores_the_default_spec_without_fields() {
+    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
+    for (setting, default_spec_id) in [("day", 1), ("none", 0), ("day", 1)] {
+        bench.partition_by(setting);
+        bench.send(None, Some(b"v"));
+        bench.commit();
+        assert_eq!(bench.table.default_spec_id(), default_spec_id, "{setting}");
+    }
+    assert_eq!(bench.table.partition_specs.len(), 2);
+}

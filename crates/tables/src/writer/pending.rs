@@ -119,6 +119,11 @@ impl Pending {
         spec.as_ref().ok()
     }
 
+    /// The ID of the spec without fields, if partitioning is turned off.
+    pub fn unpartitioned_spec_id(&self) -> Option<i64> {
+        self.partition_by.is_none().then_some(self.unpartitioned.spec_id)
+    }
+
     /// The reason why the last call of [`Pending::spec`] found none, if rows were written.
     pub fn partitioning_error(&self) -> Option<&str> {
         let (_, spec) = self.spec.as_ref().filter(|_| self.pushed_rows > 0)?;
