@@ -33,20 +33,22 @@ impl<'a> Access<'a> {
         let environment = &settings.environment;
         let mut endpoint = settings.endpoint.as_deref();
         let mut login = settings.azure_login.clone();
-        if let (None, Some(text)) = (&login, environment.get(CONNECTION_STRING)) {
-            if field(text, "AccountName").is_some_and(|name| name != container.account) {
-                let account = &container.account;
+        let from_variables = || {
+            secret(environment.get("AZURE_STORAGE_KEY"), environment.get("AZURE_STORAGE_SAS_TOKEN"))
+        };
+        if let Some(text) = environment.get(CONNECTION_STRING) {
+            let account = &container.account;
+            if field(text, "AccountName").is_none_or(|name| name == container.account) {
+                endpoint = endpoint.or(field(text, "BlobEndpoint"));
+                let own = secret(field(text, "AccountKey"), field(text, "SharedAccessSignature"));
+                let missing =
+                    || format!("{CONNECTION_STRING} has no AccountKey or SharedAccessSignature");
+                login = Some(login.or(own).or_else(from_variables).ok_or_else(missing)?);
+            } else if login.is_none() {
                 return Err(format!("{CONNECTION_STRING} is not for the account {account}"));
             }
-            endpoint = endpoint.or(field(text, "BlobEndpoint"));
-            let found = secret(field(text, "AccountKey"), field(text, "SharedAccessSignature"));
-            let missing =
-                || format!("{CONNECTION_STRING} has no AccountKey or SharedAccessSignature");
-            login = Some(found.ok_or_else(missing)?);
         }
-        let login = login.or_else(|| {
-            secret(environment.get("AZURE_STORAGE_KEY"), environment.get("AZURE_STORAGE_SAS_TOKEN"))
-        });
+        let login = login.or_else(from_variables);
         let public = container.public_endpoint();
         let endpoint = endpoint::parse("Azure Blob Storage", endpoint.unwrap_or(&public))?;
         Ok(Self { endpoint, login, environment })
@@ -127,4 +129,28 @@ fn field<'t>(connection_string: &'t str, name: &str) -> Option<&'t str> {
 fn secret(account_key: Option<&str>, sas_token: Option<&str>) -> Option<AzureLogin> {
     let key = account_key.map(|key| AzureLogin::AccountKey(Secret(key.to_owned())));
     key.or_else(|| sas_token.map(|token| AzureLogin::SasToken(Secret(token.to_owned()))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const URL: &str = "abfss://data@account.dfs.core.windows.net/p";
+
+    /// Opening a store validates the endpoint without a request, so an invalid one shows which endpoint was chosen.
+    #[test]
+    fn blob_endpoint_of_the_same_account_applies_with_separate_credentials() {
+        let open = |account: &str, login: Option<AzureLogin>| {
+            let text = format!("AccountName={account};BlobEndpoint=ftp://a");
+            let variables = [(CONNECTION_STRING, text.as_str()), ("AZURE_STORAGE_KEY", "a2V5")];
+            let mut settings = StoreSettings::new(URL, Environment::new(variables));
+            settings.azure_login = login;
+            settings.open().map(drop)
+        };
+        for login in [secret(Some("a2V5"), None), secret(None, Some("sig=a")), None] {
+            let error = open("account", login).unwrap_err();
+            assert!(error.contains("http://HOST:PORT"), "{error}");
+        }
+        assert_eq!(open("other", secret(Some("a2V5"), None)), Ok(()));
+    }
 }
