@@ -79,7 +79,8 @@ impl ObjectStore for Bucket {
     }
 
     async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        let (path, options) = (self.path(key)?, PutMode::Create.into());
+        let path = self.path(key)?;
+        let options = PutMode::Create.into();
         self.ours(key, self.client().put_opts(&path, bytes.into(), options).await).map(drop)
     }
 
@@ -140,7 +141,8 @@ impl ObjectStore for Bucket {
         index: usize,
         bytes: Bytes,
     ) -> Result<String, StoreError> {
-        let (path, upload) = (self.path(key)?, upload.to_owned());
+        let path = self.path(key)?;
+        let upload = upload.to_owned();
         let part = self.client().put_part(&path, &upload, index, bytes.into()).await;
         Ok(self.ours(key, part)?.content_id)
     }
@@ -151,7 +153,8 @@ impl ObjectStore for Bucket {
         upload: &str,
         tags: &[String],
     ) -> Result<(), StoreError> {
-        let (path, upload) = (self.path(key)?, upload.to_owned());
+        let path = self.path(key)?;
+        let upload = upload.to_owned();
         let parts = tags.iter().map(|tag| PartId { content_id: tag.clone() }).collect();
         self.ours(key, self.client().complete_multipart(&path, &upload, parts).await).map(drop)
     }

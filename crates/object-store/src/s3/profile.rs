@@ -88,7 +88,8 @@ fn read(path: &str, name: &str) -> Result<Option<AwsCredential>, String> {
 
 /// Values of one `[section]`, by their names in capitals.
 fn section<'t>(text: &'t str, name: &str) -> BTreeMap<String, &'t str> {
-    let (mut values, mut is_inside) = (BTreeMap::new(), false);
+    let mut values = BTreeMap::new();
+    let mut is_inside = false;
     for line in text.trim_start_matches('\u{feff}').lines().map(str::trim) {
         if let Some(head) = line.strip_prefix('[') {
             is_inside = head.split(']').next().map(str::trim) == Some(name);
