@@ -20,7 +20,7 @@ use std::collections::{HashMap, HashSet};
 use ottla_data_files::parquet::Value;
 use serde_json::Value as Json;
 
-use self::filling::Filling;
+use self::filling::{Change, Filling, Unfilled};
 use super::keys::Keys;
 use super::pending::RowPosition;
 use super::placeholder::Placeholder;
@@ -82,8 +82,6 @@ pub struct Filled {
     pub row: Vec<Value>,
     /// The columns that had no previous value, and are null.
     pub missing: Vec<String>,
-    /// The indexes of the columns that the rows with placeholders have written.
-    written: HashSet<usize>,
 }
 
 impl Unchanged {
@@ -185,23 +183,19 @@ impl Unchanged {
         let mut filling = Filling::new(placeholder);
         for (key, chain) in chains {
             let (partition, offset) = chain.record;
-            let rows = chain.incomplete.iter().zip(chain.written).filter_map(|(at, written)| {
-                let row = incomplete.remove(&(at.file, at.row))?;
-                let written = HashSet::from_iter(written);
-                Some(Filled { key, partition, offset, row, missing: Vec::new(), written })
+            let changes = chain.incomplete.iter().zip(chain.written).filter_map(|(at, written)| {
+                Some(Change { row: incomplete.remove(&(at.file, at.row))?, written })
             });
-            let newest = rows.reduce(|older, mut newer| {
-                filling.overlay(&older.row, &mut newer, columns);
-                newer.written.extend(older.written);
-                newer
-            });
-            let Some(newest) = newest else { continue };
+            let changes: Vec<Change> = changes.collect();
+            if changes.is_empty() {
+                continue;
+            }
             let origin = match chain.origin {
                 Origin::Committed(key) => locations.get(&key).copied(),
                 Origin::Pending(at) => Some((&pending[at.file].location, at.row)),
                 Origin::None | Origin::Moved(_) => None,
             };
-            filling.add(origin, newest);
+            filling.add(origin, Unfilled { key, partition, offset, changes });
         }
         Ok(filling)
     }

@@ -15,17 +15,33 @@ use crate::writer::placeholder::Placeholder;
 pub struct Filling {
     placeholder: Placeholder,
     /// Rows that have no previous row.
-    without_origin: Vec<Filled>,
+    without_origin: Vec<Unfilled>,
     /// The other rows, by the location and the position of their previous row.
-    by_origin: BTreeMap<String, BTreeMap<i64, Filled>>,
+    by_origin: BTreeMap<String, BTreeMap<i64, Unfilled>>,
     reading: Option<Reading>,
+}
+
+/// The rows with placeholders of one key, and the position of the newest record.
+pub(super) struct Unfilled {
+    pub key: u128,
+    pub partition: i32,
+    pub offset: i64,
+    /// Oldest first.
+    pub changes: Vec<Change>,
+}
+
+/// A row with placeholders.
+pub(super) struct Change {
+    pub row: Vec<Value>,
+    /// The indexes of the columns that the row's schema writes.
+    pub written: Vec<usize>,
 }
 
 struct Reading {
     location: String,
     rows: Rows,
     next_position: i64,
-    waiting: BTreeMap<i64, Filled>,
+    waiting: BTreeMap<i64, Unfilled>,
 }
 
 impl Filling {
@@ -33,40 +49,12 @@ impl Filling {
         Self { placeholder, without_origin: Vec::new(), by_origin: BTreeMap::new(), reading: None }
     }
 
-    pub(super) fn add(&mut self, origin: Option<(&String, i64)>, row: Filled) {
+    pub(super) fn add(&mut self, origin: Option<(&String, i64)>, row: Unfilled) {
         match origin {
             Some((location, position)) => {
                 self.by_origin.entry(location.clone()).or_default().insert(position, row);
             }
             None => self.without_origin.push(row),
-        }
-    }
-
-    /// Replaces the placeholders of a row by the values of an older row. A value that was left out is never null.
-    ///
-    /// If the older row lacks such a value, it may be in a column that the newer row does not write, so those are copied too.
-    pub(super) fn overlay(&self, older: &[Value], newer: &mut Filled, columns: &[Field]) {
-        let mut lacks_value = false;
-        for (value, previous) in newer.row.iter_mut().zip(older).skip(1) {
-            if !self.placeholder.matches(value) {
-                continue;
-            }
-            if *previous == Value::Null {
-                lacks_value = true;
-            } else {
-                value.clone_from(previous);
-            }
-        }
-        if !lacks_value {
-            return;
-        }
-        for (index, (value, previous)) in newer.row.iter_mut().zip(older).enumerate() {
-            if *value == Value::Null
-                && !newer.written.contains(&index)
-                && columns[index].name != ERROR
-            {
-                value.clone_from(previous);
-            }
         }
     }
 
@@ -76,16 +64,15 @@ impl Filling {
         files: &dyn Files,
         columns: &[Field],
     ) -> Result<Option<Filled>, Error> {
-        if let Some(filled) = self.without_origin.pop() {
-            return Ok(Some(self.finish(filled, columns)));
+        if let Some(unfilled) = self.without_origin.pop() {
+            return Ok(Some(self.fill(vec![Value::Null; columns.len()], unfilled, columns)));
         }
         loop {
             if let Some(reading) = &mut self.reading
-                && let Some((position, mut filled)) = reading.waiting.pop_first()
+                && let Some((position, unfilled)) = reading.waiting.pop_first()
             {
                 let previous = reading.row_at(position)?;
-                self.overlay(&previous, &mut filled, columns);
-                return Ok(Some(self.finish(filled, columns)));
+                return Ok(Some(self.fill(previous, unfilled, columns)));
             }
             self.reading = None;
             let Some((location, waiting)) = self.by_origin.pop_first() else { return Ok(None) };
@@ -95,14 +82,47 @@ impl Filling {
         }
     }
 
-    fn finish(&self, mut filled: Filled, columns: &[Field]) -> Filled {
-        for (value, column) in filled.row.iter_mut().zip(columns).skip(1) {
-            if self.placeholder.matches(value) {
-                *value = Value::Null;
-                filled.missing.push(column.name.clone());
+    /// Applies the changes in order, so that the row does not depend on where commits fall between them.
+    fn fill(&self, mut row: Vec<Value>, unfilled: Unfilled, columns: &[Field]) -> Filled {
+        let Unfilled { key, partition, offset, changes } = unfilled;
+        let mut missing = Vec::new();
+        for mut change in changes {
+            missing = self.overlay(row, &mut change, columns);
+            row = change.row;
+        }
+        Filled { key, partition, offset, row, missing }
+    }
+
+    /// Replaces the placeholders of a change by the values of the previous row. A value that was left out is never null, so
+    /// the columns in which the previous row has null are returned as missing.
+    fn overlay(
+        &self,
+        mut previous: Vec<Value>,
+        change: &mut Change,
+        columns: &[Field],
+    ) -> Vec<String> {
+        let mut missing = Vec::new();
+        // The first column is `kafka`.
+        for (index, column) in columns.iter().enumerate().skip(1) {
+            if self.placeholder.matches(&change.row[index]) {
+                let value = std::mem::replace(&mut previous[index], Value::Null);
+                if value == Value::Null || self.placeholder.matches(&value) {
+                    change.row[index] = Value::Null;
+                    missing.push(column.name.clone());
+                } else {
+                    change.row[index] = value;
+                }
             }
         }
-        filled
+        // A missing value may be in a column that the change does not write.
+        if !missing.is_empty() {
+            for (index, value) in previous.into_iter().enumerate() {
+                if !change.written.contains(&index) && columns[index].name != ERROR {
+                    change.row[index] = value;
+                }
+            }
+        }
+        missing
     }
 }
 
