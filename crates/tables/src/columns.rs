@@ -7,6 +7,7 @@
 //! - `decoder`: one of these three, and the part of a value that is the row
 //! - `evolve`: columns for the fields of that type; `placement`: values in their order
 //! - `layout`: the table's columns, and our own among them
+//! - `legacy`: columns whose type does not say which form of a value they hold
 //! - `bounds`: limits of schemas
 
 pub mod avro;
@@ -16,6 +17,7 @@ mod decoder;
 mod evolve;
 mod json_schema;
 mod layout;
+mod legacy;
 mod placement;
 mod plan;
 mod protobuf;
@@ -28,8 +30,9 @@ use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
 use ottla_registry::schema::ParsedSchema;
 
 use self::decoder::Decoders;
-pub use self::layout::{Columns, KAFKA, first_schema};
+pub use self::layout::{Columns, ERROR, KAFKA, first_schema};
 use self::layout::{Layout, error_field, value_field};
+pub use self::legacy::{LAST_LEGACY_ID, last_legacy_id};
 pub use self::placement::Placement;
 use crate::record::{Mode, Record, Source, WriteMode};
 
@@ -115,7 +118,7 @@ impl Rows {
             Some(Err(reason)) => return Err(of_schema(reason)),
             None => return Err(of_schema("it was not looked up")),
         };
-        match decoders.decode(framed).map_err(|reason| of_schema(&reason))? {
+        match decoders.decode(framed, &self.columns).map_err(|reason| of_schema(&reason))? {
             Some((layout, values)) => self.columns.row(layout, record, values).map(Outcome::Row),
             None if record.key.is_some() => Ok(Outcome::Deletion),
             None => Err("a deletion without a key names no row".to_owned()),

@@ -33,13 +33,13 @@ use self::keys::Keys;
 use self::pending::Pending;
 use self::placeholder::Placeholder;
 use self::unchanged::Unchanged;
-use crate::columns::{Columns, Outcome, Rows};
+use crate::columns::{Columns, LAST_LEGACY_ID, Outcome, Rows, last_legacy_id};
 use crate::error::Error;
 use crate::files::{Files, Names, digest};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
 use crate::partitioning::{PartitionBy, Spec, Specs};
-use crate::progress::{History, LastRecord, Progress};
+use crate::progress::{LastRecord, Progress};
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::Draft;
 
@@ -148,17 +148,20 @@ impl Writer {
             return Err(Error::Unsupported(reason.to_owned()));
         }
         let (schema, unpartitioned_id) = table.writable()?;
-        let mut columns = Columns::new(schema.fields.clone(), table.last_column_id);
+        let mut columns =
+            Columns::new(schema.fields.clone(), table.last_column_id, last_legacy_id(table));
         if let Some(placeholder) = options.placeholder {
             columns.placeholder = placeholder;
         }
         let base = Base::of(table);
-        let progress = base.progress.clone().filter(|found| found.topic_id == source.topic_id);
-        let progress = progress.unwrap_or_else(|| Progress {
-            topic_id: source.topic_id.clone(),
-            history: History { since_ms: History::NOT_STARTED, ..History::default() },
-            ..Progress::default()
-        });
+        let progress = match base.progress.clone() {
+            Some(found) if found.topic_id == source.topic_id => found,
+            earlier => Progress {
+                topic_id: source.topic_id.clone(),
+                history: earlier.unwrap_or_default().history.for_new_topic(),
+                ..Progress::default()
+            },
+        };
         let placeholder =
             (source.mode == Mode::Schema).then(|| Placeholder::new(&columns.placeholder));
         let upserts = (source.write_mode != WriteMode::Append).then(|| Upserts {
@@ -204,6 +207,8 @@ impl Writer {
     pub fn skip_to(&mut self, partition: i32, offset: i64) {
         if offset > self.next_offset(partition).unwrap_or(0) {
             self.progress.next_offsets.insert(partition, offset);
+            // The entry records that the offset is past the markers: see `Progress::may_end_before_markers`.
+            self.progress.history.partitions.entry(partition).or_default();
             self.has_pending = true;
         }
     }
@@ -337,7 +342,7 @@ impl Writer {
         if let Some(Upserts { keys, unchanged }) = &mut self.upserts {
             let key = record.key.map(digest);
             if let Some(key) = key {
-                unchanged.put(key, position, record, row, &self.rows.columns.fields, keys);
+                unchanged.put(key, position, record, row, &self.rows.columns, keys);
             }
             keys.put(key, position);
         }
@@ -385,8 +390,8 @@ impl Writer {
         while let Some(filled) = filling.next(&*files, &columns).await? {
             if !filled.missing.is_empty() {
                 let reason = format!(
-                    "the change leaves out the unchanged columns {}, and the table has no earlier value, so they are \
-                     null; hint: take a new snapshot, or set REPLICA IDENTITY FULL in PostgreSQL",
+                    "the change leaves out the unchanged columns {}, and these columns have no earlier value, so they \
+                     are null; hint: take a new snapshot, or set REPLICA IDENTITY FULL in PostgreSQL",
                     filled.missing.join(", ")
                 );
                 let problem = "leaves out unchanged values that the table does not have";
@@ -432,9 +437,17 @@ impl Writer {
             "overwrite"
         };
         let mut commit = draft.finish(operation, Some(&self.progress), now_ms).await?;
-        commit.updates.push(Update::SetProperties { updates: self.progress.properties() });
+        let mut properties = self.progress.properties();
+        properties.insert(LAST_LEGACY_ID.to_owned(), columns.last_legacy_id.to_string());
+        commit.updates.push(Update::SetProperties { updates: properties });
         if let Some(spec) = spec {
             set_default_spec(&mut commit, table, &spec);
+        } else if let Some(id) = self.pending.unpartitioned_spec_id() {
+            // A spec that the setting cannot express was chosen by another program, and stays the default.
+            let known = Spec::all_of(table, current);
+            if known.iter().any(|spec| spec.id == table.default_spec_id()) {
+                set_default_spec(&mut commit, table, &Spec { id, field: None });
+            }
         }
         if is_changed {
             commit.requirements.extend([

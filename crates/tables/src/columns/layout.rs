@@ -13,17 +13,21 @@ use crate::record::{Mode, Record};
 pub const KAFKA: &str = "kafka";
 pub const VALUE: &str = "value";
 pub const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
-const ERROR: &str = "kafka_error";
+pub const ERROR: &str = "kafka_error";
 
 /// The columns of a table, with those that are not committed yet.
 #[derive(Debug)]
 pub struct Columns {
     pub fields: Vec<Field>,
     pub last_id: i32,
+    /// The highest ID of the [legacy](super::legacy) columns.
+    pub last_legacy_id: i32,
     /// Counts the changes.
     pub version: u64,
     /// The string that change events have in place of an unchanged value.
     pub placeholder: String,
+    /// The indexes of the columns for which the schema of the most recent row has fields.
+    pub written: Vec<usize>,
 }
 
 /// The fields of some rows, and their places among the columns of one version.
@@ -108,8 +112,15 @@ impl Layout {
 }
 
 impl Columns {
-    pub fn new(fields: Vec<Field>, last_id: i32) -> Self {
-        Self { fields, last_id, version: 0, placeholder: DEFAULT_PLACEHOLDER.to_owned() }
+    pub fn new(fields: Vec<Field>, last_id: i32, last_legacy_id: i32) -> Self {
+        Self {
+            fields,
+            last_id,
+            last_legacy_id,
+            version: 0,
+            placeholder: DEFAULT_PLACEHOLDER.to_owned(),
+            written: Vec::new(),
+        }
     }
 
     /// The row of a record whose value has these fields. Adds the columns that they need, unless there would be too many.
@@ -128,7 +139,12 @@ impl Columns {
         let budget =
             if layout.is_bounded { Budget::for_input(length) } else { Budget::unlimited() };
         values.insert(0, kafka_value(record));
-        placement.as_ref().map_err(String::clone)?.row_with(values, budget, &self.placeholder)
+        let placement = placement.as_ref().map_err(String::clone)?;
+        self.written.clear();
+        if let Placement::Struct { places, .. } = placement {
+            self.written.extend(places.iter().flatten().map(|(index, _)| *index));
+        }
+        placement.row_with(values, budget, &self.placeholder)
     }
 
     /// The same for one of [our own](Layout::own).
@@ -143,7 +159,8 @@ impl Columns {
 
     fn extend(&mut self, layout: &Layout) -> Result<Placement, String> {
         let (mut fields, mut last_id) = (self.fields.clone(), self.last_id);
-        let placement = evolve::extend(&mut fields, &layout.fields, &mut last_id);
+        let placement =
+            evolve::extend(&mut fields, &layout.fields, &mut last_id, self.last_legacy_id);
         if layout.is_bounded && last_id > self.last_id && last_id as usize > FIELDS_MAX {
             return Err(format!("the table would have more than {FIELDS_MAX} fields"));
         }

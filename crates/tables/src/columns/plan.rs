@@ -3,6 +3,8 @@
 //! The types here are those of the decoded values. A field whose logical type needs a [`Conversion`] is marked with it, and
 //! the column decides whether the conversion is applied.
 
+mod alternatives;
+
 use indexmap::IndexMap;
 use ottla_data_files::parquet::Value;
 use ottla_java::json::Json;
@@ -12,9 +14,10 @@ use ottla_registry::schema::SchemaType;
 use super::bounds::{DEPTH_MAX, FIELDS_MAX};
 use super::conversion::{Conversion, Digits, Encoding, PRECISION_MAX};
 use super::layout::VALUE;
+use super::legacy::{LegacyColumns, Segment};
 use crate::metadata::{Field, Primitive, Type};
 
-/// The field for the members that a JSON Schema declares without naming them.
+/// The field for the members of a JSON object that no other field holds.
 const ADDITIONAL_MEMBERS: &str = "additional_properties";
 
 /// The way to read a value of one type.
@@ -47,6 +50,10 @@ pub enum Step {
     },
     /// A value that is the only field of a struct.
     Wrapped(Box<Step>),
+    /// A member of a JSON object that may have another type. Such a value is kept with the additional members.
+    Conditional(Box<Step>),
+    /// A value inside a conditional member, which has its type only if the conversion accepts it.
+    Convertible(Conversion, Box<Step>),
     Array(Box<Step>),
     Map(Box<Step>),
     /// An Avro union with at most one type besides null.
@@ -61,9 +68,14 @@ pub enum Step {
 }
 
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
-pub fn plan(model: &Model) -> Result<(Type, Step), String> {
-    let planned = Planner { model, around: Vec::new(), fields: 0 }.plan(model.root())?;
-    if planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
+pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
+    // Merging must not make a schema unusable that fits the limit with its unions as JSON text.
+    let planned = Planner::new(model, legacy, true)
+        .plan(model.root())
+        .or_else(|_| Planner::new(model, legacy, false).plan(model.root()))?;
+    // Protobuf is read by its type and not by steps, so its type cannot be wrapped.
+    let is_protobuf = model.format() == SchemaType::Protobuf;
+    if is_protobuf || planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
         return Ok((planned.kind, planned.step));
     }
     // Only a field can carry a conversion.
@@ -84,7 +96,7 @@ impl Planned {
     }
 
     fn json(id: TypeId) -> Self {
-        Self::new(Primitive::String, Step::Json(id))
+        Self::new(Primitive::String, Step::Json(id)).converted(Conversion::Json)
     }
 
     fn converted(self, conversion: Conversion) -> Self {
@@ -106,9 +118,31 @@ struct Planner<'a> {
     around: Vec<TypeId>,
     /// The number of fields so far.
     fields: usize,
+    legacy: LegacyColumns<'a>,
+    /// The path to the current value.
+    path: Vec<Segment>,
+    /// False if unions of objects are kept as JSON text.
+    merges_objects: bool,
+    /// True inside a union of objects.
+    is_merged: bool,
+    /// True inside a conditional member.
+    is_conditional: bool,
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
+    fn new(model: &'a Model, legacy: LegacyColumns<'a>, merges_objects: bool) -> Self {
+        Self {
+            model,
+            around: Vec::new(),
+            fields: 0,
+            legacy,
+            path: Vec::new(),
+            merges_objects,
+            is_merged: false,
+            is_conditional: false,
+        }
+    }
+
     fn is_json(&self) -> bool {
         self.model.format() == SchemaType::Json
     }
@@ -119,11 +153,14 @@ impl Planner<'_> {
         if let Kind::Union { branches, common } = &declared.kind {
             return self.union(id, branches, *common);
         }
+        if declared.is_loose && self.is_plain_string(id) {
+            return Ok(Planned::new(Primitive::String, Step::String));
+        }
         if declared.is_loose || declared.meaning() == Some(Meaning::Json) {
             return Ok(Planned::json(id));
         }
         if let Some(planned) = self.scalar(id) {
-            return Ok(planned);
+            return Ok(self.checked(planned));
         }
         // The lists and maps of Protobuf cannot contain each other, so only its messages count as levels.
         let is_level =
@@ -143,12 +180,14 @@ impl Planner<'_> {
     fn container(&mut self, id: TypeId) -> Result<Planned, String> {
         Ok(match self.model.kind(id) {
             Kind::Array(item) | Kind::Entries(item) => {
-                let Planned { kind, step, conversion } = self.plan(*item)?;
+                let Planned { kind, step, conversion } =
+                    self.plan_inner(Segment::Element, *item)?;
                 Planned { kind: Type::list(kind), step: Step::Array(Box::new(step)), conversion }
             }
             Kind::Map { key, value } => {
                 let key = self.plan(*key)?.kind;
-                let Planned { kind, step, conversion } = self.plan(*value)?;
+                let Planned { kind, step, conversion } =
+                    self.plan_inner(Segment::MapValue, *value)?;
                 Planned { kind: Type::map(key, kind), step: Step::Map(Box::new(step)), conversion }
             }
             // Parquet has no empty struct.
@@ -156,34 +195,89 @@ impl Planner<'_> {
                 if !record.fields.is_empty() || self.around.len() == 1 && !self.is_json() =>
             {
                 let planned = self.record(record)?;
-                Planned { conversion: self.struct_conversion(id, record), ..planned }
+                self.checked(Planned { conversion: self.struct_conversion(id, record), ..planned })
             }
             _ => Planned::json(id),
         })
     }
 
-    fn record(&mut self, record: &Record) -> Result<Planned, String> {
-        let mut columns = Vec::with_capacity(record.fields.len());
-        let mut fields = IndexMap::with_capacity(record.fields.len());
-        for field in &record.fields {
-            let (column, step) = self.field(field)?.into_field(&field.name);
-            columns.push(column);
-            fields.insert(field.name.clone(), step);
+    fn plan_inner(&mut self, segment: Segment, id: TypeId) -> Result<Planned, String> {
+        self.path.push(segment);
+        let planned = self.plan(id);
+        self.path.pop();
+        planned
+    }
+
+    /// Lets a conditional member check its conversion while it is read, because a later failure would fail the record.
+    fn checked(&self, planned: Planned) -> Planned {
+        match planned.conversion {
+            Some(conversion) if self.is_conditional && conversion != Conversion::Json => {
+                Planned { step: Step::Convertible(conversion, Box::new(planned.step)), ..planned }
+            }
+            _ => planned,
         }
-        let keeps_additional = record.has_additional_members;
+    }
+
+    fn record(&mut self, record: &Record) -> Result<Planned, String> {
+        let mut members = Vec::with_capacity(record.fields.len());
+        for field in &record.fields {
+            let planned = self
+                .member(&field.name, field.has_conditional_type, |planner| planner.field(field))?;
+            members.push(planned.into_field(&field.name));
+        }
+        self.structure(members, record.has_additional_members)
+    }
+
+    /// Plans one member of a record with `plan`.
+    fn member(
+        &mut self,
+        name: &str,
+        is_conditional: bool,
+        plan: impl FnOnce(&mut Self) -> Result<Planned, String>,
+    ) -> Result<Planned, String> {
+        self.count_field()?;
+        let was_conditional = self.is_conditional;
+        self.is_conditional |= is_conditional;
+        self.path.push(Segment::Member(name.to_owned()));
+        let planned = plan(self);
+        self.path.pop();
+        self.is_conditional = was_conditional;
+        let mut planned = planned?;
+        if is_conditional && !matches!(planned.step, Step::Json(_)) {
+            planned.step = Step::Conditional(Box::new(planned.step));
+        }
+        Ok(planned)
+    }
+
+    /// Plans a struct of the members, with a last field for additional members if there can be any.
+    fn structure(
+        &mut self,
+        members: Vec<(Field, Step)>,
+        has_additional_members: bool,
+    ) -> Result<Planned, String> {
+        let mut columns = Vec::with_capacity(members.len());
+        let mut fields = IndexMap::with_capacity(members.len());
+        for (column, step) in members {
+            fields.insert(column.name.clone(), step);
+            columns.push(column);
+        }
+        let keeps_additional = has_additional_members
+            || fields.values().any(|step| matches!(step, Step::Conditional(_)));
         if keeps_additional {
             self.count_field()?;
-            columns.push(Field::optional(ADDITIONAL_MEMBERS, Primitive::String));
+            let mut column = Field::optional(ADDITIONAL_MEMBERS, Primitive::String);
+            Conversion::Json.attach_to(&mut column);
+            columns.push(column);
         }
         let step = Step::Record { fields, keeps_additional };
         Ok(Planned::new(Type::Struct { fields: columns }, step))
     }
 
     fn field(&mut self, field: &model::Field) -> Result<Planned, String> {
-        self.count_field()?;
         // The first declaration of a member decides whether it is a JSON string. Existing tables depend on that.
         let first = self.model.get(self.model.unwrap_nullable(field.first_declared).0);
-        if first.is_loose || matches!(first.kind, Kind::Any) {
+        let is_untyped = first.is_loose || matches!(first.kind, Kind::Any);
+        if is_untyped && !self.is_plain_string(field.id) {
             return Ok(Planned::json(field.id));
         }
         self.plan(field.id)
@@ -215,6 +309,7 @@ impl Planner<'_> {
             }
             (_, [only], _) => self.plan(*only),
             (_, _, Some(common)) => self.plan(common),
+            (SchemaType::Json, ..) => self.alternatives(id),
             _ => Ok(Planned::json(id)),
         }
     }
