@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use ottla_security::jaas::LoginModule;
 use parking_lot::Mutex;
@@ -18,6 +18,10 @@ const OF_APACHE: &str =
 /// End of the names that Jetty's module had over time: `name: password, role, role`.
 const OF_JETTY: &str = ".jaas.spi.PropertyFileLoginModule";
 
+/// Time after which a file that failed to load is read again, even if it looks unchanged.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
+
 /// Password and roles of a user.
 #[derive(Clone, PartialEq, Eq)]
 struct User {
@@ -27,11 +31,28 @@ struct User {
 
 type ByName = Arc<BTreeMap<String, User>>;
 
+/// The modification time and size of the file, if they are available.
+type Version = Option<(SystemTime, u64)>;
+
+struct State {
+    /// The version from which `users` were read.
+    version: Version,
+    users: ByName,
+    /// The latest reload, if it failed.
+    failure: Option<Failure>,
+}
+
+#[derive(Clone, Copy)]
+struct Failure {
+    version: Version,
+    retry_at: Instant,
+    warned_at: Instant,
+}
+
 pub(super) struct Users {
     path: PathBuf,
     has_roles: bool,
-    /// The modification time and size of the file, and the users that were read from it.
-    read: Mutex<(Option<(SystemTime, u64)>, ByName)>,
+    state: Mutex<State>,
 }
 
 /// Shows no passwords.
@@ -54,6 +75,8 @@ impl Users {
         let path = module.option("file").map(str::trim).filter(|path| !path.is_empty());
         let path = PathBuf::from(path.ok_or("Property Credentials file must be specified")?);
         warn_if_readable(&path);
+        // The version is taken first, so that a change during the read causes a reload.
+        let version = modified(&path);
         let read = read(&path, has_roles)?;
         if read.is_empty() {
             // Kafka accepts any credentials then.
@@ -62,12 +85,13 @@ impl Users {
                 path.display()
             ));
         }
-        Ok(Self { read: Mutex::new((modified(&path), Arc::new(read))), path, has_roles })
+        let state = State { version, users: Arc::new(read), failure: None };
+        Ok(Self { path, has_roles, state: Mutex::new(state) })
     }
 
     /// Roles of a user with the right password.
     pub fn roles(&self, name: &str, password: &str) -> Option<Vec<String>> {
-        let users = self.current();
+        let users = self.current(Instant::now());
         match users.get(name) {
             Some(user) => user.password.is(password).then(|| user.roles.clone()),
             None => {
@@ -78,20 +102,39 @@ impl Users {
         }
     }
 
-    fn current(&self) -> ByName {
-        let modified = modified(&self.path);
-        let mut known = self.read.lock();
-        if known.0 != modified {
-            known.0 = modified;
-            match read(&self.path, self.has_roles) {
-                Ok(users) => known.1 = Arc::new(users),
-                Err(problem) => tracing::warn!(
-                    problem,
-                    "cannot reload the file of users, the previous users stay in use"
-                ),
+    fn current(&self, now: Instant) -> ByName {
+        let mut state = self.state.lock();
+        let version = modified(&self.path);
+        let needs_reload = match state.failure {
+            Some(failure) => failure.version != version || now >= failure.retry_at,
+            None => state.version != version,
+        };
+        if needs_reload {
+            self.reload(&mut state, version, now);
+        }
+        Arc::clone(&state.users)
+    }
+
+    fn reload(&self, state: &mut State, version: Version, now: Instant) {
+        match read(&self.path, self.has_roles) {
+            Ok(users) => *state = State { version, users: Arc::new(users), failure: None },
+            Err(problem) => {
+                let warned_at = match state.failure {
+                    Some(failure) if now < failure.warned_at + WARNING_INTERVAL => {
+                        failure.warned_at
+                    }
+                    _ => {
+                        tracing::warn!(
+                            problem,
+                            "cannot reload the file of users, the previous users stay in use"
+                        );
+                        now
+                    }
+                };
+                state.failure =
+                    Some(Failure { version, retry_at: now + RETRY_INTERVAL, warned_at });
             }
         }
-        Arc::clone(&known.1)
     }
 }
 
@@ -122,4 +165,37 @@ fn read(path: &Path, has_roles: bool) -> Result<BTreeMap<String, User>, String> 
         Err(problem) => Err(failed(&format_args!("user {}: {problem}", entry.key))),
     });
     users.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_reload_is_retried_although_the_file_looks_unchanged() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let path = folder.path().join("users");
+        let write = |text: &str| {
+            std::fs::write(&path, text).expect("the file is written");
+            let file = std::fs::File::options().append(true).open(&path).expect("the file opens");
+            file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_hours(24))
+                .expect("the time is set");
+        };
+        write("ann: secret\n");
+        let loaded = Arc::new(read(&path, true).expect("a valid file"));
+        let state = State { version: modified(&path), users: loaded, failure: None };
+        let users = Users { path: path.clone(), has_roles: true, state: Mutex::new(state) };
+
+        let now = Instant::now();
+        write("bob: CRYPT:xyz\n");
+        assert!(users.current(now).contains_key("ann"));
+        assert!(users.current(now + RETRY_INTERVAL).contains_key("ann"));
+        assert_eq!(users.state.lock().failure.map(|failure| failure.warned_at), Some(now));
+
+        // The size and the modification time stay the same, as they do when a read error passes.
+        write("bob: secret123\n");
+        assert!(users.current(now + RETRY_INTERVAL).contains_key("ann"));
+        let current = users.current(now + 2 * RETRY_INTERVAL);
+        assert_eq!(current.keys().collect::<Vec<_>>(), ["bob"]);
+    }
 }
