@@ -1,11 +1,13 @@
 //! Logins of the users of a server in front of a cluster, which are tried at the cluster itself.
 
 mod brake;
+mod pending;
 
 use ottla_client::cluster::Topics;
 use ottla_client::{Cluster, Error, ErrorCode, ErrorKind};
 
 pub use self::brake::Brake;
+pub use self::pending::{PendingLogin, PendingLogins};
 use crate::Properties;
 
 /// The mechanism of SASL that takes bearer tokens.

@@ -18,7 +18,7 @@ const SOURCES_MAX: usize = 10_000;
 const NAME_CHARACTERS_MAX: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Source {
+pub(super) enum Source {
     User(String),
     Address(IpAddr),
 }
@@ -82,8 +82,8 @@ impl Brake {
     /// # Errors
     /// Too many attempts have failed lately.
     pub fn admit(&mut self, user: &str, address: IpAddr, now: Instant) -> Result<(), Duration> {
-        self.failures.retain(|_, failures| now < failures.last_at + MEMORY);
         self.check(user, address, now)?;
+        self.failures.retain(|_, failures| now < failures.last_at + MEMORY);
         for (source, _) in sources(user, address) {
             if self.failures.len() >= SOURCES_MAX {
                 let least =
@@ -114,7 +114,7 @@ impl Brake {
     }
 }
 
-fn sources(user: &str, address: IpAddr) -> [(Source, u32); 2] {
+pub(super) fn sources(user: &str, address: IpAddr) -> [(Source, u32); 2] {
     let user = Source::User(user.chars().take(NAME_CHARACTERS_MAX).collect());
     [(user, FREE_FAILURES_OF_USER), (Source::Address(address), FREE_FAILURES_OF_ADDRESS)]
 }

@@ -14,7 +14,7 @@ use ottla_client::wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_client::{ClientConfig, Cluster, Target};
 use ottla_cluster_view::Properties;
 use ottla_cluster_view::logins::{
-    BEARER, Brake, Mechanism, bearer_settings, is_bearer_token, is_let_in,
+    BEARER, Brake, Mechanism, PendingLogins, bearer_settings, is_bearer_token, is_let_in,
 };
 use ottla_cluster_view::rights::Rights;
 use ottla_cluster_view::text::visible;
@@ -108,6 +108,7 @@ pub(super) struct Users {
     mechanisms: Vec<Mechanism>,
     takes_tokens: bool,
     brake: Mutex<Brake>,
+    pending: PendingLogins,
     /// Passwords that the cluster has taken and tokens that were granted here, with their settings and their time.
     known: Mutex<HashMap<Login, (Properties, Instant)>>,
 }
@@ -118,8 +119,14 @@ impl Users {
         let is_named = |name: &str| named.split(',').any(|one| one == name);
         let mechanisms = Mechanism::ALL.into_iter().filter(|one| is_named(one.name())).collect();
         client.extend(CLIENT_DEFAULTS.map(|(key, value)| (key.to_owned(), value.to_owned())));
-        let (brake, known) = (Mutex::default(), Mutex::default());
-        Self { client, mechanisms, takes_tokens: is_named(BEARER), brake, known }
+        Self {
+            client,
+            mechanisms,
+            takes_tokens: is_named(BEARER),
+            brake: Mutex::default(),
+            pending: PendingLogins::default(),
+            known: Mutex::default(),
+        }
     }
 
     pub fn must_log_in(&self) -> bool {
@@ -132,28 +139,12 @@ impl Users {
         }
         let missing = "A login of the cluster is needed: a name with its password, or a token";
         let login = login.ok_or_else(|| Refusal::unauthorized(missing))?;
-        if let Login::Password { user, .. } = &login {
-            let checked = self.brake.lock().check(user, peer, Instant::now());
-            checked.map_err(|pause| throttled(user, peer, pause))?;
-        }
-        let known = self.known.lock().get(&login).cloned();
-        if let Some((settings, _)) = known.filter(|(_, since)| since.elapsed() < TOKEN_LIFETIME) {
-            match User::checked(settings).await? {
-                Some(user) => return Ok(user),
-                None => drop(self.known.lock().remove(&login)),
-            }
-        }
         let (name, user) = match &login {
             Login::Password { user, password } => {
-                let found = self.by_password(user, password, peer).await?;
-                found.iter().for_each(|found| self.remember(login.clone(), found.settings.clone()));
+                let found = self.by_password(&login, user, password, peer).await?;
                 (format!("User:{}", visible(user)), found)
             }
-            Login::Token(token) if self.takes_tokens => (
-                "BearerToken".to_owned(),
-                User::checked(bearer_settings(&self.client, token)).await?,
-            ),
-            Login::Token(_) => ("BearerToken".to_owned(), None),
+            Login::Token(token) => ("BearerToken".to_owned(), self.by_token(&login, token).await?),
         };
         user.ok_or_else(|| {
             // Brokers see the catalog's address only.
@@ -172,15 +163,61 @@ impl Users {
         token
     }
 
-    /// Tries each mechanism, for a user has a password for some of them only.
+    async fn by_token(&self, login: &Login, token: &str) -> Result<Option<User>, Refusal> {
+        if let Some(settings) = self.remembered(login)
+            && let Some(user) = self.check_remembered(login, settings).await?
+        {
+            return Ok(Some(user));
+        }
+        if !self.takes_tokens {
+            return Ok(None);
+        }
+        User::checked(bearer_settings(&self.client, token)).await
+    }
+
     async fn by_password(
+        &self,
+        login: &Login,
+        name: &str,
+        password: &str,
+        peer: IpAddr,
+    ) -> Result<Option<User>, Refusal> {
+        // The lookup and the count are one step. Otherwise a guess could be compared with the remembered passwords
+        // without being counted.
+        let ask_brake = || {
+            let remembered = self.remembered(login);
+            let mut brake = self.brake.lock();
+            if remembered.is_some() {
+                brake.check(name, peer, Instant::now()).map(|()| remembered)
+            } else {
+                brake.admit(name, peer, Instant::now()).map(|()| None)
+            }
+        };
+        loop {
+            let begun = self.pending.begin(name, peer, ask_brake).await;
+            let (pending, remembered) = begun.map_err(|pause| throttled(name, peer, pause))?;
+            let Some(settings) = remembered else {
+                let found = self.try_mechanisms(name, password, peer).await?;
+                if let Some(user) = &found {
+                    self.remember(login.clone(), user.settings.clone());
+                }
+                return Ok(found);
+            };
+            // The brake has not counted this login, so other logins need not wait for it.
+            drop(pending);
+            if let Some(user) = self.check_remembered(login, settings).await? {
+                return Ok(Some(user));
+            }
+        }
+    }
+
+    /// Tries each mechanism, because a user may have a password for only some of them.
+    async fn try_mechanisms(
         &self,
         name: &str,
         password: &str,
         peer: IpAddr,
     ) -> Result<Option<User>, Refusal> {
-        let admitted = self.brake.lock().admit(name, peer, Instant::now());
-        admitted.map_err(|pause| throttled(name, peer, pause))?;
         for mechanism in &self.mechanisms {
             let settings = mechanism.settings(&self.client, name, password, false);
             let checked = User::checked(settings).await;
@@ -190,6 +227,25 @@ impl Users {
             }
         }
         Ok(None)
+    }
+
+    fn remembered(&self, login: &Login) -> Option<Properties> {
+        let known = self.known.lock();
+        let (settings, since) = known.get(login)?;
+        (since.elapsed() < TOKEN_LIFETIME).then(|| settings.clone())
+    }
+
+    /// Checks a remembered login at the cluster, and forgets the login if the cluster rejects it.
+    async fn check_remembered(
+        &self,
+        login: &Login,
+        settings: Properties,
+    ) -> Result<Option<User>, Refusal> {
+        let user = User::checked(settings).await?;
+        if user.is_none() {
+            self.known.lock().remove(login);
+        }
+        Ok(user)
     }
 
     fn remember(&self, login: Login, settings: Properties) {
