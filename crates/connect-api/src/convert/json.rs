@@ -9,8 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-pub use self::reading::content_bytes;
 use self::reading::{Reading, VALUE_BYTES};
+pub use self::reading::{check_json_size, content_bytes};
 use super::{Converter, converter_type};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, Width, checks};
 use crate::data::calendar::DAY_MS;
@@ -365,6 +365,7 @@ impl Converter for JsonConverter {
         if bytes.is_empty() {
             return Err(ConnectError::data(NO_ENVELOPE));
         }
+        check_json_size(bytes)?;
         let json = Json::parse_first(bytes).map_err(|error| {
             let message =
                 "Converting byte[] to Kafka Connect data failed due to serialization error: ";
@@ -725,6 +726,14 @@ mod tests {
             format!(r#"{{"schema":{{"type":"array","items":{item}}},"payload":[{nulls}null]}}"#);
         let error = converter(true).to_value("t", Some(&Bytes::from(text))).expect_err("an error");
         assert!(error.message.contains("decodes to more than 64 MiB"), "{}", error.message);
+    }
+
+    #[test]
+    fn text_with_too_many_values_is_rejected_before_it_is_parsed() {
+        // The array is not closed, so parsing it would report a syntax error instead.
+        let text = Bytes::from(format!("[{}", "0,".repeat(3_000_000)));
+        let error = converter(false).to_value("t", Some(&text)).expect_err("an error");
+        assert!(error.message.contains("decodes to more than"), "{}", error.message);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, ch
 use crate::data::SchemaAndValue;
 use crate::error::ConnectError;
 
-pub use json::{JsonConverter, content_bytes, value_of_json};
+pub use json::{JsonConverter, check_json_size, content_bytes, value_of_json};
 
 /// A header of a record as it is in a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,12 +1,14 @@
 //! Functions of texts that hold JSON.
 
+use ottla_registry::decoding::Budget;
+
 use super::{Functions, text_of};
 use crate::datum::Datum;
 use crate::json::Json;
 
 pub(super) fn register(functions: &mut Functions) {
     fn read(arguments: &[Datum]) -> Option<Json> {
-        Json::parse_exact(text_of(arguments, 0)).ok()
+        parse_document(text_of(arguments, 0))
     }
     functions.strict("EXTRACTJSONFIELD", "STRING, STRING", "STRING", |a| {
         let steps = path(text_of(a, 1))?;
@@ -61,14 +63,20 @@ pub(super) fn register(functions: &mut Functions) {
         })
     });
     functions.strict("JSON_CONCAT", "STRING...", "STRING", |a| {
-        let documents: Result<Vec<_>, _> =
-            a.iter().map(|text| Json::parse_exact(text.as_str().unwrap_or_default())).collect();
-        let Ok(documents) = documents else { return Ok(Datum::Null) };
+        let documents: Option<Vec<_>> =
+            a.iter().map(|text| parse_document(text.as_str().unwrap_or_default())).collect();
+        let Some(documents) = documents else { return Ok(Datum::Null) };
         Ok(Datum::text(format!("{:#}", concat(documents))))
     });
     functions.lenient("TO_JSON_STRING", "ANY", "STRING", |a| {
         Ok(Datum::text(format!("{:#}", to_json(&a[0]))))
     });
+}
+
+/// Parses a text, unless it is malformed or exceeds the limit on decoding.
+fn parse_document(text: &str) -> Option<Json> {
+    Budget::for_json(text.as_bytes()).ok()?;
+    Json::parse_exact(text).ok()
 }
 
 enum Step {
@@ -165,5 +173,16 @@ fn to_json(value: &Datum) -> Json {
             Json::Object(fields)
         }
         text => Json::String(text.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn document_with_too_many_values_is_not_parsed() {
+        assert!(parse_document("[0,0]").is_some());
+        assert!(parse_document(&format!("[{}0]", "0,".repeat(3_000_000))).is_none());
     }
 }

@@ -4,6 +4,8 @@
 
 use std::cell::Cell;
 
+use ottla_java::json::count_values;
+
 use crate::data::Value;
 use crate::error::ConnectError;
 
@@ -39,6 +41,20 @@ impl Reading {
         }
         Ok(())
     }
+}
+
+/// Checks that a JSON text can be parsed within the limit on decoding.
+///
+/// # Errors
+/// The text has too many values.
+pub fn check_json_size(text: &[u8]) -> Result<(), ConnectError> {
+    let parsing = Reading::new(false, Some(text.len()));
+    // A value takes at least two bytes with its separator, so short texts need no count.
+    if text.len().saturating_mul(VALUE_BYTES / 2 + 1) <= parsing.limit {
+        return Ok(());
+    }
+    parsing.spend(text.len())?;
+    parsing.spend(count_values(text).saturating_mul(VALUE_BYTES))
 }
 
 /// Returns the bytes that a copy of a value's content counts as against the limit on decoding.

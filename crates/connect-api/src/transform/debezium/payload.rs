@@ -1,5 +1,6 @@
 //! JSON in the payload of an outbox, as a value whose schema fits it.
 
+use crate::convert::check_json_size;
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::json::Json;
 
@@ -11,9 +12,10 @@ pub struct PayloadReader {
 }
 
 impl PayloadReader {
-    /// The payload of a column with JSON; other texts stay as they are.
+    /// The payload of a column with JSON; other texts, and JSON above the limit on decoding, stay as they are.
     pub fn read(self, column: &str, payload: SchemaAndValue) -> SchemaAndValue {
-        let json = payload.value.as_str().and_then(|text| Json::parse(text.as_bytes()).ok());
+        let text = payload.value.as_str().filter(|text| check_json_size(text.as_bytes()).is_ok());
+        let json = text.and_then(|text| Json::parse(text.as_bytes()).ok());
         let json = json.filter(|json| matches!(json, Json::Object(_) | Json::Array(_)));
         match json.and_then(|json| self.inferred(column, &json)) {
             Some((schema, value)) => SchemaAndValue::new(schema, value),
@@ -150,5 +152,13 @@ mod tests {
         };
         assert_eq!((names(false), names(true)), ("c".to_owned(), "abc".to_owned()));
         assert_eq!(read(false, "no JSON"), "no JSON");
+    }
+
+    #[test]
+    fn payload_with_too_many_values_stays_a_string() {
+        let reader = PayloadReader { keeps_nulls: false, keeps_empty_arrays: false };
+        let text = format!("[{}0]", "0,".repeat(3_000_000));
+        let payload = reader.read("payload", SchemaAndValue::string(text.as_str()));
+        assert!(payload.value.as_str().is_some());
     }
 }

@@ -1,5 +1,6 @@
 //! Values for columns of `hstore` and of bit strings, whose text differs from that of the field's type. Pure.
 
+use ottla_connect_api::convert::check_json_size;
 use ottla_connect_api::data::{Schema, Value};
 use ottla_connect_api::json::Json;
 
@@ -15,6 +16,7 @@ pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
             Some(bits(bytes, schema))
         }
         ("hstore", Value::String(json)) => {
+            check_json_size(json.as_bytes()).ok()?;
             let Json::Object(members) = Json::parse(json.as_bytes()).ok()? else { return None };
             hstore(members.iter().map(|(key, value)| {
                 (value.is_null() || value.as_str().is_some())
