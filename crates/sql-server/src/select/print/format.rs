@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ottla_http_server::check_json_size;
 use ottla_java::number::double_text;
 use ottla_registry::framing::{Framed, SchemaId};
 use ottla_registry::schema::SchemaType;
@@ -139,9 +140,7 @@ impl Encoding {
             return encoding;
         }
         match printable(data.bytes) {
-            Some(text) if text.starts_with(['{', '[']) && Json::parse_exact(text).is_ok() => {
-                Self::Json
-            }
+            Some(text) if looks_like_json(text) => Self::Json,
             Some(_) => Self::String,
             None if data.bytes.len() == 8 => Self::BigintOrDouble,
             None if data.bytes.len() == 4 => Self::Integer,
@@ -200,6 +199,13 @@ impl Encoding {
     }
 }
 
+/// Returns true for a JSON object or array. A text with too many values to parse is judged by its outer brackets, which
+/// is enough because JSON and strings are shown alike.
+fn looks_like_json(text: &str) -> bool {
+    let has_brackets = matches!(text.trim_end().as_bytes(), [b'{', .., b'}'] | [b'[', .., b']']);
+    has_brackets && (check_json_size(text.as_bytes()).is_err() || Json::parse_exact(text).is_ok())
+}
+
 /// Splits off the timestamp at the end of a windowed key. The key itself is never empty.
 fn split_time(bytes: &[u8]) -> Option<(&[u8], i64)> {
     let (rest, time) = bytes.split_last_chunk()?;
@@ -210,4 +216,18 @@ fn split_time(bytes: &[u8]) -> Option<(&[u8], i64)> {
 fn printable(bytes: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(bytes).ok()?;
     text.chars().all(|c| !c.is_control() || c.is_whitespace()).then_some(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_of_a_text_with_many_values_is_guessed_without_parsing() {
+        assert!(looks_like_json("{\"a\": [1]}\n"));
+        assert!(!looks_like_json("[0,oops]"));
+        let values = "0,".repeat(300_000);
+        assert!(looks_like_json(&format!("[{values}oops]")));
+        assert!(!looks_like_json(&format!("[{values}")));
+    }
 }
