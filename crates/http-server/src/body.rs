@@ -62,25 +62,61 @@ impl BodyError {
     }
 }
 
+/// A share of the memory for all bodies, which is returned when the charge is dropped.
+#[derive(Debug)]
+pub struct BodyCharge {
+    budget: &'static Semaphore,
+    permit: Option<SemaphorePermit<'static>>,
+}
+
+impl Default for BodyCharge {
+    fn default() -> Self {
+        Self { budget: &BODY_MEMORY, permit: None }
+    }
+}
+
+impl BodyCharge {
+    /// Raises or lowers the charge to cover `held_bytes` of one body.
+    ///
+    /// # Errors
+    /// Other bodies take all the memory.
+    pub fn set(&mut self, held_bytes: usize) -> Result<(), BodyError> {
+        let needed = held_bytes.saturating_sub(UNCHARGED_BYTES);
+        let charged = self.permit.as_ref().map_or(0, SemaphorePermit::num_permits);
+        if needed > charged {
+            let missing = u32::try_from(needed - charged).map_err(|_| BodyError::TooLarge)?;
+            let added = self.budget.try_acquire_many(missing).map_err(|_| BodyError::Busy)?;
+            match &mut self.permit {
+                Some(permit) => permit.merge(added),
+                None => self.permit = Some(added),
+            }
+        } else if let Some(permit) = &mut self.permit {
+            drop(permit.split(charged - needed));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the time by which the next piece must arrive, after `read_bytes` have arrived since `started_at`.
+#[must_use]
+pub fn body_deadline(started_at: Instant, read_bytes: usize) -> Instant {
+    let earned = Duration::from_secs((read_bytes / BYTES_PER_SECOND_MIN) as u64);
+    Instant::now().min(started_at + earned) + PAUSE_MAX
+}
+
 /// The bytes of a body, which are charged to a budget until they are dropped.
-#[derive(Default)]
 struct Buffer {
     bytes: Vec<u8>,
-    charge: Option<SemaphorePermit<'static>>,
+    charge: BodyCharge,
 }
 
 impl Buffer {
-    fn append(&mut self, piece: &[u8], budget: &'static Semaphore) -> Result<(), BodyError> {
-        let charged =
-            (self.bytes.len() + piece.len()).saturating_sub(UNCHARGED_BYTES).min(piece.len());
-        if charged > 0 {
-            let charged = u32::try_from(charged).map_err(|_| BodyError::TooLarge)?;
-            let permit = budget.try_acquire_many(charged).map_err(|_| BodyError::Busy)?;
-            match &mut self.charge {
-                Some(charge) => charge.merge(permit),
-                None => self.charge = Some(permit),
-            }
-        }
+    fn new(budget: &'static Semaphore) -> Self {
+        Self { bytes: Vec::new(), charge: BodyCharge { budget, permit: None } }
+    }
+
+    fn append(&mut self, piece: &[u8]) -> Result<(), BodyError> {
+        self.charge.set(self.bytes.len() + piece.len())?;
         self.bytes.extend_from_slice(piece);
         Ok(())
     }
@@ -111,11 +147,10 @@ async fn read_within(
         return Err(BodyError::TooLarge);
     }
     let started_at = Instant::now();
-    let mut outcome = Ok(Buffer::default());
+    let mut outcome = Ok(Buffer::new(budget));
     let mut read = 0;
     loop {
-        let earned = Duration::from_secs((read / BYTES_PER_SECOND_MIN) as u64);
-        let deadline = Instant::now().min(started_at + earned) + PAUSE_MAX;
+        let deadline = body_deadline(started_at, read);
         let frame = match timeout_at(deadline, body.frame()).await {
             Ok(Some(frame)) => frame.map_err(|_| BodyError::Broken)?,
             Ok(None) => return outcome.map(Bytes::from_owner),
@@ -130,7 +165,7 @@ async fn read_within(
         if read > bytes_max {
             outcome = Err(BodyError::TooLarge);
         } else if let Ok(buffer) = &mut outcome
-            && let Err(error) = buffer.append(&piece, budget)
+            && let Err(error) = buffer.append(&piece)
         {
             outcome = Err(error);
         }
@@ -226,5 +261,17 @@ mod tests {
         for saved in [&b"{}"[..], b"\xef\xbb\xbf{}", b"\xff\xfe{\0}\0", b"\0{\0}"] {
             assert_eq!(read_json(Body::from(saved), 8).await, Ok(Bytes::from("{}")), "{saved:?}");
         }
+    }
+
+    #[test]
+    fn charge_follows_the_bytes_that_are_held() {
+        static BUDGET: Semaphore = Semaphore::const_new(1000);
+        let mut charge = BodyCharge { budget: &BUDGET, permit: None };
+        assert_eq!(charge.set(UNCHARGED_BYTES + 1000), Ok(()));
+        assert_eq!(charge.set(UNCHARGED_BYTES + 1001), Err(BodyError::Busy));
+        assert_eq!(charge.set(UNCHARGED_BYTES + 400), Ok(()));
+        assert_eq!(BUDGET.available_permits(), 600);
+        drop(charge);
+        assert_eq!(BUDGET.available_permits(), 1000);
     }
 }

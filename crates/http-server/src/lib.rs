@@ -39,7 +39,9 @@ mod server;
 mod start_error;
 
 pub use address::{Address, machine_name};
-pub use body::{BodyError, check_json_size, form_fields, read_body, read_json};
+pub use body::{
+    BodyCharge, BodyError, body_deadline, check_json_size, form_fields, read_body, read_json,
+};
 pub use caller::{Asked, Peer};
 pub use config::{ConfigError, HttpConfig, KEYS, tls_settings};
 pub use cross_origin::CrossOrigin;

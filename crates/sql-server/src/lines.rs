@@ -4,6 +4,8 @@ use bytes::{Bytes, BytesMut};
 
 /// Longest line.
 const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// After a longer line the buffer is replaced, so that an idle stream does not keep its capacity.
+const RETAINED_BYTES_MAX: usize = 64 * 1024;
 
 /// Bytes that have come and were not taken yet.
 #[derive(Default)]
@@ -26,6 +28,11 @@ impl Lines {
         Ok(())
     }
 
+    /// Returns the number of bytes that have not been taken yet.
+    pub fn buffered_bytes(&self) -> usize {
+        self.read.len()
+    }
+
     /// Next whole line with its end; blank ones are left out.
     pub fn next(&mut self) -> Option<Bytes> {
         loop {
@@ -36,6 +43,9 @@ impl Lines {
             };
             let line = self.read.split_to(self.searched + end + 1).freeze();
             self.searched = 0;
+            if line.len() > RETAINED_BYTES_MAX {
+                self.read = BytesMut::from(&self.read[..]);
+            }
             if !line.trim_ascii().is_empty() {
                 return Some(line);
             }

@@ -9,7 +9,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use futures_util::{FutureExt as _, StreamExt as _};
-use ottla_http_server::check_json_size;
+use ottla_http_server::{BodyCharge, BodyError, body_deadline, check_json_size};
 use ottla_java::decimal::{Decimal, Rounding};
 use ottla_sql::Engine;
 use ottla_sql::datum::Datum;
@@ -19,6 +19,7 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::Expr;
 use ottla_sql::types::SqlType;
 use ottla_text_files::JsonPieces;
+use tokio::time::{Instant, timeout_at};
 
 use super::respond;
 use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
@@ -33,10 +34,28 @@ struct Rows {
     body: BodyDataStream,
     text: JsonPieces,
     lines: Lines,
+    /// Covers the buffered bytes, and the lines that were returned last.
+    charge: BodyCharge,
+    /// The time at which the wait for the rest of a partial line began.
+    line_started_at: Option<Instant>,
+    /// The deadline for the next piece of a partial line. It is stored so that a canceled wait does not extend it.
+    deadline: Option<Instant>,
     has_ended: bool,
 }
 
 impl Rows {
+    fn new(body: Body) -> Self {
+        Self {
+            body: body.into_data_stream(),
+            text: JsonPieces::default(),
+            lines: Lines::default(),
+            charge: BodyCharge::default(),
+            line_started_at: None,
+            deadline: None,
+            has_ended: false,
+        }
+    }
+
     /// Next lines, at most so many of those that are there: none after the last. Nothing is lost if they are not waited
     /// for to the end.
     async fn next(&mut self, lines_max: usize) -> Result<Vec<Bytes>, String> {
@@ -44,14 +63,20 @@ impl Rows {
             let lines = std::iter::from_fn(|| self.lines.next()).take(lines_max);
             let lines: Vec<_> = lines.collect();
             if !lines.is_empty() {
+                self.line_started_at = None;
                 return Ok(lines);
             }
             if self.has_ended {
                 return Ok(self.lines.rest().into_iter().collect());
             }
-            match self.body.next().await {
-                Some(Ok(bytes)) => self.lines.add(&self.text.add(&bytes))?,
-                Some(Err(error)) => return Err(error.to_string()),
+            match self.next_piece().await.map_err(unreadable)? {
+                Some(piece) => {
+                    let text = self.text.add(&piece);
+                    self.charge
+                        .set(self.lines.buffered_bytes() + text.len())
+                        .map_err(unreadable)?;
+                    self.lines.add(&text)?;
+                }
                 None => {
                     self.lines.add(&self.text.end())?;
                     self.has_ended = true;
@@ -59,12 +84,31 @@ impl Rows {
             }
         }
     }
+
+    /// Waits for more of the body. A stream may be idle between lines, but a partial line has the time limit of a body.
+    async fn next_piece(&mut self) -> Result<Option<Bytes>, BodyError> {
+        let buffered = self.lines.buffered_bytes();
+        self.charge.set(buffered)?;
+        let piece = if buffered == 0 {
+            self.line_started_at = None;
+            self.body.next().await
+        } else {
+            let started_at = *self.line_started_at.get_or_insert_with(Instant::now);
+            let deadline =
+                *self.deadline.get_or_insert_with(|| body_deadline(started_at, buffered));
+            timeout_at(deadline, self.body.next()).await.map_err(|_| BodyError::Stalled)?
+        };
+        self.deadline = None;
+        piece.transpose().map_err(|_| BodyError::Broken)
+    }
+}
+
+fn unreadable(error: BodyError) -> String {
+    format!("The body cannot be read: {error}")
 }
 
 pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Response, Refusal> {
-    let body = request.into_body().into_data_stream();
-    let (text, lines) = (JsonPieces::default(), Lines::default());
-    let mut rows = Rows { body, text, lines, has_ended: false };
+    let mut rows = Rows::new(request.into_body());
     let refused = |problem: String| Refusal::new(BAD_REQUEST, problem);
     let first = rows.next(1).await.map_err(refused)?.pop().unwrap_or_default();
     let first =
@@ -302,5 +346,44 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
             };
             Expr::Struct(members.iter().map(member).collect())
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use futures_util::stream;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    /// Rows of a client that sends `text` and then stays silent.
+    fn unfinished(text: Bytes) -> Rows {
+        let pieces = stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending());
+        Rows::new(Body::from_stream(pieces))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn partial_line_times_out_but_an_idle_stream_does_not() {
+        let mut idle = unfinished(Bytes::from("{\"a\":1}\n"));
+        assert_eq!(idle.next(1).await.map(|lines| lines.len()), Ok(1));
+        assert!(timeout(Duration::from_hours(1), idle.next(1)).await.is_err());
+
+        let mut partial = unfinished(Bytes::from("{\"a\":1"));
+        assert!(timeout(Duration::from_secs(20), partial.next(1)).await.is_err());
+        let outcome = timeout(Duration::from_secs(20), partial.next(1)).await;
+        assert_eq!(outcome.ok(), Some(Err(unreadable(BodyError::Stalled))));
+    }
+
+    #[tokio::test]
+    async fn partial_lines_count_against_the_memory_for_all_bodies() {
+        let text = Bytes::from(vec![b'a'; 1 << 20]);
+        let mut others = BodyCharge::default();
+        others.set(63 << 20).expect("the memory is free");
+        let mut first = unfinished(text.clone());
+        assert_eq!(first.next(1).now_or_never(), None);
+        let mut second = unfinished(text);
+        assert_eq!(second.next(1).await, Err(unreadable(BodyError::Busy)));
     }
 }
