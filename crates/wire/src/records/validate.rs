@@ -5,6 +5,7 @@
 //! so that memory stays bounded however much comes out. Nothing is allocated unless a record is refused.
 use std::ops::ControlFlow;
 
+use super::compression::has_snappy_block_above;
 use super::walk::{Shape, walk_batch};
 use super::{
     BatchError, BatchHeader, BatchView, BatchViews, CompressionType, NO_TIMESTAMP, RecordError,
@@ -271,6 +272,12 @@ pub fn check_new_records(
     limits: &DecompressionLimits,
 ) -> Result<Summary, BatchError> {
     let kind = batch.attributes.compression()?;
+    // A snappy block is decompressed whole, before any of its records can be checked.
+    if kind == CompressionType::Snappy
+        && has_snappy_block_above(batch.body(), limits.batch_bytes_max)
+    {
+        return Err(BatchError::DecompressedTooLarge { maximum: limits.batch_bytes_max });
+    }
     let mut check = Check::new(batch, rules, kind);
     let walked = walk_batch(batch, limits.record_bytes_max, |index, shape| {
         check.record(index, shape);

@@ -23,6 +23,7 @@ pub(super) use encoder::Encoder;
 pub use error::CompressionError;
 use error::corrupt;
 pub use kind::{Compression, CompressionType, Levels};
+pub(super) use snappy::has_block_above as has_snappy_block_above;
 
 #[cfg(test)]
 mod tests;

@@ -35,6 +35,31 @@ pub(super) fn compress_blocks(input: &[u8], out: &mut Vec<u8>) -> Result<(), Com
     Ok(())
 }
 
+/// Returns true if a block claims more than `bytes_max` decompressed bytes. Corrupt input is left to the decoder to report.
+pub(in crate::records) fn has_block_above(mut input: &[u8], bytes_max: usize) -> bool {
+    let is_above = |block: &[u8]| {
+        snap::raw::decompress_len(block).is_ok_and(|claimed| {
+            claimed > bytes_max && claimed <= block.len().saturating_mul(EXPANSION_MAX)
+        })
+    };
+    if !input.starts_with(&MAGIC) {
+        return is_above(input);
+    }
+    loop {
+        if input.starts_with(&MAGIC) {
+            let Some(rest) = input.get(STREAM_HEADER.len()..) else { return false };
+            input = rest;
+            continue;
+        }
+        let Ok(length) = input.try_get_u32() else { return false };
+        let Some((block, rest)) = input.split_at_checked(length as usize) else { return false };
+        if is_above(block) {
+            return true;
+        }
+        input = rest;
+    }
+}
+
 /// Reads either form.
 pub(super) struct Decoder<I> {
     rest: I,
@@ -94,5 +119,22 @@ impl<I: Buf> Read for Decoder<I> {
         buffer[..count].copy_from_slice(&self.block[self.position..self.position + count]);
         self.position += count;
         Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claimed_size_of_a_block_is_checked_in_both_forms() {
+        let bare = snap::raw::Encoder::new().compress_vec(&[0; 1000]).expect("it compresses");
+        let mut framed = Vec::new();
+        compress(&[0; 10], &mut framed).expect("it compresses");
+        compress(&[0; 1000], &mut framed).expect("it compresses");
+        for input in [bare, framed] {
+            assert!(has_block_above(&input, 999));
+            assert!(!has_block_above(&input, 1000));
+        }
     }
 }
