@@ -1,6 +1,6 @@
 //! Pure. Writes a batch again: with another codec, with offsets that count up, or with fewer records.
 //!
-//! Records stream from the decompressor into the compressor, so memory does not grow with their total size.
+//! Records stream from the decompressor into the compressor, so memory grows only with the compressed output.
 use bytes::BytesMut;
 
 #[cfg(doc)]
@@ -119,6 +119,7 @@ impl Writer {
         let compression = Compression::of(batch.attributes.compression()?);
         let given = options_of(batch);
         let delete_horizon_ms = delete_horizon_ms.or(given.delete_horizon_ms);
+        // The output has no limit. A batch that was left uncompacted would keep values whose tombstones are removed later.
         Ok(Self::new(BatchOptions { compression, delete_horizon_ms, ..given }, usize::MAX))
     }
 
