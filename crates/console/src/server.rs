@@ -11,7 +11,7 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use ottla_cluster_view::logins::{Brake, Mechanism};
+use ottla_cluster_view::logins::{Brake, Mechanism, PendingLogins};
 use ottla_http_server::{
     BodyError, HttpListener, HttpServer, Peer, Quota, StartError, form_fields, is_loopback,
     machine_name, parameters, read_body,
@@ -69,6 +69,7 @@ pub(crate) struct Console {
     pub(crate) config: ConsoleConfig,
     pub(crate) sessions: Sessions,
     pub(crate) brake: Mutex<Brake>,
+    pub(crate) pending_logins: PendingLogins,
     /// Mechanism of the last login that has succeeded.
     pub(crate) last_mechanism: Mutex<Option<Mechanism>>,
     pub(crate) pending: Mutex<Pending<Waiting>>,
@@ -107,6 +108,7 @@ impl ConsoleServer {
         let console = Arc::new(Console {
             sessions: Sessions::new(),
             brake: Mutex::default(),
+            pending_logins: PendingLogins::default(),
             last_mechanism: Mutex::default(),
             pending: Mutex::new(Pending::new()),
             discoveries: Semaphore::new(DISCOVERIES_MAX),

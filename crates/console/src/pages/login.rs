@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use maud::{Markup, html};
 use ottla_cluster_view::figures::counted;
-use ottla_cluster_view::logins::Mechanism;
+use ottla_cluster_view::logins::{Mechanism, PendingLogin};
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
 
 use crate::audit::{self, Login};
@@ -150,7 +150,7 @@ pub(crate) async fn to_service(visit: &Visit) -> Answer {
     let (user, peer) = (visit.text("user"), visit.asked.peer);
     let source = format!("{}/{user}", kind.name());
     let principal = format!("User:{user}");
-    admit(&visit.console, &source, &principal, &visit.asked)?;
+    let _pending = admit(&visit.console, &source, &principal, &visit.asked).await?;
     let user_info = format!("{user}:{}", visit.text("password"));
     match service.with_login(Some(user_info.clone())).check_login().await {
         Ok(()) => {}
@@ -176,7 +176,7 @@ async fn by_password(console: &Console, asked: &Asked) -> Result<Session, Refusa
     let (kind, wrong) =
         if is_token { ("DelegationToken", wrong_token()) } else { ("User", wrong_login()) };
     let principal = format!("{kind}:{user}");
-    admit(console, user, &principal, asked)?;
+    let _pending = admit(console, user, &principal, asked).await?;
     let credentials = Credentials { user, password: asked.text("password"), is_token };
     let session = sessions::log_in(console, credentials).await;
     let session = session.inspect_err(|_| console.brake.lock().withdraw(user, peer))?;
@@ -187,7 +187,7 @@ async fn by_password(console: &Console, asked: &Asked) -> Result<Session, Refusa
 
 async fn by_token(console: &Console, asked: &Asked) -> Result<Session, Refusal> {
     // A token names its user only once it is taken, so the brake counts by browser and by address.
-    admit(console, &asked.browser_id, UNKNOWN_BEARER, asked)?;
+    let _pending = admit(console, &asked.browser_id, UNKNOWN_BEARER, asked).await?;
     let token = asked.text(BEARER).trim();
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
     let session = bearer::log_in(console, token, None).await;
@@ -205,10 +205,16 @@ fn settle(console: &Console, asked: &Asked, session: Option<Session>) -> Option<
     session.inspect(|_| console.brake.lock().forgive(&asked.browser_id, asked.peer))
 }
 
-/// Counts an attempt of `source`, unless it has to wait.
-fn admit(console: &Console, source: &str, principal: &str, asked: &Asked) -> Result<(), Refusal> {
-    let admitted = console.brake.lock().admit(source, asked.peer, Instant::now());
-    admitted.map_err(|pause| {
+/// Counts an attempt of `source`, unless it is throttled. Keep the result until the brake has been told the outcome.
+async fn admit<'c>(
+    console: &'c Console,
+    source: &str,
+    principal: &str,
+    asked: &Asked,
+) -> Result<PendingLogin<'c>, Refusal> {
+    let ask_brake = || console.brake.lock().admit(source, asked.peer, Instant::now());
+    let admitted = console.pending_logins.begin(source, asked.peer, ask_brake).await;
+    admitted.map(|(pending, ())| pending).map_err(|pause| {
         audit::login(principal, Login::Throttled, CONSOLE, asked);
         Refusal::new(StatusCode::TOO_MANY_REQUESTS, "Too many logins have failed.")
             .hint(format!("Try again in {}.", counted(pause.as_secs() + 1, "second")))

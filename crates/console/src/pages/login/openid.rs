@@ -98,7 +98,7 @@ async fn log_in(
         let error = ProviderError::refused(asked.text("error"), asked.text("error_description"));
         return Err(refusal(provider, error));
     }
-    admit(console, &asked.browser_id, UNKNOWN_BEARER, asked)?;
+    let _pending = admit(console, &asked.browser_id, UNKNOWN_BEARER, asked).await?;
     let grant = provider.exchange(&attempt, asked.text("code")).await;
     let grant = grant.map_err(|error| refusal(provider, error))?;
     let session = bearer::log_in(console, &grant.access_token, grant.lifetime).await?;
