@@ -97,8 +97,16 @@ impl Fetched {
         records: &mut Vec<ConsumerRecord>,
     ) -> Result<(Position, bool), Error> {
         loop {
-            self.take_from_current(budget, records)
-                .map_err(|error| self.unreadable(&error.to_string()))?;
+            if let Err(error) = self.take_from_current(budget, records) {
+                // Compaction may have left a gap between the position and an oversized record.
+                let oversized =
+                    self.current.as_mut().and_then(|(_, reader)| reader.skip_oversized());
+                return Err(Error::Unreadable {
+                    partition: self.partition.clone(),
+                    offset: oversized.unwrap_or(self.next.offset),
+                    detail: error.to_string(),
+                });
+            }
             if budget.is_spent() {
                 return Ok((self.next, false));
             }
@@ -318,5 +326,17 @@ mod tests {
         let cut = batch(10, 1, -1)[..30].to_vec();
         assert!(fetched(&[cut], 10, &[], false).is_truncated_at_start());
         assert!(!fetched(&[batch(10, 1, -1)], 10, &[], false).is_truncated_at_start());
+    }
+
+    #[test]
+    fn record_above_the_limit_after_a_gap_fails_at_its_own_offset() {
+        let compression = Compression::of(CompressionType::Zstd);
+        let options = BatchOptions { base_offset: 1000, compression, ..BatchOptions::default() };
+        let mut builder = BatchBuilder::new(options);
+        let value = vec![0; 3 << 20];
+        builder.append_at(5000, 1, None, Some(&value), &[]).expect("a valid record");
+        let parts = [builder.build().expect("a valid batch").to_vec()];
+        let taken = fetched(&parts, 1, &[], false).take(&mut PollBudget::new(9), &mut Vec::new());
+        assert!(matches!(taken, Err(Error::Unreadable { offset: 5000, .. })), "{taken:?}");
     }
 }

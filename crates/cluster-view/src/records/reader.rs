@@ -102,7 +102,8 @@ impl Reader {
         self.consumer.as_mut().expect("it is not dropped")
     }
 
-    /// The next records. A damaged batch is skipped offset by offset, and so is a record above [`RECORD_BYTES_MAX`].
+    /// The next records. A damaged batch is skipped offset by offset. A record above [`RECORD_BYTES_MAX`] is
+    /// skipped in one step, because the error has its offset.
     pub(super) async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let polled = self.consumer().poll(patience).await;
         let Err(error @ Error::Unreadable { partition, offset, .. }) = &polled else {

@@ -42,6 +42,8 @@ pub struct RecordReader {
     first_offset: i64,
     record_bytes_max: usize,
     batch_bytes_max: usize,
+    /// The offset of the record that exceeded `record_bytes_max`, and `records_left` at that record.
+    oversized: Option<(i64, i32)>,
 }
 
 impl RecordReader {
@@ -61,6 +63,7 @@ impl RecordReader {
             first_offset: i64::MIN,
             record_bytes_max: usize::MAX,
             batch_bytes_max: usize::MAX,
+            oversized: None,
         };
         if reader.is_compressed {
             reader.codec = Some(Codec::new(kind, std::mem::take(&mut reader.chunk))?);
@@ -87,6 +90,15 @@ impl RecordReader {
     /// Fails with [`CompressionError::TooLarge`] once more than `bytes_max` bytes have been decompressed.
     pub(super) fn with_batch_limit(self, bytes_max: usize) -> Self {
         Self { batch_bytes_max: bytes_max, ..self }
+    }
+
+    /// After [`RecordError::TooLarge`], returns the offset of that record and lets the reader continue after it.
+    /// Returns `None` in every other state.
+    pub fn skip_oversized(&mut self) -> Option<i64> {
+        let (offset, records_left) = self.oversized.take()?;
+        self.records_left = records_left;
+        self.first_offset = offset.saturating_add(1);
+        Some(offset)
     }
 
     /// Returns true after the last record, and after an error.
@@ -149,13 +161,15 @@ impl RecordReader {
         if size > self.record_bytes_max.min(CHUNK_BYTES) {
             let _attributes = source.byte()?;
             let _timestamp_delta = read_varlong(&mut source)?;
-            if self.offset_of(read_varint(&mut source)?) < self.first_offset {
+            let offset = self.offset_of(read_varint(&mut source)?);
+            if offset < self.first_offset {
                 self.discard(length)?;
                 return Ok(false);
             }
-        }
-        if size > self.record_bytes_max {
-            return Err(RecordError::TooLarge { size, maximum: self.record_bytes_max }.into());
+            if size > self.record_bytes_max {
+                self.oversized = Some((offset, self.records_left));
+                return Err(RecordError::TooLarge { size, maximum: self.record_bytes_max }.into());
+            }
         }
         self.fill(length)?;
         Ok(true)
