@@ -37,16 +37,14 @@ pub(super) fn read_keys(
         }
         let first_offset = batch.first_offset.max(wanted.first_offset);
         let rest = WantedKeys { first_offset, count_max: wanted.count_max - keys.len() };
-        match unpack(&slice, place)?.and_then(|unpacked| hashes(unpacked, rest)) {
-            Ok(found) => keys.extend(found),
-            Err(error) => {
-                let (topic, partition) = (leader.partition().topic(), leader.partition().index());
-                tracing::warn!(
-                    %topic, partition, offset = first_offset, group = %leader.group_id(), %error,
-                    "cannot read the keys of a batch: its records are delivered one at a time"
-                );
-                keys.extend((first_offset..end).take(rest.count_max).map(|at| (at, Key::Unknown)));
-            }
+        let (found, error) = batch_keys(unpack(&slice, place)?, rest, end);
+        keys.extend(found);
+        if let Some(error) = error {
+            let (topic, partition) = (leader.partition().topic(), leader.partition().index());
+            tracing::warn!(
+                %topic, partition, offset = first_offset, group = %leader.group_id(), %error,
+                "cannot read all keys of a batch: records with an unknown key are delivered one at a time"
+            );
         }
         if keys.len() == wanted.count_max
             && let Some((last, _)) = keys.last()
@@ -59,17 +57,71 @@ pub(super) fn read_keys(
     Ok(true)
 }
 
-/// The offsets and keys of the wanted records that have a key.
-fn hashes(records: RecordReader, wanted: WantedKeys) -> Result<Vec<(i64, Key)>, BatchError> {
-    let mut records = records.starting_at(wanted.first_offset);
-    let mut found = Vec::new();
-    while found.len() < wanted.count_max
-        && let Some(record) = records.next_view()
-    {
-        let record = record?;
-        if let Some(key) = record.key {
-            found.push((record.offset, Key::Hash(FixedState::default().hash_one(key))));
+/// Returns the offsets and keys of the wanted records that have a key, and the last error. The batch ends before `end`.
+///
+/// An oversized record has an unknown key. After any other error, so do all remaining offsets of the batch.
+fn batch_keys(
+    records: Result<RecordReader, BatchError>,
+    wanted: WantedKeys,
+    end: i64,
+) -> (Vec<(i64, Key)>, Option<BatchError>) {
+    let unknown = |first: i64| (first..end).map(|offset| (offset, Key::Unknown));
+    let mut records = match records {
+        Ok(records) => records.starting_at(wanted.first_offset),
+        Err(error) => {
+            return (unknown(wanted.first_offset).take(wanted.count_max).collect(), Some(error));
         }
+    };
+    let mut found = Vec::new();
+    let mut last_error = None;
+    let mut next_offset = wanted.first_offset;
+    while found.len() < wanted.count_max
+        && let Some(record) = next_key(&mut records)
+    {
+        let (offset, key) = match record {
+            Ok(record) => record,
+            Err(error) => {
+                last_error = Some(error);
+                let Some(offset) = records.skip_oversized() else {
+                    let room = wanted.count_max - found.len();
+                    found.extend(unknown(next_offset).take(room));
+                    break;
+                };
+                (offset, Some(Key::Unknown))
+            }
+        };
+        found.extend(key.map(|key| (offset, key)));
+        next_offset = offset.saturating_add(1);
     }
-    Ok(found)
+    (found, last_error)
+}
+
+/// Reads the offset and the key of the next record.
+fn next_key(records: &mut RecordReader) -> Option<Result<(i64, Option<Key>), BatchError>> {
+    let hash = |key: &[u8]| Key::Hash(FixedState::default().hash_one(key));
+    Some(records.next_view()?.map(|record| (record.offset, record.key.map(hash))))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_wire::records::{Batch, BatchBuilder, BatchOptions, Compression, CompressionType};
+
+    use super::*;
+
+    #[test]
+    fn only_oversized_records_have_unknown_keys() {
+        let compression = Compression::of(CompressionType::Zstd);
+        let mut builder =
+            BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+        for size in [1, 2000, 1, 2000] {
+            let value = vec![0; size];
+            builder.append(1, Some(b"key"), Some(&value), &[]).expect("a valid record");
+        }
+        let batch = Batch::first(&builder.build().expect("a batch").freeze()).expect("a batch");
+        let reader = batch.reader().map(|reader| reader.with_record_limit(1000));
+        let (keys, error) = batch_keys(reader, WantedKeys { first_offset: 0, count_max: 9 }, 4);
+        let key = Key::Hash(FixedState::default().hash_one(&b"key"[..]));
+        assert_eq!(keys, [(0, key), (1, Key::Unknown), (2, key), (3, Key::Unknown)]);
+        assert!(error.is_some());
+    }
 }
