@@ -8,11 +8,12 @@ use std::time::Duration;
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use ottla_http_client::escaped;
 use ottla_serializers::{RegistryClient, RegistryClientConfig, Schema, SchemaType};
+use ottla_wire::records::{BatchBuilder, BatchOptions, Compression, CompressionType};
 use regex::Regex;
 use tokio::runtime;
 
 use super::browser::{Browser, Page, address, tools_of, with_console, with_logins};
-use crate::harness::client::{Client, now_ms};
+use crate::harness::client::{Client, now_ms, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::records;
@@ -454,4 +455,25 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
     );
     assert!(ended.status.success() && ended.stderr.is_empty(), "{ended:?}");
     assert_eq!(tools.run("consumer-groups", &["--list"]).expect("listed").trim(), "");
+}
+
+#[test]
+fn record_page_reports_an_oversized_record_as_too_large() {
+    let setup = with_console(Setup::new());
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic("large", 1, &[]);
+    let compression = Compression::of(CompressionType::Zstd);
+    let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+    for value in [b"xyzzy".to_vec(), vec![b'a'; 17 << 20]] {
+        builder.append(now_ms(), None, Some(&value), &[]).expect("a record");
+    }
+    let batch = builder.build().expect("a batch").freeze();
+    let response = client.call(&produce_request("large", batch), 9).expect("a response");
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+    let mut browser = Browser::new(address(&setup));
+    let page = |offset: i64| format!("/topics/large/record?partition=0&offset={offset}");
+    browser.await_text(&page(0), "xyzzy");
+    browser.get(&page(1)).says("cannot be shown").says("maximum record size");
+    browser.get(&page(2)).says("has no record at offset 2");
 }

@@ -68,6 +68,8 @@ pub(crate) struct Reader {
     consumer: Option<Consumer>,
     /// Place of the last batch that could not be read, with the reason.
     pub(super) unreadable: Option<String>,
+    /// The first [`Error::Unreadable`] that was skipped.
+    pub(super) first_skipped: Option<Error>,
 }
 
 impl Reader {
@@ -95,7 +97,7 @@ impl Reader {
 
     pub(crate) fn of(mut consumer: Consumer) -> Self {
         consumer.limit_decompressed_record_bytes(RECORD_BYTES_MAX);
-        Self { consumer: Some(consumer), unreadable: None }
+        Self { consumer: Some(consumer), unreadable: None, first_skipped: None }
     }
 
     pub(crate) fn consumer(&mut self) -> &mut Consumer {
@@ -110,6 +112,7 @@ impl Reader {
             return polled;
         };
         self.unreadable = Some(format!("Records are left out: {error}."));
+        self.first_skipped.get_or_insert_with(|| error.clone());
         self.consumer().seek(partition, offset + 1)?;
         Ok(Vec::new())
     }

@@ -104,14 +104,21 @@ impl Search {
     /// # Errors
     /// It cannot be read.
     pub async fn first(source: &Source, start: Start) -> Result<Option<ConsumerRecord>, Error> {
-        let mut search = Self::open(source, start, &Cursor::default()).await?;
-        loop {
-            match search.take().await? {
-                Some(record) => return Ok(Some(record)),
-                None if !search.is_done() => {}
-                None if search.left_out.is_empty() => return Ok(None),
-                None => return Err(ottla_client::ErrorCode::LeaderNotAvailable.into()),
+        Self::open(source, start, &Cursor::default()).await?.next_record().await
+    }
+
+    /// The record at `offset` in a source of one partition, as it was read.
+    ///
+    /// # Errors
+    /// [`Error::Unreadable`] if the record is too large or damaged, or the error of a broker.
+    pub async fn at(source: &Source, offset: i64) -> Result<Option<ConsumerRecord>, Error> {
+        let mut search = Self::open(source, Start::Offset(offset), &Cursor::default()).await?;
+        let first = search.next_record().await?;
+        match search.reader.first_skipped.take() {
+            Some(error @ Error::Unreadable { offset: skipped, .. }) if skipped == offset => {
+                Err(error)
             }
+            _ => Ok(first.filter(|record| record.offset == offset)),
         }
     }
 
@@ -201,6 +208,18 @@ impl Search {
             )
         });
         left_out.into_iter().chain(self.reader.unreadable.clone()).collect()
+    }
+
+    /// Waits for the next record. Returns `None` at the end.
+    async fn next_record(&mut self) -> Result<Option<ConsumerRecord>, Error> {
+        loop {
+            match self.take().await? {
+                Some(record) => return Ok(Some(record)),
+                None if !self.is_done() => {}
+                None if self.left_out.is_empty() => return Ok(None),
+                None => return Err(ottla_client::ErrorCode::LeaderNotAvailable.into()),
+            }
+        }
     }
 
     /// Puts a lane among the ready or the awaited ones, unless it is at its end.

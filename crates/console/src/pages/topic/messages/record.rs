@@ -1,11 +1,12 @@
 //! `/topics/NAME/record`: one record as a whole, and its way.
 
+use axum::http::StatusCode;
 use futures_util::future::join;
 use maud::{Markup, html};
-use ottla_client::ConsumerRecord;
 use ottla_client::admin::{AclOperation, IsolationLevel};
+use ottla_client::{ConsumerRecord, Error};
 use ottla_cluster_view::figures::{count, counted};
-use ottla_cluster_view::records::{Content, Field, Filter, Part, Record, Search, Source, Start};
+use ottla_cluster_view::records::{Content, Field, Filter, Part, Record, Search, Source};
 use ottla_cluster_view::text::{visible, visible_lines};
 
 use super::list::FORMATS;
@@ -52,9 +53,18 @@ pub(super) async fn find(visit: &Visit, topic: &Topic) -> Result<(ConsumerRecord
     };
     for isolation in [IsolationLevel::ReadCommitted, IsolationLevel::ReadUncommitted] {
         let source = Source { isolation, ..source.clone() };
-        let first = Search::first(&source, Start::Offset(offset)).await?;
-        if let Some(record) = first.filter(|record| record.offset == offset) {
-            return Ok((record, isolation == IsolationLevel::ReadCommitted));
+        match Search::at(&source, offset).await {
+            Ok(Some(record)) => return Ok((record, isolation == IsolationLevel::ReadCommitted)),
+            Ok(None) => {}
+            Err(Error::Unreadable { detail, .. }) => {
+                let sentence = format!(
+                    "The record at offset {} of partition {partition} cannot be shown: {detail}.",
+                    count(offset)
+                );
+                let hint = "The console does not decompress records above 16 MiB. Read such a record with ottla console-consumer.";
+                return Err(Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, sentence).hint(hint));
+            }
+            Err(error) => return Err(error.into()),
         }
     }
     let hint = "It was deleted or compacted, is not written yet, or the offset is that of a transaction's marker.";
