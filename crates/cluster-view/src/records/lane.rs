@@ -2,6 +2,9 @@
 //!
 //! Brokers read forward only. So a search from the newest reads windows of offsets, each before the last one. A window
 //! grows while it fits the buffer, which also takes it over the gaps of compaction and of transactions.
+//!
+//! A record that is larger than the buffer is oversized, and a lane has at most one. If the search has no room for it,
+//! the lane defers it: it keeps only the offset and the timestamp, and reads the record again when its turn comes.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -25,6 +28,10 @@ pub(super) struct Lane {
     bytes: usize,
     /// Bound of `bytes`, which one record alone may pass.
     bytes_max: usize,
+    /// The size of the last record in the buffer, if that record is deferred. It still counts in `bytes`.
+    deferred_bytes: Option<usize>,
+    /// Whether the window reads a deferred record again.
+    is_reloading: bool,
 }
 
 impl Lane {
@@ -38,6 +45,8 @@ impl Lane {
             buffer,
             bytes: 0,
             bytes_max,
+            deferred_bytes: None,
+            is_reloading: false,
         }
     }
 
@@ -58,7 +67,8 @@ impl Lane {
     }
 
     /// Takes a record that was read. Of a window that does not fit, the part stays that is needed first.
-    pub(super) fn add(&mut self, record: ConsumerRecord) {
+    /// An oversized record of more than `room_bytes` is deferred.
+    pub(super) fn add(&mut self, mut record: ConsumerRecord, room_bytes: usize) {
         let Some(window) = self.window.as_mut().filter(|window| window.contains(&record.offset))
         else {
             return;
@@ -71,14 +81,44 @@ impl Lane {
             window.end = record.offset;
             return;
         }
-        self.bytes += size(&record);
-        self.buffer.push_back(detached(record));
-        while self.is_backward && self.bytes > self.bytes_max && self.buffer.len() > 1 {
-            let dropped = self.buffer.pop_front().expect("there are two");
-            self.bytes -= size(&dropped);
+        let record_bytes = size(&record);
+        self.bytes += record_bytes;
+        while self.is_backward
+            && self.bytes > self.bytes_max
+            && let Some(dropped) = self.buffer.pop_front()
+        {
+            // Going backward, a deferred record is alone in the buffer.
+            self.bytes -= self.deferred_bytes.take().unwrap_or_else(|| size(&dropped));
             window.start = dropped.offset + 1;
             self.window_length = window.end - window.start;
         }
+        if record_bytes > self.bytes_max.max(room_bytes) && !self.is_reloading {
+            record.key = None;
+            record.value = None;
+            record.headers = Vec::new();
+            self.deferred_bytes = Some(record_bytes);
+        }
+        self.buffer.push_back(detached(record));
+    }
+
+    /// Bytes of the records that are in memory.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.bytes - self.deferred_bytes.unwrap_or(0)
+    }
+
+    /// If the next record is deferred, begins a window for that record alone and returns its offset.
+    pub(super) fn reload(&mut self) -> Option<i64> {
+        if self.deferred_bytes.is_none() || self.buffer.len() > 1 {
+            return None;
+        }
+        let offset = self.next()?.offset;
+        self.unread = self.left();
+        self.buffer.clear();
+        self.bytes = 0;
+        self.deferred_bytes = None;
+        self.is_reloading = true;
+        self.window = Some(offset..offset + 1);
+        Some(offset)
     }
 
     /// Ends the window if all before this offset was read. Returns true if it did.
@@ -89,10 +129,12 @@ impl Lane {
         let Some(window) = self.window.take_if(|window| offset >= window.end || is_enough) else {
             return false;
         };
-        match self.is_backward {
-            true => self.unread.end = window.start,
-            false => self.unread.start = window.end.min(offset),
+        if self.is_backward {
+            self.unread.end = window.start;
+        } else {
+            self.unread.start = window.end.min(offset);
         }
+        self.is_reloading = false;
         true
     }
 
@@ -101,6 +143,7 @@ impl Lane {
         self.next().map(|record| record.timestamp)
     }
 
+    /// Removes the next record. Call [`Lane::reload`] first, because a deferred record has no content.
     pub(super) fn take(&mut self) -> Option<ConsumerRecord> {
         self.next()?;
         let record =
@@ -176,17 +219,21 @@ mod tests {
         let (mut lane, mut taken, mut windows) =
             (Lane::new(all.clone(), is_backward, 4000), Vec::new(), 0);
         while !lane.left().is_empty() {
-            if let Some(start) = lane.open_window() {
+            if let Some(start) = lane.open_window().or_else(|| lane.reload()) {
                 windows += 1;
                 let mut polls = log[log.partition_point(|offset| *offset < start)..].chunks(7);
                 let is_closed = polls.any(|poll| {
-                    poll.iter().for_each(|offset| lane.add(record(*offset)));
+                    poll.iter().for_each(|offset| lane.add(record(*offset), 0));
                     assert!(lane.bytes < 4000 + 10_000);
                     lane.reach(poll[poll.len() - 1] + 1)
                 });
                 assert!(is_closed || lane.reach(all.end));
             }
+            if lane.deferred_bytes.is_some() && lane.buffer.len() == 1 {
+                continue;
+            }
             let Some(next) = lane.take() else { continue };
+            assert_eq!(next.value, record(next.offset).value);
             taken.push(next.offset);
             if taken.len().is_multiple_of(page) {
                 let left =
@@ -207,6 +254,26 @@ mod tests {
             }
             assert_eq!(taken, log, "{is_backward} {page}");
             assert!(windows < 200, "{windows} windows");
+        }
+    }
+
+    #[test]
+    fn oversized_record_without_room_is_deferred_and_read_again() {
+        for is_backward in [false, true] {
+            let mut lane = Lane::new(97..98, is_backward, 4000);
+            assert_eq!(lane.open_window(), Some(97));
+            lane.add(record(97), 5000);
+            assert!(lane.reach(98));
+            assert_eq!(lane.held_bytes(), 0);
+            assert_eq!(lane.next_timestamp(), Some(97));
+
+            assert_eq!(lane.reload(), Some(97));
+            assert_eq!(lane.left(), 97..98);
+            lane.add(record(97), 0);
+            assert!(lane.reach(98));
+            assert_eq!(lane.reload(), None);
+            assert_eq!(lane.take(), Some(record(97)));
+            assert!(lane.left().is_empty());
         }
     }
 }

@@ -158,6 +158,10 @@ impl Search {
             return Ok(None);
         }
         let Some((_, partition)) = self.ready.pop() else { return Ok(None) };
+        if let Some(offset) = self.lanes.get_mut(&partition).and_then(Lane::reload) {
+            self.read_from(partition, offset)?;
+            return Ok(None);
+        }
         let record = self.lanes.get_mut(&partition).and_then(Lane::take);
         self.reached_ms = record.as_ref().map(|record| record.timestamp);
         self.attend(partition)?;
@@ -226,22 +230,31 @@ impl Search {
     fn attend(&mut self, partition: i32) -> Result<(), Error> {
         let Some(lane) = self.lanes.get_mut(&partition) else { return Ok(()) };
         if let Some(offset) = lane.open_window() {
-            let key = self.source.key(partition);
-            self.reader.consumer().seek(&key, offset)?;
-            self.reader.consumer().resume(&[key])?;
-            self.awaited.insert(partition, offset);
+            self.read_from(partition, offset)?;
         } else if let Some(timestamp) = lane.next_timestamp() {
             self.ready.push((if self.is_backward { timestamp } else { !timestamp }, partition));
         }
         Ok(())
     }
 
+    /// Starts to read the window of a lane.
+    fn read_from(&mut self, partition: i32, offset: i64) -> Result<(), Error> {
+        let key = self.source.key(partition);
+        self.reader.consumer().seek(&key, offset)?;
+        self.reader.consumer().resume(&[key])?;
+        self.awaited.insert(partition, offset);
+        Ok(())
+    }
+
     /// Polls once for the awaited lanes.
     async fn read(&mut self) -> Result<(), Error> {
         let begun = Instant::now();
+        let mut held_bytes: usize = self.lanes.values().map(Lane::held_bytes).sum();
         for record in self.reader.poll(POLL).await? {
             if let Some(lane) = self.lanes.get_mut(&record.partition) {
-                lane.add(record);
+                held_bytes -= lane.held_bytes();
+                lane.add(record, BUFFER_BYTES_MAX.saturating_sub(held_bytes));
+                held_bytes += lane.held_bytes();
             }
         }
         self.stalled_for += begun.elapsed();
