@@ -1,11 +1,14 @@
-//! Fields of values that stay hidden. Pure.
+//! Fields of values, keys and headers that stay hidden. Pure.
 //!
 //! In doubt more is hidden: names count in any case and without underscores, and so does a text that stands where a
 //! mask expects fields, for it may have them inside. A path matches at any depth, because Kafka Connect and Debezium
 //! wrap a row in envelopes such as `payload` and `after`.
+//!
+//! Keys and headers without fields stay visible, because most of them are plain identifiers.
 
 use ottla_java::json::Json;
 
+use super::decode;
 use super::record::{Content, HIDDEN, Part};
 
 /// The masks of all topics.
@@ -83,6 +86,57 @@ impl MaskedFields {
                 }
             }
         }
+    }
+
+    /// Hides the fields of a key, or the whole key if its schema cannot decode it.
+    pub(super) fn apply_to_key(&self, key: &mut Part) {
+        if key.problem.is_some() {
+            self.apply(key);
+        } else if let Content::Json(json) = &mut key.content {
+            self.column_paths().for_each(|path| hide_nested(json, path));
+        } else {
+            self.hide_unparsed(&mut key.content);
+        }
+    }
+
+    /// Hides the fields of a header that holds JSON. The header remains text.
+    pub(super) fn apply_to_header(&self, content: &mut Content) {
+        if self.is_empty() {
+            return;
+        }
+        let Ok(original) = decode::json(content.text().as_bytes()) else {
+            self.hide_unparsed(content);
+            return;
+        };
+        let mut json = original.clone();
+        self.column_paths().for_each(|path| hide_nested(&mut json, path));
+        if json != original {
+            *content = Content::Text(format!("{json:#}"));
+        }
+    }
+
+    /// Hides content that is not JSON but appears to have a masked field, such as Connect's `Struct{email=a}`.
+    fn hide_unparsed(&self, content: &mut Content) {
+        if self.is_empty() {
+            return;
+        }
+        let text = match &*content {
+            Content::Text(text) => loose(text),
+            Content::Bytes(bytes) => loose(&String::from_utf8_lossy(bytes)),
+            _ => return,
+        };
+        let mut fields = self.paths.iter().filter_map(|path| path.rsplit('.').next());
+        if text.contains('{') && fields.any(|field| text.contains(field)) {
+            *content = Content::Hidden;
+        }
+    }
+
+    /// The paths without the envelope of a change event, whose key has the column `after.email` as `email`.
+    fn column_paths(&self) -> impl Iterator<Item = &str> {
+        self.paths.iter().map(|path| {
+            let path = below(path, "payload").unwrap_or(path);
+            below(path, "after").or_else(|| below(path, "before")).unwrap_or(path)
+        })
     }
 }
 
@@ -207,5 +261,33 @@ mod tests {
         {
             assert!(Masks::parse(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn fields_are_hidden_in_keys_and_headers() {
+        let masked = Masks::parse("rows:after.email").expect("a mask").of("rows");
+        for (text, expected) in [
+            (r#"{"email":"x","id":1}"#, r#"{"email":"?","id":1}"#),
+            (r#"{"payload":{"Email":"x"}}"#, r#"{"payload":{"Email":"?"}}"#),
+            (r#"{"email":"x""#, "?"),
+            ("Struct{email=x}", "?"),
+            ("[1,2]", "[1,2]"),
+            ("email-7", "email-7"),
+        ] {
+            let mut key = Record::sample(text, b"").key;
+            masked.apply_to_key(&mut key);
+            assert_eq!(key.content.text().replace(HIDDEN, "?"), expected);
+            let mut header = Content::Text(text.to_owned());
+            masked.apply_to_header(&mut header);
+            assert_eq!(header.text().replace(HIDDEN, "?"), expected);
+        }
+    }
+
+    #[test]
+    fn key_that_its_schema_cannot_decode_is_hidden_whole() {
+        let mut key = Record::sample("x", b"").key;
+        key.problem = Some("the registry does not answer".to_owned());
+        Masks::parse("rows:email").expect("a mask").of("rows").apply_to_key(&mut key);
+        assert_eq!(key.content, Content::Hidden);
     }
 }

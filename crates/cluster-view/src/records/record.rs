@@ -50,7 +50,7 @@ pub enum Content {
     /// Numbers keep their digits.
     Json(Json),
     Bytes(Bytes),
-    /// A value of a topic with masks that has no fields.
+    /// Data of a topic with masks that cannot be masked field by field.
     Hidden,
 }
 

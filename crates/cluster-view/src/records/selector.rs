@@ -60,12 +60,14 @@ impl Selector {
         // Decoding is work without a wait, and other tasks share the thread.
         tokio::task::coop::consume_budget().await;
         let ConsumerRecord { partition, offset, timestamp, key, value, headers, .. } = consumed;
-        let key = decode(key.as_ref(), headers, Format::Auto, &mut self.key_schemas).await;
+        let mut key = decode(key.as_ref(), headers, Format::Auto, &mut self.key_schemas).await;
+        self.masked.apply_to_key(&mut key);
         let mut value = decode(value.as_ref(), headers, self.format, &mut self.value_schemas).await;
         self.masked.apply(&mut value);
-        let headers = headers.iter().map(|header| Header {
-            name: String::from_utf8_lossy(&header.key).into_owned(),
-            value: header.value.as_ref().map_or(Content::Null, Content::text_or_bytes),
+        let headers = headers.iter().map(|header| {
+            let mut value = header.value.as_ref().map_or(Content::Null, Content::text_or_bytes);
+            self.masked.apply_to_header(&mut value);
+            Header { name: String::from_utf8_lossy(&header.key).into_owned(), value }
         });
         let headers = headers.collect();
         let record = Record {

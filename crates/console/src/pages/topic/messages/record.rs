@@ -104,7 +104,7 @@ async fn part(visit: &Visit, topic: &Topic, field: Field, part: &Part) -> Markup
         @if let Some(problem) = &part.problem { p.warn { "Not decoded: " (visible(problem)) "." } }
         @match &part.content {
             Content::Null => {}
-            Content::Hidden => { p.soft { "The topic has masks, and a value without fields is hidden whole." } }
+            Content::Hidden => { p.soft { "The topic has masks, and data that cannot be masked field by field is hidden whole." } }
             // HTML drops a line feed that follows the tag.
             content => { pre { "\n" (visible_lines(&content.lines())) } }
         }
