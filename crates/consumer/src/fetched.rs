@@ -43,7 +43,7 @@ impl PollBudget {
         self.records == 0 || self.decompressed_bytes == 0
     }
 
-    fn spend(&mut self, batch: &Batch, record: &Record) {
+    pub(super) fn spend(&mut self, batch: &Batch, record: &Record) {
         self.records -= 1;
         if batch.attributes.compression() != Ok(CompressionType::None) {
             self.decompressed_bytes = self.decompressed_bytes.saturating_sub(memory_size(record));
@@ -242,7 +242,7 @@ pub(crate) mod samples;
 mod tests {
     use ottla_wire::records::{BatchBuilder, BatchOptions, Compression};
 
-    use super::samples::{batch, marker};
+    use super::samples::{batch, compressed, marker};
     use super::*;
 
     fn fetched(parts: &[Vec<u8>], offset: i64, aborted: &[(i64, i64)], committed: bool) -> Fetched {
@@ -266,16 +266,6 @@ mod tests {
         assert_eq!(offsets(&mut fetched, 2), (vec![12, 13], 14, false));
         assert_eq!(offsets(&mut fetched, 2), (vec![14, 20], 21, false));
         assert_eq!(offsets(&mut fetched, 5), (vec![21], 22, true));
-    }
-
-    fn compressed(value_sizes: &[usize]) -> Vec<u8> {
-        let compression = Compression::of(CompressionType::Zstd);
-        let mut builder =
-            BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
-        for size in value_sizes {
-            builder.append(1, None, Some(&vec![0; *size]), &[]).expect("a valid record");
-        }
-        builder.build().expect("a valid batch").to_vec()
     }
 
     #[test]

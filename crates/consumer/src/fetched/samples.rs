@@ -1,6 +1,8 @@
 //! Batches for tests.
 
-use ottla_wire::records::{BatchBuilder, BatchOptions, EndTransactionMarker};
+use ottla_wire::records::{
+    BatchBuilder, BatchOptions, Compression, CompressionType, EndTransactionMarker,
+};
 
 pub(crate) fn batch(base_offset: i64, count: u8, producer_id: i64) -> Vec<u8> {
     let is_transactional = producer_id >= 0;
@@ -33,4 +35,14 @@ pub(crate) fn marker(offset: i64, producer_id: i64, committed: bool) -> Vec<u8> 
     let key = marker.control_type().key();
     builder.append(1, Some(&key), Some(&marker.value()), &[]).expect("small");
     builder.build().expect("small").to_vec()
+}
+
+/// A compressed batch at offset 0 with values of these sizes.
+pub(crate) fn compressed(value_sizes: &[usize]) -> Vec<u8> {
+    let compression = Compression::of(CompressionType::Zstd);
+    let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+    for size in value_sizes {
+        builder.append(1, None, Some(&vec![0; *size]), &[]).expect("a valid record");
+    }
+    builder.build().expect("a valid batch").to_vec()
 }

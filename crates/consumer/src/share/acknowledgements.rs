@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ottla_client_core::TopicPartition;
 use ottla_wire::Uuid;
 
-use super::record::{AcknowledgeType, ShareRecord};
-use super::waiting::Lock;
+use super::record::AcknowledgeType;
+use super::waiting::{Lock, Records};
 
 /// A partition by the id of its topic.
 pub(super) type PartitionId = (Uuid, i32);
@@ -73,7 +73,7 @@ pub(super) struct Acknowledgements {
     pub(super) origin: Origin,
     pub(super) decisions: Vec<Decision>,
     /// Records that a poll returns again once their locks are renewed.
-    pub(super) renewed: Vec<ShareRecord>,
+    pub(super) renewed: Option<Records>,
     pub(super) cause: Cause,
 }
 
@@ -81,16 +81,11 @@ impl Acknowledgements {
     /// The same decision for records that the application does not have.
     pub(super) fn of_all(
         origin: Origin,
-        records: &[ShareRecord],
+        records: &Records,
         kind: AcknowledgeType,
         cause: Cause,
     ) -> Self {
-        let mut decisions = Vec::new();
-        for offset in records.iter().map(|record| record.offset) {
-            Decision { first_offset: offset, last_offset: offset, kind: Some(kind) }
-                .append_to(&mut decisions);
-        }
-        Self { origin, decisions, renewed: Vec::new(), cause }
+        Self { origin, decisions: records.decisions(kind), renewed: None, cause }
     }
 
     pub(super) fn renews_waiting(&self) -> bool {

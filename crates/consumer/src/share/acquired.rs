@@ -3,20 +3,23 @@
 //! Brokers send whole batches and never read them, so each acquired offset is sorted here: a record, a gap (compacted
 //! away, or a control record), part of a corrupt batch (rejected, as by Kafka's client), or beyond the batches that came
 //! (released: nothing is given up unseen).
+//!
+//! The batches stay compressed until a poll takes their records, and each poll decodes only as much as its budget allows.
 
 use std::collections::VecDeque;
+use std::fmt;
 
 use bytes::Bytes;
 use ottla_client_core::{Error, TopicPartition};
 use ottla_wire::messages::share_fetch_response::AcquiredRecords;
-use ottla_wire::records::{Batch, Batches};
+use ottla_wire::records::{Batch, BatchError, Batches, RecordReader};
 
 use super::acknowledgements::Decision;
 use super::record::{AcknowledgeType, ShareRecord};
-use crate::fetched::consumer_record;
+use crate::fetched::{PollBudget, consumer_record};
 use crate::record::ConsumerRecord;
 
-/// The acquired offsets of one partition in a response.
+/// The acquired offsets of one partition that one poll has decoded.
 #[derive(Debug, Default)]
 pub(super) struct Decoded {
     pub(super) records: Vec<ShareRecord>,
@@ -26,93 +29,162 @@ pub(super) struct Decoded {
     pub(super) unreadable: Option<Error>,
 }
 
-/// Decodes the records in `bytes` that are `acquired`.
-pub(super) fn decode(
-    partition: &TopicPartition,
-    bytes: Bytes,
-    mut acquired: Vec<AcquiredRecords>,
+/// The batches of one partition in a response, and their acquired offsets.
+pub(super) struct Decoder {
+    partition: TopicPartition,
     check_crcs: bool,
-) -> Decoded {
-    acquired.retain(|range| (0..=range.last_offset).contains(&range.first_offset));
-    acquired.sort_by_key(|range| range.first_offset);
-    let mut decoder = Decoder { partition, left: acquired.into(), decoded: Decoded::default() };
-    let mut records = VecDeque::new();
-    // Last offset and fault of the corrupt batches since the last good one. The checksum covers that offset, so the next
-    // good batch is the better witness of where they end.
-    let mut corrupt: Option<(i64, String)> = None;
-    let mut unframed = None;
-    for batch in Batches::new(bytes) {
-        let batch = match batch {
-            Ok(batch) => batch,
-            Err(error) => {
-                unframed = Some(error.to_string());
-                break;
-            }
-        };
-        let before = batch.base_offset.saturating_sub(1);
-        if corrupt.is_none() {
-            decoder.decide_through(before, None);
-        }
-        match decoder.read(&batch, check_crcs, &mut records) {
-            Ok(()) => {
-                if let Some((_, detail)) = corrupt.take() {
-                    decoder.fail_through(before, AcknowledgeType::Reject, detail);
-                }
-                records.drain(..).for_each(|record| decoder.deliver(record));
-                decoder.decide_through(batch.last_offset(), None);
-            }
-            Err(detail) => {
-                records.clear();
-                corrupt = Some((batch.last_offset(), detail));
-            }
-        }
-    }
-    if let Some((last_offset, detail)) = corrupt {
-        decoder.fail_through(last_offset, AcknowledgeType::Reject, detail);
-    }
-    match unframed {
-        Some(detail) => decoder.fail_through(i64::MAX, AcknowledgeType::Release, detail),
-        None => decoder.decide_through(i64::MAX, Some(AcknowledgeType::Release)),
-    }
-    decoder.decoded
-}
-
-struct Decoder<'a> {
-    partition: &'a TopicPartition,
+    batches: Batches,
+    /// The batch in which the last poll stopped.
+    current: Option<(Batch, RecordReader)>,
+    /// Last offset and error of the corrupt batches since the last good one. The checksum covers that offset, so the
+    /// next good batch shows more reliably where they end.
+    corrupt: Option<(i64, String)>,
     /// Acquired offsets that are not sorted yet.
     left: VecDeque<AcquiredRecords>,
     decoded: Decoded,
 }
 
-impl Decoder<'_> {
-    fn read(
-        &self,
-        batch: &Batch,
+impl fmt::Debug for Decoder {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Decoder")
+            .field("partition", &self.partition)
+            .field("left", &self.left)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Decoder {
+    pub(super) fn new(
+        partition: TopicPartition,
+        bytes: Bytes,
+        mut acquired: Vec<AcquiredRecords>,
         check_crcs: bool,
-        records: &mut VecDeque<ConsumerRecord>,
-    ) -> Result<(), String> {
-        if check_crcs {
+    ) -> Self {
+        acquired.retain(|range| (0..=range.last_offset).contains(&range.first_offset));
+        acquired.sort_by_key(|range| range.first_offset);
+        Self {
+            partition,
+            check_crcs,
+            batches: Batches::new(bytes),
+            current: None,
+            corrupt: None,
+            left: acquired.into(),
+            decoded: Decoded::default(),
+        }
+    }
+
+    /// Returns true if no acquired offset is left.
+    pub(super) fn is_finished(&self) -> bool {
+        self.left.is_empty()
+    }
+
+    /// Decodes acquired offsets until the budget is spent. It spends the budget only if it returns a record.
+    pub(super) fn take(&mut self, budget: &mut PollBudget) -> Decoded {
+        while !self.is_finished() && !budget.is_spent() {
+            match self.current.take() {
+                Some((batch, reader)) => self.read(batch, reader, budget),
+                None => self.open_next_batch(),
+            }
+        }
+        std::mem::take(&mut self.decoded)
+    }
+
+    /// The same decision for all acquired offsets that are left, in order and without overlap.
+    pub(super) fn decisions(&self, kind: AcknowledgeType) -> Vec<Decision> {
+        let mut decisions: Vec<Decision> = Vec::new();
+        for range in &self.left {
+            let first_offset = match decisions.last() {
+                Some(last) if last.last_offset >= range.last_offset => continue,
+                Some(last) => range.first_offset.max(last.last_offset + 1),
+                None => range.first_offset,
+            };
+            Decision { first_offset, last_offset: range.last_offset, kind: Some(kind) }
+                .append_to(&mut decisions);
+        }
+        decisions
+    }
+
+    fn open_next_batch(&mut self) {
+        let batch = match self.batches.next() {
+            Some(Ok(batch)) => batch,
+            Some(Err(error)) => return self.finish(Some(error)),
+            None => return self.finish(None),
+        };
+        let before = batch.base_offset.saturating_sub(1);
+        if self.corrupt.is_none() {
+            self.decide_through(before, None);
+        }
+        match self.open(&batch) {
+            Ok(reader) => {
+                if let Some((_, detail)) = self.corrupt.take() {
+                    self.fail_through(before, AcknowledgeType::Reject, detail);
+                }
+                match reader {
+                    Some(reader) => self.current = Some((batch, reader)),
+                    None => self.decide_through(batch.last_offset(), None),
+                }
+            }
+            Err(detail) => self.corrupt = Some((batch.last_offset(), detail)),
+        }
+    }
+
+    /// Checks a batch, and returns its reader if it may have acquired records.
+    fn open(&self, batch: &Batch) -> Result<Option<RecordReader>, String> {
+        if self.check_crcs {
             batch.check_crc().map_err(|error| error.to_string())?;
         }
-        let Some(next) = self.left.front() else { return Ok(()) };
+        let Some(next) = self.left.front() else { return Ok(None) };
         if next.first_offset > batch.last_offset() || batch.is_control() {
-            return Ok(());
+            return Ok(None);
         }
         let reader = batch.reader().map_err(|error| error.to_string())?;
-        let last_acquired = self.left.iter().map(|range| range.last_offset).max();
-        for record in reader.starting_at(next.first_offset) {
-            let record = record.map_err(|error| error.to_string())?;
-            if Some(record.offset) > last_acquired {
-                break;
+        Ok(Some(reader.starting_at(next.first_offset)))
+    }
+
+    /// Reads the records of a batch. The batch becomes the current one if the budget is spent first.
+    fn read(&mut self, batch: Batch, mut reader: RecordReader, budget: &mut PollBudget) {
+        while !self.is_finished() {
+            if budget.is_spent() && !reader.is_finished() {
+                self.current = Some((batch, reader));
+                return;
             }
-            records.push_back(consumer_record(self.partition, batch, record));
+            match reader.next() {
+                Some(Ok(record)) => {
+                    self.decide_through(record.offset.saturating_sub(1), None);
+                    let is_acquired =
+                        self.left.front().is_some_and(|next| next.first_offset == record.offset);
+                    // A record between acquired ones counts too, because it shares their decompressed chunk.
+                    if is_acquired || !self.decoded.records.is_empty() {
+                        budget.spend(&batch, &record);
+                    }
+                    self.deliver(consumer_record(&self.partition, &batch, record));
+                }
+                Some(Err(error)) => {
+                    self.corrupt = Some((batch.last_offset(), error.to_string()));
+                    return;
+                }
+                None => {
+                    self.decide_through(batch.last_offset(), None);
+                    return;
+                }
+            }
         }
-        Ok(())
+    }
+
+    /// Decides on the offsets that are left after the last batch. `error` is the reason why no further batch was found.
+    fn finish(&mut self, error: Option<BatchError>) {
+        if let Some((last_offset, detail)) = self.corrupt.take() {
+            self.fail_through(last_offset, AcknowledgeType::Reject, detail);
+        }
+        match error {
+            Some(error) => self.fail_through(i64::MAX, AcknowledgeType::Release, error.to_string()),
+            None => self.decide_through(i64::MAX, Some(AcknowledgeType::Release)),
+        }
     }
 
     /// Keeps the record if it is acquired.
     fn deliver(&mut self, record: ConsumerRecord) {
-        self.decide_through(record.offset.saturating_sub(1), None);
         if let Some(next) = self.left.front().filter(|next| next.first_offset == record.offset) {
             let delivery_count = next.delivery_count;
             self.pass(record.offset);
@@ -153,15 +225,22 @@ impl Decoder<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fetched::samples::{batch, marker};
+    use crate::fetched::samples::{batch, compressed, marker};
 
-    /// Records as `offset/deliveries`, decisions, and the offset of the error.
-    fn decoded(parts: &[Vec<u8>], acquired: &[(i64, i64, i16)]) -> String {
+    fn decoder(parts: &[Vec<u8>], acquired: &[(i64, i64, i16)]) -> Decoder {
         let ranges = acquired.iter().map(|&(first_offset, last_offset, delivery_count)| {
             AcquiredRecords { first_offset, last_offset, delivery_count, ..Default::default() }
         });
-        let partition = TopicPartition::new("t", 0);
-        let decoded = decode(&partition, parts.concat().into(), ranges.collect(), true);
+        Decoder::new(TopicPartition::new("t", 0), parts.concat().into(), ranges.collect(), true)
+    }
+
+    fn decoded(parts: &[Vec<u8>], acquired: &[(i64, i64, i16)]) -> String {
+        poll(&mut decoder(parts, acquired))
+    }
+
+    /// Records as `offset/deliveries`, decisions, and the offset of the error.
+    fn poll(decoder: &mut Decoder) -> String {
+        let decoded = decoder.take(&mut PollBudget::new(usize::MAX));
         let records = decoded.records.iter();
         let mut words: Vec<String> =
             records.map(|record| format!("{}/{}", record.offset, record.delivery_count)).collect();
@@ -209,5 +288,18 @@ mod tests {
         assert_eq!(decoded(&[batch(0, 1, -1), cut], &[(0, 2, 1)]), "0/1 Release:1-2");
         let unknown_format = flipped(batch(0, 2, -1), 16);
         assert_eq!(decoded(&[unknown_format], &[(0, 1, 1)]), "Release:0-1 unreadable:0");
+    }
+
+    #[test]
+    fn large_compressed_batch_is_spread_over_several_polls() {
+        let parts = [compressed(&[1 << 20; 10]), batch(12, 1, -1)];
+        let mut decoder = decoder(&parts, &[(1, 5, 1), (3, 13, 2)]);
+        assert_eq!(poll(&mut decoder), "1/1 2/1 3/1 4/1");
+        let kind = AcknowledgeType::Renew;
+        let rest = Decision { first_offset: 5, last_offset: 13, kind: Some(kind) };
+        assert_eq!(decoder.decisions(kind), [rest]);
+        assert_eq!(poll(&mut decoder), "5/1 6/2 7/2 8/2");
+        assert_eq!(poll(&mut decoder), "9/2 12/2 Gap:10-11 Release:13-13");
+        assert!(decoder.is_finished());
     }
 }

@@ -17,6 +17,7 @@ use super::leaders::Leaders;
 use super::record::{AcknowledgeType, AcknowledgementCommit, ShareRecord};
 use super::shared::Shared;
 use crate::client::{AbortOnDrop, misuse};
+use crate::fetched::PollBudget;
 
 /// Longest wait before a poll looks again for work that nothing announces, such as old metadata.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -130,6 +131,8 @@ impl ShareConsumer {
     /// Returns the next records, or none after `timeout`. They are locked for this consumer for
     /// [`acquisition_lock_timeout`](Self::acquisition_lock_timeout), counted from their fetch. Locks that have lost a tenth
     /// of that time while their records waited in the consumer are renewed first.
+    ///
+    /// A poll decompresses at most 4 MiB and one record. The other acquired records wait for the next poll.
     ///
     /// It first sends the acknowledgements of the poll before: in implicit mode it accepts all of those records, in explicit
     /// mode it fails unless each was acknowledged. The consumer stays usable after an error.
@@ -252,11 +255,20 @@ impl ShareConsumer {
         self.held.take_decided(Cause::Poll).into_iter().for_each(|decided| sessions.queue(decided));
         sessions.refresh_waiting(Instant::now());
         let (mut records, mut requests) = (Vec::new(), Vec::new());
-        while error.is_none() && records.len() < self.shared.config.poll_records_max {
+        // Only bytes divide the records of a partition: `max.poll.records` is a soft limit in batch-optimized mode.
+        let mut budget = PollBudget::new(usize::MAX);
+        let mut corrupt = Vec::new();
+        while error.is_none()
+            && records.len() < self.shared.config.poll_records_max
+            && !budget.is_spent()
+        {
             let Some(acquired) = sessions.take_acquired() else { break };
             if member.topics.contains(&*acquired.origin.partition.topic) {
-                self.held.add(acquired.origin, &acquired.records, kind);
-                records.extend(acquired.records);
+                let origin = acquired.origin.clone();
+                let (decoded, unreadable) = sessions.decode(acquired, &mut budget);
+                self.held.add(origin, &decoded, kind);
+                records.extend(decoded);
+                corrupt.extend(unreadable);
             } else {
                 // The topic is not subscribed any more.
                 sessions.queue(Acknowledgements::of_all(
@@ -273,6 +285,11 @@ impl ShareConsumer {
         requests.extend(sessions.acknowledgements());
         drop((sessions, member));
         self.shared.send(requests);
+        for error in corrupt {
+            let group = &self.shared.config.group_id;
+            tracing::warn!(%group, %error, "records of a corrupt batch are not delivered");
+            self.shared.report("ShareFetch", &error);
+        }
         error.map_or(Ok(records), Err)
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::acknowledgements::{Acknowledgements, Cause, Decision, Origin};
 use super::record::{AcknowledgeType, ShareRecord};
+use super::waiting::Records;
 
 /// Records of the last poll whose decisions have not left yet.
 #[derive(Debug, Default)]
@@ -66,7 +67,8 @@ impl Held {
                 kind.is_none()
             });
             if !decisions.is_empty() {
-                let renewed = std::mem::take(&mut held.renewed).into_values().collect();
+                let renewed: Vec<_> = std::mem::take(&mut held.renewed).into_values().collect();
+                let renewed = (!renewed.is_empty()).then_some(Records::Renewed(renewed));
                 let origin = held.origin.clone();
                 taken.push(Acknowledgements { origin, decisions, renewed, cause });
             }

@@ -15,7 +15,7 @@ use ottla_wire::messages::{
 use ottla_wire::{Message, Uuid};
 
 use super::acknowledgements::{Decision, PartitionId};
-use super::acquired::decode;
+use super::acquired::Decoder;
 use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::AcknowledgeType;
 use super::sessions::{Fetch, Request, Response};
@@ -101,7 +101,7 @@ pub(super) fn acknowledge_request(
     (message, versions::<ShareAcknowledgeRequest>(is_renew_ack))
 }
 
-/// The response to `fetch`, with its records decoded.
+/// The response to `fetch`, with its records still in their batches.
 pub(super) fn fetch_response(
     message: ShareFetchResponse,
     fetch: &Fetch,
@@ -117,11 +117,16 @@ pub(super) fn fetch_response(
             let result =
                 ApiError::check(data.acknowledge_error_code, data.acknowledge_error_message);
             response.acknowledged.insert(id, result);
-            let decoded = ApiError::check(data.error_code, data.error_message).map(|()| {
+            let decoder = ApiError::check(data.error_code, data.error_message).map(|()| {
                 let bytes = data.records.and_then(|records| records.bytes().cloned());
-                decode(partition, bytes.unwrap_or_default(), data.acquired_records, check_crcs)
+                Decoder::new(
+                    partition.clone(),
+                    bytes.unwrap_or_default(),
+                    data.acquired_records,
+                    check_crcs,
+                )
             });
-            response.fetched.push((id, partition.clone(), decoded));
+            response.fetched.push((id, partition.clone(), decoder));
         }
     }
     Ok(response)

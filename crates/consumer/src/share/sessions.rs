@@ -11,10 +11,11 @@ use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::acknowledgements::{Acknowledgements, Cause, Merged, Origin, PartitionId};
-use super::acquired::Decoded;
+use super::acquired::{Decoded, Decoder};
 use super::config::{AcquireMode, ShareConsumerConfig};
-use super::record::AcknowledgeType;
-use super::waiting::{Acquired, Lock, Waiting};
+use super::record::{AcknowledgeType, ShareRecord};
+use super::waiting::{Acquired, Lock, Records, Waiting};
+use crate::fetched::PollBudget;
 
 /// Epoch of the fetch that opens a session.
 const FIRST_EPOCH: i32 = 0;
@@ -48,7 +49,7 @@ pub(super) struct Fetch {
 pub(super) struct Response {
     pub(super) lock_timeout: Option<Duration>,
     pub(super) acknowledged: BTreeMap<PartitionId, Result<(), ApiError>>,
-    pub(super) fetched: Vec<(PartitionId, TopicPartition, Result<Decoded, ApiError>)>,
+    pub(super) fetched: Vec<(PartitionId, TopicPartition, Result<Decoder, ApiError>)>,
 }
 
 /// Acknowledgements with their result.
@@ -133,7 +134,7 @@ impl Sessions {
                 AcknowledgeType::Renew,
                 Cause::Waiting(lock),
             );
-            self.queue(Acknowledgements { renewed: records, ..renewal });
+            self.queue(Acknowledgements { renewed: Some(records), ..renewal });
         }
         self.waiting.retain(|acquired| now.duration_since(acquired.lock.since) < lock_timeout);
     }
@@ -141,6 +142,36 @@ impl Sessions {
     /// Takes the next records that wait for a poll.
     pub(super) fn take_acquired(&mut self) -> Option<Acquired> {
         self.waiting.pop()
+    }
+
+    /// Decodes records from [`take_acquired`](Self::take_acquired) until the budget is spent, and returns them with the
+    /// error of a corrupt batch. It queues the decisions on offsets without a record. The rest waits for the next poll.
+    pub(super) fn decode(
+        &mut self,
+        Acquired { origin, records, lock }: Acquired,
+        budget: &mut PollBudget,
+    ) -> (Vec<ShareRecord>, Option<Error>) {
+        let mut decoder = match records {
+            Records::Fetched(decoder) => decoder,
+            Records::Renewed(records) => return (records, None),
+        };
+        let Decoded { records, decisions, unreadable } = decoder.take(budget);
+        if !decisions.is_empty() {
+            let origin = origin.clone();
+            self.queue(Acknowledgements {
+                origin,
+                decisions,
+                renewed: None,
+                cause: Cause::Unreadable,
+            });
+        }
+        if !records.is_empty() {
+            self.empty_fetches = 0;
+        }
+        if !decoder.is_finished() {
+            self.waiting.push_front(Acquired { origin, records: Records::Fetched(decoder), lock });
+        }
+        (records, unreadable)
     }
 
     /// Takes the application's acknowledgements that have a result.
@@ -233,16 +264,14 @@ impl Sessions {
         self.empty_fetches = self.empty_fetches.saturating_add(usize::from(is_fetch));
         let Ok(response) = outcome else { return };
         self.lock_timeout = response.lock_timeout.or(self.lock_timeout);
-        for (id, partition, decoded) in response.fetched {
-            match decoded {
-                Ok(_) if is_closing => {}
-                Ok(decoded) => {
-                    self.keep(
-                        Origin { partition, topic_id: id.0, node, session: number },
-                        decoded,
-                        now,
-                    );
-                }
+        for (id, partition, decoder) in response.fetched {
+            match decoder {
+                Ok(decoder) if is_closing || decoder.is_finished() => {}
+                Ok(decoder) => self.waiting.push_back(Acquired {
+                    origin: Origin { partition, topic_id: id.0, node, session: number },
+                    records: Records::Fetched(Box::new(decoder)),
+                    lock: Lock { since: now, renewed_in: None },
+                }),
                 Err(_) => drop(self.failed.insert(id, now + self.backoff)),
             }
         }
@@ -271,11 +300,8 @@ impl Sessions {
 
     /// Returns the records of a renewal to those that wait for a poll.
     fn keep_renewed(&mut self, sent: &mut Acknowledgements, is_renewed: bool, now: Instant) {
-        if sent.renewed.is_empty() {
-            return;
-        }
+        let Some(records) = sent.renewed.take() else { return };
         let origin = sent.origin.clone();
-        let records = std::mem::take(&mut sent.renewed);
         match sent.cause {
             // If the group does not allow renewals, the records are still locked for the rest of their time.
             Cause::Waiting(lock) => {
@@ -287,18 +313,6 @@ impl Sessions {
                 self.waiting.push_front(Acquired { origin, records, lock });
             }
             _ => {}
-        }
-    }
-
-    fn keep(&mut self, origin: Origin, Decoded { records, decisions, .. }: Decoded, now: Instant) {
-        if !decisions.is_empty() {
-            let (origin, renewed) = (origin.clone(), Vec::new());
-            self.queue(Acknowledgements { origin, decisions, renewed, cause: Cause::Unreadable });
-        }
-        if !records.is_empty() {
-            self.empty_fetches = 0;
-            let lock = Lock { since: now, renewed_in: None };
-            self.waiting.push_back(Acquired { origin, records, lock });
         }
     }
 
@@ -316,7 +330,7 @@ impl Session {
 
     fn is_renewing(&self) -> bool {
         let sent = self.in_flight.iter().flat_map(|request| &request.acknowledgements);
-        sent.chain(&self.queued).any(|acknowledgements| !acknowledgements.renewed.is_empty())
+        sent.chain(&self.queued).any(|acknowledgements| acknowledgements.renewed.is_some())
     }
 
     /// Whether the next request can be a fetch of `partitions`. A fetch adds each partition that it acknowledges to the

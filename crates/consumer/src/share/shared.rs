@@ -107,14 +107,9 @@ impl Shared {
                 return;
             }
         };
-        for (_, partition, decoded) in &response.fetched {
-            match decoded {
-                Ok(decoded) => {
-                    if let Some(error) = &decoded.unreadable {
-                        tracing::warn!(%group, %error, "records of a corrupt batch are not delivered");
-                        self.report("ShareFetch", error);
-                    }
-                }
+        for (_, partition, decoder) in &response.fetched {
+            match decoder {
+                Ok(_) => {}
                 Err(refusal) if refusal.code == ErrorCode::UnknownServerError => {
                     tracing::warn!(%group, %partition, %refusal, "ShareFetch failed, will retry");
                 }

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::acknowledgements::Origin;
-use super::record::ShareRecord;
+use super::acknowledgements::{Decision, Origin};
+use super::acquired::Decoder;
+use super::record::{AcknowledgeType, ShareRecord};
 
 /// A lock is renewed once it has lost one in this many parts of its duration.
 const RENEWAL_DIVISOR: u32 = 10;
@@ -18,8 +19,34 @@ const RENEWAL_DIVISOR: u32 = 10;
 #[derive(Debug)]
 pub(super) struct Acquired {
     pub(super) origin: Origin,
-    pub(super) records: Vec<ShareRecord>,
+    pub(super) records: Records,
     pub(super) lock: Lock,
+}
+
+/// Acquired records of one partition that the application does not have.
+#[derive(Debug)]
+pub(super) enum Records {
+    /// Records that are still in their batches.
+    Fetched(Box<Decoder>),
+    /// Records that the application has renewed, in the order of their offsets.
+    Renewed(Vec<ShareRecord>),
+}
+
+impl Records {
+    /// The same decision for all of their offsets.
+    pub(super) fn decisions(&self, kind: AcknowledgeType) -> Vec<Decision> {
+        match self {
+            Self::Fetched(decoder) => decoder.decisions(kind),
+            Self::Renewed(records) => {
+                let mut decisions = Vec::new();
+                for offset in records.iter().map(|record| record.offset) {
+                    Decision { first_offset: offset, last_offset: offset, kind: Some(kind) }
+                        .append_to(&mut decisions);
+                }
+                decisions
+            }
+        }
+    }
 }
 
 /// The age of the locks of some records.

@@ -1,11 +1,10 @@
 use ottla_wire::Uuid;
-use ottla_wire::records::TimestampType;
+use ottla_wire::messages::share_fetch_response::AcquiredRecords;
 
 use super::super::acknowledgements::Decision;
 use super::super::record::AcknowledgeType::{self, Accept, Release};
-use super::super::record::ShareRecord;
 use super::*;
-use crate::record::ConsumerRecord;
+use crate::fetched::samples::{batch, compressed};
 
 const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
 
@@ -27,7 +26,7 @@ fn decided(index: i32, offset: i64, kind: AcknowledgeType, cause: Cause) -> Ackn
     let partition = TopicPartition::new("t", index);
     let origin = Origin { partition, topic_id: TOPIC_ID, node: 1, session: 0 };
     let decisions = vec![Decision { first_offset: offset, last_offset: offset, kind: Some(kind) }];
-    Acknowledgements { origin, decisions, renewed: Vec::new(), cause }
+    Acknowledgements { origin, decisions, renewed: None, cause }
 }
 
 /// Answers the requests of a poll with success, and describes them.
@@ -114,26 +113,21 @@ fn close_sends_what_is_queued_and_then_the_final_epoch() {
 
 const LOCK: Duration = Duration::from_secs(30);
 
+/// A response that acquires the offsets up to `last_offset` of one partition.
+fn response(index: i32, bytes: Vec<u8>, last_offset: i64) -> Response {
+    let partition = TopicPartition::new("t", index);
+    let range =
+        AcquiredRecords { first_offset: 0, last_offset, delivery_count: 1, ..Default::default() };
+    let decoder = Decoder::new(partition.clone(), bytes.into(), vec![range], true);
+    let fetched = vec![((TOPIC_ID, index), partition, Ok(decoder))];
+    Response { lock_timeout: Some(LOCK), fetched, ..Response::default() }
+}
+
 /// Sessions with brokers 1 and 2, each of which has delivered one record of the partition with its own number.
 fn with_two_responses(now: Instant) -> Sessions {
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     for Request { node, epoch, .. } in sessions.fetches(leaders(&[(1, 1), (2, 2)]), now) {
-        let record = ConsumerRecord {
-            topic: "t".into(),
-            partition: node,
-            offset: 0,
-            timestamp: 0,
-            timestamp_type: TimestampType::CreateTime,
-            leader_epoch: None,
-            key: None,
-            value: None,
-            headers: Vec::new(),
-        };
-        let records = vec![ShareRecord { record, delivery_count: 1 }];
-        let decoded = Decoded { records, ..Decoded::default() };
-        let fetched = vec![((TOPIC_ID, node), TopicPartition::new("t", node), Ok(decoded))];
-        let response = Response { lock_timeout: Some(LOCK), fetched, ..Response::default() };
-        sessions.responded(node, epoch, Ok(response), now);
+        sessions.responded(node, epoch, Ok(response(node, batch(0, 1, -1), 0)), now);
     }
     sessions
 }
@@ -168,4 +162,30 @@ fn records_whose_renewal_is_rejected_are_returned_only_while_they_are_locked() {
         assert_eq!(take(&mut sessions, start + age), expected);
         assert!(sessions.waiting.is_empty());
     }
+}
+
+#[test]
+fn records_beyond_the_budget_of_a_poll_are_renewed_and_released_on_close() {
+    fn offsets(sessions: &mut Sessions, now: Instant) -> Vec<i64> {
+        sessions.refresh_waiting(now);
+        let Some(acquired) = sessions.take_acquired() else { return Vec::new() };
+        let (records, _) = sessions.decode(acquired, &mut PollBudget::new(usize::MAX));
+        records.iter().map(|record| record.offset).collect()
+    }
+
+    let start = Instant::now();
+    let mut sessions = sessions(AcquireMode::BatchOptimized);
+    assert_eq!(sessions.fetches(leaders(&[(1, 0)]), start).len(), 1);
+    sessions.responded(1, 0, Ok(response(0, compressed(&[1 << 20; 10]), 9)), start);
+    assert_eq!(offsets(&mut sessions, start), [0, 1, 2, 3]);
+    assert_eq!(poll(&mut sessions, &[(1, 0)], start), "", "nothing is fetched while records wait");
+
+    let later = start + LOCK / 2;
+    assert!(offsets(&mut sessions, later).is_empty());
+    assert_eq!(poll(&mut sessions, &[(1, 0)], later), "1@1 0:[4]");
+    assert_eq!(offsets(&mut sessions, later), [4, 5, 6, 7]);
+
+    sessions.close();
+    assert_eq!(poll(&mut sessions, &[], later), "1@-1");
+    assert!(sessions.waiting.is_empty());
 }
