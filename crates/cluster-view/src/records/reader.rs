@@ -68,6 +68,8 @@ pub(crate) struct Reader {
     consumer: Option<Consumer>,
     /// Place of the last batch that could not be read, with the reason.
     pub(super) unreadable: Option<String>,
+    /// The first [`Error::Unreadable`] that was skipped.
+    pub(super) first_skipped: Option<Error>,
 }
 
 impl Reader {
@@ -95,20 +97,22 @@ impl Reader {
 
     pub(crate) fn of(mut consumer: Consumer) -> Self {
         consumer.limit_decompressed_record_bytes(RECORD_BYTES_MAX);
-        Self { consumer: Some(consumer), unreadable: None }
+        Self { consumer: Some(consumer), unreadable: None, first_skipped: None }
     }
 
     pub(crate) fn consumer(&mut self) -> &mut Consumer {
         self.consumer.as_mut().expect("it is not dropped")
     }
 
-    /// The next records. A damaged batch is skipped offset by offset, and so is a record above [`RECORD_BYTES_MAX`].
+    /// The next records. A damaged batch is skipped offset by offset. A record above [`RECORD_BYTES_MAX`] is
+    /// skipped in one step, because the error has its offset.
     pub(super) async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let polled = self.consumer().poll(patience).await;
         let Err(error @ Error::Unreadable { partition, offset, .. }) = &polled else {
             return polled;
         };
         self.unreadable = Some(format!("Records are left out: {error}."));
+        self.first_skipped.get_or_insert_with(|| error.clone());
         self.consumer().seek(partition, offset + 1)?;
         Ok(Vec::new())
     }

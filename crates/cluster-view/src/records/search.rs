@@ -104,14 +104,21 @@ impl Search {
     /// # Errors
     /// It cannot be read.
     pub async fn first(source: &Source, start: Start) -> Result<Option<ConsumerRecord>, Error> {
-        let mut search = Self::open(source, start, &Cursor::default()).await?;
-        loop {
-            match search.take().await? {
-                Some(record) => return Ok(Some(record)),
-                None if !search.is_done() => {}
-                None if search.left_out.is_empty() => return Ok(None),
-                None => return Err(ottla_client::ErrorCode::LeaderNotAvailable.into()),
+        Self::open(source, start, &Cursor::default()).await?.next_record().await
+    }
+
+    /// The record at `offset` in a source of one partition, as it was read.
+    ///
+    /// # Errors
+    /// [`Error::Unreadable`] if the record is too large or damaged, or the error of a broker.
+    pub async fn at(source: &Source, offset: i64) -> Result<Option<ConsumerRecord>, Error> {
+        let mut search = Self::open(source, Start::Offset(offset), &Cursor::default()).await?;
+        let first = search.next_record().await?;
+        match search.reader.first_skipped.take() {
+            Some(error @ Error::Unreadable { offset: skipped, .. }) if skipped == offset => {
+                Err(error)
             }
+            _ => Ok(first.filter(|record| record.offset == offset)),
         }
     }
 
@@ -151,6 +158,10 @@ impl Search {
             return Ok(None);
         }
         let Some((_, partition)) = self.ready.pop() else { return Ok(None) };
+        if let Some(offset) = self.lanes.get_mut(&partition).and_then(Lane::reload) {
+            self.read_from(partition, offset)?;
+            return Ok(None);
+        }
         let record = self.lanes.get_mut(&partition).and_then(Lane::take);
         self.reached_ms = record.as_ref().map(|record| record.timestamp);
         self.attend(partition)?;
@@ -203,26 +214,47 @@ impl Search {
         left_out.into_iter().chain(self.reader.unreadable.clone()).collect()
     }
 
+    /// Waits for the next record. Returns `None` at the end.
+    async fn next_record(&mut self) -> Result<Option<ConsumerRecord>, Error> {
+        loop {
+            match self.take().await? {
+                Some(record) => return Ok(Some(record)),
+                None if !self.is_done() => {}
+                None if self.left_out.is_empty() => return Ok(None),
+                None => return Err(ottla_client::ErrorCode::LeaderNotAvailable.into()),
+            }
+        }
+    }
+
     /// Puts a lane among the ready or the awaited ones, unless it is at its end.
     fn attend(&mut self, partition: i32) -> Result<(), Error> {
         let Some(lane) = self.lanes.get_mut(&partition) else { return Ok(()) };
         if let Some(offset) = lane.open_window() {
-            let key = self.source.key(partition);
-            self.reader.consumer().seek(&key, offset)?;
-            self.reader.consumer().resume(&[key])?;
-            self.awaited.insert(partition, offset);
+            self.read_from(partition, offset)?;
         } else if let Some(timestamp) = lane.next_timestamp() {
             self.ready.push((if self.is_backward { timestamp } else { !timestamp }, partition));
         }
         Ok(())
     }
 
+    /// Starts to read the window of a lane.
+    fn read_from(&mut self, partition: i32, offset: i64) -> Result<(), Error> {
+        let key = self.source.key(partition);
+        self.reader.consumer().seek(&key, offset)?;
+        self.reader.consumer().resume(&[key])?;
+        self.awaited.insert(partition, offset);
+        Ok(())
+    }
+
     /// Polls once for the awaited lanes.
     async fn read(&mut self) -> Result<(), Error> {
         let begun = Instant::now();
+        let mut held_bytes: usize = self.lanes.values().map(Lane::held_bytes).sum();
         for record in self.reader.poll(POLL).await? {
             if let Some(lane) = self.lanes.get_mut(&record.partition) {
-                lane.add(record);
+                held_bytes -= lane.held_bytes();
+                lane.add(record, BUFFER_BYTES_MAX.saturating_sub(held_bytes));
+                held_bytes += lane.held_bytes();
             }
         }
         self.stalled_for += begun.elapsed();
