@@ -236,7 +236,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Fields of values that the console hides, as TOPIC:FIELD separated by commas; a topic may end in *.",
+        "Fields of values, keys and headers that the console hides, as TOPIC:FIELD separated by commas; a topic may end in *.",
     ),
     key(
         "ottla.console.openid.client.id",
