@@ -37,6 +37,7 @@ class Pipeline:
         self.start = start
         self.converter = converter
         self.random = random
+        self.partitions = random.choice([1, 3])
         self.primary = start(database)
         self.proxy = Proxy(self.primary.port)
         self.node = start(SqlNode)
@@ -69,8 +70,7 @@ class Pipeline:
                 session.execute(*table.statements())
         mode, write_mode = ("raw", "upsert") if self.converter is JSON else ("schema", "debezium")
         for table in self.tables:
-            # With one partition, a target that has the last row has all earlier changes.
-            self.node.create(self.topic(table), mode, partitions=1, write_mode=write_mode)
+            self.node.create(self.topic(table), mode, partitions=self.partitions, write_mode=write_mode)
         if self.converter is JSON_SCHEMA:
             # A new property of an open JSON Schema is not backward compatible, as in Confluent's registry.
             url = f"{self.node.registry}/config"
@@ -145,24 +145,32 @@ class Pipeline:
                 if not target.covers(table) or (target.name, table.name) in self.failed:
                     continue
                 try:
-                    rows = self.rows_up_to(last, target, table)
+                    rows, found = self.compare_up_to(last, target, table, source[table.name])
                 except TargetError as error:
                     self.fail(target, table, event, error)
                     continue
                 self.compared_values += len(rows) * len(table.columns)
-                found = comparison.compare(table, source[table.name], rows, target.has_iceberg_types(table))
                 for subject, text in found:
                     self.differences.add(event, target.name, table.name, subject, text)
 
-    def rows_up_to(self, last: int, target: Target, table: Table) -> list[dict]:
+    def compare_up_to(
+        self, last: int, target: Target, table: Table, expected: list[dict]
+    ) -> tuple[list[dict], list[tuple[str, str]]]:
+        """Returns the rows of a target that has caught up, and their differences from the source."""
         deadline = time.monotonic() + PATIENCE
         problem = None
         while time.monotonic() < deadline:
             try:
                 rows = target.rows(table)
                 if any(row["id"] == last for row in rows):
-                    return rows
-                problem = f"row {last} has not arrived"
+                    found = list(comparison.compare(table, expected, rows, target.has_iceberg_types(table)))
+                    # With one partition, a target that has the last row has all earlier changes. With several, the
+                    # other partitions may still be behind.
+                    if self.partitions == 1 or not found:
+                        return rows, found
+                    problem = f"with {self.partitions} partitions, these differences remain: {found}"
+                else:
+                    problem = f"row {last} has not arrived"
             except NOT_READY as error:
                 problem = error
             self.check_source()

@@ -27,6 +27,7 @@ def test_targets_equal_the_source(database, converter, request, seed, start, duc
     names = request.config.option.events
     events = [by_name[name] for name in names.split(",")] if names else EVENTS
     pipeline = Pipeline(start, DATABASES[database], CONVERTERS[converter], random)
+    print(f"topics have {pipeline.partitions} partitions")
 
     def run(event, more_targets):
         begun = time.monotonic()
