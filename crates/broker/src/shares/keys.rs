@@ -40,7 +40,8 @@ pub(super) fn read_keys(
         let (found, error) = batch_keys(unpack(&slice, place)?, rest, end);
         keys.extend(found);
         if let Some(error) = error {
-            let (topic, partition) = (leader.partition().topic(), leader.partition().index());
+            let topic = leader.partition().topic();
+            let partition = leader.partition().index();
             tracing::warn!(
                 %topic, partition, offset = first_offset, group = %leader.group_id(), %error,
                 "cannot read all keys of a batch: records with an unknown key are delivered one at a time"
