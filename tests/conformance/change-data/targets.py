@@ -109,8 +109,10 @@ class SqlTable(Target):
         if self.format:
             definition = f"WITH (KAFKA_TOPIC='{topic}', FORMAT='{self.format}')"
         else:
-            latest = next(record.value() for record in reversed(self.node.records(topic)) if record.value())
-            schema = self.connect_schemas[table.name] = connect_json.row_schema(json.loads(latest))
+            # Columns are only added, so the widest schema is the latest one, whichever partition has it.
+            values = (json.loads(record.value()) for record in self.node.records(topic) if record.value())
+            schema = max(map(connect_json.row_schema, values), key=lambda schema: len(schema["fields"]))
+            self.connect_schemas[table.name] = schema
             columns = f"id STRING PRIMARY KEY, payload STRUCT<after {connect_json.sql_type(schema)}>"
             definition = f"({columns}) WITH (KAFKA_TOPIC='{topic}', KEY_FORMAT='KAFKA', VALUE_FORMAT='JSON')"
         statement = {"ksql": f"CREATE SOURCE TABLE {name} {definition};"}
