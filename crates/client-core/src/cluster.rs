@@ -35,10 +35,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use ottla_clock::{Clock, OsRandom, Random, SystemClock};
 use ottla_connection::ExpectedPeer;
 use ottla_wire::api::{ListenerScope, Request};
 use ottla_wire::{ErrorCode, Message};
-use ottla_world::{Clock, OsRandom, Random, SystemClock};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 

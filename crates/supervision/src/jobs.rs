@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ottla_world::Clock;
+use ottla_clock::Clock;
 use parking_lot::Mutex;
 
 /// Longest error text that is kept, in bytes.
@@ -204,7 +204,7 @@ impl Drop for Job {
 
 #[cfg(test)]
 mod tests {
-    use ottla_world::memory::ManualClock;
+    use ottla_clock::ManualClock;
 
     use super::*;
 

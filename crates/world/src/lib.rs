@@ -4,26 +4,22 @@
 //! the same code on a disk that loses unsynced writes and on a clock that it moves by hand.
 //!
 //! # Layout
-//! - [`clock`]: wall time as Kafka timestamps, monotonic time; [`steady`]: time for deadlines in memory
+//! - [`Clock`] and [`Random`] come from `ottla-clock`; [`steady`]: time for deadlines in memory
 //! - [`disk`]: the traits [`disk::Disk`] and [`disk::File`]; atomic replacement of a file; [`lines`]: small
 //!   text files as Kafka writes them
 //! - [`descriptors`]: limit of open files; [`room`]: zeros ahead of a file that grows fast
-//! - [`random`]: unpredictable bytes
 //! - [`real`]: the machine itself
 //! - [`memory`]: a disk in memory with faults and crashes from a seed; a clock moved by hand
-pub mod clock;
 pub mod descriptors;
 pub mod disk;
 pub mod lines;
 pub mod memory;
-pub mod random;
 pub mod real;
 pub mod room;
 pub mod steady;
 
-pub use clock::Clock;
 pub use descriptors::Descriptors;
 pub use disk::{Disk, File, OpenMode};
-pub use random::Random;
+pub use ottla_clock::{Clock, Random};
 pub use real::{OsRandom, RealDisk, SystemClock};
 pub use steady::SteadyClock;

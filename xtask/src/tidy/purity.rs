@@ -38,7 +38,8 @@ const IMPURE: [&str; 10] = [
     "rand::",
     "getrandom",
 ];
-const IMPURE_CRATES: [&str; 6] = ["tokio", "rand", "getrandom", "ottla-world", "socket2", "rustix"];
+const IMPURE_CRATES: [&str; 7] =
+    ["tokio", "rand", "getrandom", "ottla-clock", "ottla-world", "socket2", "rustix"];
 
 pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     for file in &tree.files {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ottla_clock::Random;
 use ottla_connection::{ConnectionOptions, Dialer, ExpectedPeer};
-use ottla_world::Random;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

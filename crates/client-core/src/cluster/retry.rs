@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_world::Random;
+use ottla_clock::Random;
 use tokio::time::Instant;
 
 use super::Boxed;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_world::Random;
-use ottla_world::memory::SeededRandom;
+use ottla_clock::Random;
+use ottla_clock::SeededRandom;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;

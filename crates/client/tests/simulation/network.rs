@@ -7,8 +7,8 @@ use std::time::Duration;
 use ottla_client::ClientConfig;
 use ottla_client::Cluster;
 use ottla_client::connection::{Connecting, Network, Stream};
-use ottla_world::memory::SeededRandom;
-use ottla_world::{Clock, Random};
+use ottla_clock::SeededRandom;
+use ottla_clock::{Clock, Random};
 use tokio::io::duplex;
 
 use crate::broker;

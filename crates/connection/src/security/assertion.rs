@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use ottla_clock::{Clock as _, OsRandom, Random as _, SystemClock};
 use ottla_security::oauth::AssertionSource;
-use ottla_world::{Clock as _, OsRandom, Random as _, SystemClock};
 use ring::rand::SystemRandom;
 
 /// A new assertion.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use ottla_clock::{Clock as _, OsRandom, Random as _, SystemClock};
 use ottla_http_client::{Endpoint, StatusCode};
 use ottla_security::oauth::{ClientCredentials, expires_at_ms, token_from_response};
 use ottla_tls::Settings;
-use ottla_world::{Clock as _, OsRandom, Random as _, SystemClock};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use ottla_clock::OsRandom;
+use ottla_clock::Random;
 use ottla_security::sasl::ClientLogin;
 use ottla_wire::ErrorCode;
 use ottla_wire::api::Request;
 use ottla_wire::messages::{SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse};
-use ottla_world::OsRandom;
-use ottla_world::Random;
 
 use super::Security;
 use super::error::AuthenticationError;

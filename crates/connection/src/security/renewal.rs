@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_clock::OsRandom;
+use ottla_clock::Random;
 use ottla_security::sasl::ClientLogin;
-use ottla_world::OsRandom;
-use ottla_world::Random;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 use tokio::time::Instant;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use ottla_clock::{Clock as _, SystemClock};
 use ottla_http_client::Endpoint;
 use ottla_security::jaas::{LoginFile, client_modules};
 use ottla_security::oauth::token_from_file;
 use ottla_security::sasl::{ClientLogin, TokenSource};
 use ottla_settings::without_logins;
 use ottla_tls::{ClientTls, Settings};
-use ottla_world::{Clock as _, SystemClock};
 
 use super::error::SecurityError;
 use super::issuer::{Issuer, millis};

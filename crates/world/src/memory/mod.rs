@@ -4,17 +4,13 @@
 //! # Layout
 //! - `disk`: the disk; `names`: its directories; `contents`: its files
 //! - `faults`: what goes wrong, and when the machine stops
-//! - `clock`, `random`: time and chance
-mod clock;
 mod contents;
 mod disk;
 mod faults;
 mod names;
-mod random;
 #[cfg(test)]
 mod tests;
 
-pub use clock::ManualClock;
 pub use disk::MemoryDisk;
 pub use faults::Faults;
-pub use random::SeededRandom;
+pub use ottla_clock::{ManualClock, SeededRandom};

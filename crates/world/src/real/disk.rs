@@ -12,7 +12,6 @@ use rustix::fs::FallocateFlags;
 use rustix::io::ReadWriteFlags;
 
 use super::lock::RealLock;
-use super::milliseconds_since_epoch;
 use crate::disk::{Disk, Entry, File, Lock, Metadata, OpenMode, Space};
 
 /// The file system of the machine.
@@ -104,7 +103,7 @@ impl Disk for RealDisk {
         Ok(Metadata {
             len: metadata.len(),
             is_dir: metadata.is_dir(),
-            modified_ms: milliseconds_since_epoch(metadata.modified()?),
+            modified_ms: ottla_clock::milliseconds_since_epoch(metadata.modified()?),
         })
     }
 

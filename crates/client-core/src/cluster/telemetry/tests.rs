@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_clock::{OsRandom, SystemClock};
 use ottla_wire::codec::{Reader, Writer};
 use ottla_wire::frame::write_response;
 use ottla_wire::header::decode_request_header;
@@ -14,7 +15,6 @@ use ottla_wire::messages::{
 };
 use ottla_wire::records::compression::{CompressionType, decompress};
 use ottla_wire::{ApiKey, ErrorCode, Message, Uuid};
-use ottla_world::{OsRandom, SystemClock};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use ottla_clock::Random;
+use ottla_clock::SeededRandom;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{Batch, RECORDS_BYTES_MAX};
-use ottla_world::Random;
-use ottla_world::memory::SeededRandom;
 
 use super::*;
 use crate::delivery::{BatchResult, Delivery};

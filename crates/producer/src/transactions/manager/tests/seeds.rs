@@ -1,7 +1,7 @@
 //! The state machine against a coordinator that loses requests and responses, from a seed.
 
-use ottla_world::Random;
-use ottla_world::memory::SeededRandom;
+use ottla_clock::Random;
+use ottla_clock::SeededRandom;
 
 use super::*;
 
