@@ -38,9 +38,16 @@ impl HttpServer {
     /// Serves a listener: HTTP/1.1 and HTTP/2. Its routes are built when the first client connects: most servers beside
     /// a node never see one.
     pub fn start(listener: HttpListener, routes: impl FnOnce() -> Router + Send + 'static) -> Self {
-        let (address, is_secure) = (listener.address(), listener.is_secure());
+        Self::start_boxed(listener, Box::new(routes))
+    }
+
+    /// This function is not generic, so that hyper's server is compiled here and not again in each calling crate.
+    #[inline(never)]
+    fn start_boxed(listener: HttpListener, routes: Box<dyn FnOnce() -> Router + Send>) -> Self {
+        let address = listener.address();
+        let is_secure = listener.is_secure();
         let (stop, stopping) = watch::channel(false);
-        let task = tokio::spawn(serve(listener, Box::new(routes), stopping));
+        let task = tokio::spawn(serve(listener, routes, stopping));
         Self { address, is_secure, stop, task }
     }
 
