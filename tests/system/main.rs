@@ -34,8 +34,12 @@
 //! - `background_jobs`: failures that only the node sees, in `ottla status`
 //! - `client_metrics`: metrics of clients, on the page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and a log on a full disk
+//! - `portable`: the implementations that macOS uses
 //! - `commands`, `errors`, `completion`: the command line as people type it
 //! - `windowed_keys`: counts of Kafka Streams on the console
+
+// These tests need Linux: `/proc`, `ptrace`, namespaces and many loopback addresses.
+#![cfg(target_os = "linux")]
 
 mod background_jobs;
 mod beside;
@@ -70,6 +74,7 @@ mod moves;
 mod mutations;
 mod new_topics;
 mod permissions;
+mod portable;
 mod queues;
 mod quotas;
 mod restore;

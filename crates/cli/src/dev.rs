@@ -101,8 +101,11 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
 
 /// Refuses a cluster of which a node runs.
 fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
-    let processes = nodes.iter().flat_map(|node| crate::stop::processes_of(&node.configuration()));
-    let processes: Vec<String> = processes.map(|id| id.to_string()).collect();
+    let mut processes = Vec::new();
+    for node in nodes {
+        let ids = crate::stop::processes_of(&node.configuration())?;
+        processes.extend(ids.iter().map(i32::to_string));
+    }
     if processes.is_empty() {
         return Ok(());
     }
@@ -475,6 +478,8 @@ mod tests {
         assert!(!is_there(1) && !is_there(2) && is_there(3) && !path.exists());
     }
 
+    // Only Linux has loopback addresses other than 127.0.0.1 by default.
+    #[cfg(target_os = "linux")]
     #[test]
     fn ports_that_are_taken_are_passed_over() {
         let host = "127.86.0.9";

@@ -5,6 +5,8 @@
 //!
 //! `ottla stop` waits until the nodes have exited. `kafka-server-stop.sh` returns at once, as Apache's script does.
 
+mod processes;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -55,7 +57,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
         (Some(id), _) => node.matches(|config| node_id(config).is_ok_and(|own| own == id)),
         (None, Some(role)) => node.matches(|config| has_role(config, role)),
     };
-    let nodes = running();
+    let nodes = running()?;
     let wanted: Vec<&RunningNode> = nodes.iter().filter(|node| wanted(node)).collect();
     let is_apache = Mode::current() == Mode::Apache;
     if wanted.is_empty() && !is_apache {
@@ -83,7 +85,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
 fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), Stop> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
     for node in nodes {
-        while !has_exited(node.process) {
+        while !processes::has_exited(node.process)? {
             if Instant::now() >= deadline {
                 return Err(Stop::refused(format!(
                     "error: process {} is still running after {} minutes\n  \
@@ -98,22 +100,15 @@ fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Returns true once a process has released its ports and locks: it is gone, or all that remains is a zombie.
-fn has_exited(process: Pid) -> bool {
-    let path = format!("/proc/{}/status", process.as_raw_nonzero());
-    let Ok(status) = std::fs::read_to_string(path) else { return true };
-    let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-    field("State:").is_some_and(|state| state.starts_with('Z')) && field("Threads:") == Some("1")
-}
-
 /// Ids of the processes of this user that run a node with this configuration file.
-pub(crate) fn processes_of(file: &Path) -> Vec<i32> {
-    let Ok(file) = file.canonicalize() else { return Vec::new() };
+pub(crate) fn processes_of(file: &Path) -> Result<Vec<i32>, Stop> {
+    let Ok(file) = file.canonicalize() else { return Ok(Vec::new()) };
     let has_file = |node: &RunningNode| {
         let own = start::options(&node.arguments).ok().and_then(|options| options.file);
         own.is_some_and(|own| node.folder.join(own).canonicalize().is_ok_and(|own| own == file))
     };
-    running().into_iter().filter(has_file).map(|node| node.process.as_raw_nonzero().get()).collect()
+    let nodes = running()?.into_iter().filter(has_file);
+    Ok(nodes.map(|node| node.process.as_raw_nonzero().get()).collect())
 }
 
 /// The signal in the variable `SIGNAL`, which Kafka's script reads too.
@@ -159,23 +154,13 @@ impl RunningNode {
     }
 }
 
-/// Nodes of this user, found in `/proc`.
-fn running() -> Vec<RunningNode> {
-    let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
-    let own = std::process::id();
-    let ids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    ids.filter(|id: &i32| u32::try_from(*id) != Ok(own)).filter_map(running_node).collect()
-}
-
-fn running_node(id: i32) -> Option<RunningNode> {
-    let folder = Path::new("/proc").join(id.to_string());
-    let line = std::fs::read(folder.join("cmdline")).ok()?;
-    let line = String::from_utf8_lossy(&line);
-    let mut words = line.split_terminator('\0').map(str::to_owned);
-    let arguments = node_arguments(&mut words)?;
-    // The folder of another user's process can't be read, and neither can the process be stopped.
-    let folder = std::fs::read_link(folder.join("cwd")).ok()?;
-    Some(RunningNode { process: Pid::from_raw(id)?, arguments, folder })
+/// Nodes of this user.
+fn running() -> Result<Vec<RunningNode>, Stop> {
+    let nodes = processes::list()?.into_iter().filter_map(|process| {
+        let arguments = node_arguments(&mut process.command_line.into_iter())?;
+        Some(RunningNode { process: process.id, arguments, folder: process.working_directory })
+    });
+    Ok(nodes.collect())
 }
 
 /// The arguments of `start`, if this is the command line of a node.

@@ -56,11 +56,8 @@ impl fmt::Display for Address {
 /// Name of this machine, for servers that listen on all interfaces.
 #[must_use]
 pub fn machine_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    match name.trim() {
-        "" => "localhost".to_owned(),
-        name => name.to_owned(),
-    }
+    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    if name.is_empty() { "localhost".to_owned() } else { name }
 }
 
 #[cfg(test)]
@@ -81,5 +78,11 @@ mod tests {
         let all = Address::parse(":8083").expect("valid");
         assert_eq!(all.wildcard(), "[::]:8083".parse().ok());
         assert_eq!(all.host(), machine_name());
+    }
+
+    #[test]
+    fn machine_name_is_the_host_name() {
+        let printed = std::process::Command::new("uname").arg("-n").output().expect("uname runs");
+        assert_eq!(machine_name(), String::from_utf8_lossy(&printed.stdout).trim());
     }
 }

@@ -16,7 +16,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use ottla_http_server::{Address, HttpListener, HttpServer, Https};
 
-use crate::error::StartError;
+use crate::error::{LIST_SOCKETS, StartError};
 
 /// Metrics as a future: gathering them asks the coordinators.
 pub type Metrics<'a> = Pin<Box<dyn Future<Output = String> + Send + 'a>>;
@@ -68,7 +68,9 @@ impl MetricsServer {
         let https = address.is_secure.then(|| Https::load(ssl)).transpose().map_err(|error| {
             failed(&error).hint("set ssl.keystore.location, and what belongs to it")
         })?;
-        let hint = "set ottla.http.listener to a free host:port; `ss -tanp` shows those in use";
+        let hint = format!(
+            "set ottla.http.listener to a free host:port; `{LIST_SOCKETS}` shows those in use"
+        );
         let bound = HttpListener::bind(&address, https.as_ref()).await;
         bound.map_err(|error| failed(&error).hint(hint))
     }

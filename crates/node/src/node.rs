@@ -17,6 +17,7 @@ use ottla_metadata::config::ServerConfig;
 use ottla_object_store::ObjectStore;
 use ottla_replicas::BrokerListener;
 use ottla_supervision::JobMonitor;
+use ottla_world::platform::uses_portable_io;
 use ottla_world::{Clock, Disk, OsRandom, Random, RealDisk, SystemClock};
 use tokio::sync::mpsc;
 
@@ -138,6 +139,11 @@ impl Node {
         environment: Environment,
         stopped: Boxed<'_, ()>,
     ) -> Result<Option<Self>, StartError> {
+        if uses_portable_io() {
+            tracing::info!(
+                "using portable I/O: fetched records are copied instead of sent with sendfile"
+            );
+        }
         let node_id = node_id(&config)?;
         require_controllers(&config)?;
         let endpoints = Endpoints::from_config(&config)?;

@@ -65,7 +65,8 @@ pub trait File: Debug + Send + Sync {
     /// Cuts the file, or extends it with zeros that take no room.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
-    /// Reserves room for `len` bytes and sets the size to at least that.
+    /// Reserves room for `len` bytes and sets the size to at least that. It never shortens the file, and must not run
+    /// concurrently with a write that extends the file.
     fn allocate(&self, len: u64) -> io::Result<()>;
 
     /// Makes the written bytes and the size durable.
@@ -74,7 +75,8 @@ pub trait File: Debug + Send + Sync {
     /// Makes bytes and all metadata durable.
     fn sync_all(&self) -> io::Result<()>;
 
-    /// True when a read of this range would probably not wait for the disk: both ends are checked.
+    /// True when a read of this range would probably not wait for the disk: both ends are checked. Also true where
+    /// the system cannot tell.
     fn is_in_memory(&self, range: Range<u64>) -> bool {
         let _ = range;
         true

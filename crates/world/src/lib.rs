@@ -8,12 +8,13 @@
 //! - [`disk`]: the traits [`disk::Disk`] and [`disk::File`]; atomic replacement of a file; [`lines`]: small
 //!   text files as Kafka writes them
 //! - [`descriptors`]: limit of open files; [`room`]: zeros ahead of a file that grows fast
-//! - [`real`]: the machine itself
+//! - [`real`]: the machine itself; [`platform`]: the choice between calls of Linux and portable ones
 //! - [`memory`]: a disk in memory with faults and crashes from a seed; a clock moved by hand
 pub mod descriptors;
 pub mod disk;
 pub mod lines;
 pub mod memory;
+pub mod platform;
 pub mod real;
 pub mod room;
 pub mod steady;

@@ -75,6 +75,7 @@ fn settings(arguments: &[String]) -> Result<Values, Stop> {
 
 fn serve(mut values: Values, output: &Output) -> Result<()> {
     let _levels = log_levels::begin(output);
+    ottla_world::real::raise_open_files_limit();
     ottla_config_providers::look_up(&mut values).map_err(anyhow::Error::msg)?;
     values.retain(|key, _| !key.starts_with("config.providers"));
     let config = read(&values)?;

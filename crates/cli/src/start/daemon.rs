@@ -46,7 +46,8 @@ pub(super) fn start(arguments: &[String]) -> Result<(), Stop> {
 
 fn spawn(arguments: &[String], log: File) -> io::Result<Child> {
     let kept = arguments.iter().filter(|argument| argument.trim_start_matches('-') != "daemon");
-    Command::new(std::env::current_exe()?)
+    // On macOS the path may be that of a link such as `kafka-server-start`, whose name would select the verb.
+    Command::new(std::env::current_exe()?.canonicalize()?)
         .arg("start")
         .args(kept)
         .env(BACKGROUND, "1")

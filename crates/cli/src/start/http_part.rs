@@ -93,6 +93,7 @@ pub(super) fn with_variables(entries: Vec<Property>) -> Result<Values> {
 
 fn serve<P: HttpPart>(file: Option<&str>, others: Values, output: &Output) -> Result<()> {
     let _levels = log_levels::begin(output);
+    ottla_world::real::raise_open_files_limit();
     let entries = file.map(files::properties).transpose().map_err(|error| {
         anyhow::anyhow!("{error}\n  hint: name a readable file, or none for the defaults")
     })?;

@@ -28,6 +28,9 @@
 //! - `tables`: topics as Iceberg tables, and their catalog
 //! - `tools`: tools that manage a cluster, by the cases in `tests/golden/cli/cluster`
 
+// These tests need Linux: `/proc`, Debian's servers and many loopback addresses.
+#![cfg(target_os = "linux")]
+
 mod bucket;
 mod clickhouse;
 mod connect;

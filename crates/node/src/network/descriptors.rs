@@ -3,7 +3,7 @@
 //! The system assigns the lowest free number, so the number of an accepted socket shows how many
 //! are in use. The last ones are reserved, so that logs can be written however many clients connect.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use ottla_world::real::raise_open_files_limit;
 
 /// An eighth of the descriptors is reserved, within these bounds.
 const RESERVED_SHARE: u64 = 8;
@@ -14,7 +14,7 @@ const RESERVED_MAX: u64 = 1024;
 pub fn for_logs(configured: i64) -> usize {
     let most = match u64::try_from(configured) {
         Ok(most) => most,
-        Err(_) => limit() / 2,
+        Err(_) => raise_open_files_limit() / 2,
     };
     usize::try_from(most).unwrap_or(usize::MAX)
 }
@@ -22,16 +22,7 @@ pub fn for_logs(configured: i64) -> usize {
 /// Raises the limit of this process as far as it may, as a JVM does, and returns the first descriptor that is
 /// reserved for logs.
 pub fn claim() -> u64 {
-    ceiling(limit())
-}
-
-fn limit() -> u64 {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current != maximum {
-        // Some systems refuse this for an unlimited maximum; then the current limit stays.
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    }
-    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+    ceiling(raise_open_files_limit())
 }
 
 fn ceiling(limit: u64) -> u64 {
@@ -46,7 +37,7 @@ mod tests {
     fn logs_get_half_unless_configured() {
         assert_eq!(for_logs(100), 100);
         let half = for_logs(-1);
-        assert!(half >= 100 && half as u64 <= limit() / 2, "{half}");
+        assert!(half >= 100 && half as u64 <= raise_open_files_limit() / 2, "{half}");
     }
 
     #[test]

@@ -31,7 +31,7 @@ use super::login_slots::LoginSlots;
 use super::secured::{self, Opened};
 use crate::authentication::{ListenerAuthentication, LoginOutcome, SecurityProtocol};
 use crate::controller::apis::{ControllerApis, ask_broker};
-use crate::error::StartError;
+use crate::error::{LIST_SOCKETS, StartError};
 
 /// Interval between warnings about connections that can't be accepted.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -99,9 +99,9 @@ fn remedy(endpoint: &Endpoint, error: &std::io::Error) -> String {
             );
         }
         std::io::ErrorKind::PermissionDenied => "ports below 1024 need root;".to_owned(),
-        _ => {
-            format!("is another server running? `ss -tanp | grep :{port}` shows what has the port;")
-        }
+        _ => format!(
+            "is another server running? `{LIST_SOCKETS} | grep :{port}` shows what has the port;"
+        ),
     };
     format!("{cause} choose another port with --override listeners={name}://{host}:PORT")
 }
@@ -561,6 +561,7 @@ mod tests {
         let system = (untouched.send_buffer_size(), untouched.recv_buffer_size());
         assert_eq!(sizes(None, None), (system.0.expect("a size"), system.1.expect("a size")));
         // Linux counts its own overhead in: twice what was asked for.
-        assert_eq!(sizes(Some(10_240), Some(20_480)), (20_480, 40_960));
+        let factor = if cfg!(target_os = "linux") { 2 } else { 1 };
+        assert_eq!(sizes(Some(10_240), Some(20_480)), (10_240 * factor, 20_480 * factor));
     }
 }

@@ -1,4 +1,4 @@
-//! Sends slices of files by `sendfile`, or copies them where the system refuses that.
+//! Sends slices of files by `sendfile`, or copies them where the system refuses that or is not Linux.
 //!
 //! Contents of the page cache are sent at once. While contents come from the disk, another thread takes over
 //! the other connections of this one.
@@ -8,7 +8,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use ottla_world::File;
-use rustix::io::Errno;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -17,7 +16,7 @@ use tokio::time::timeout;
 /// Bytes per call: between calls other connections get the thread, however fast a client reads.
 pub(super) const PIECE_BYTES: u64 = 1 << 20;
 
-/// Bytes that are copied at a time where `sendfile` is refused.
+/// Bytes that are copied at a time where `sendfile` is not used.
 const COPY_BYTES: usize = 64 * 1024;
 
 /// Sends a range of a file that has a descriptor.
@@ -52,15 +51,22 @@ pub(super) async fn send(
     Ok(())
 }
 
+/// Sends the beginning of a piece, and returns the number of bytes sent.
 fn send_piece(stream: &TcpStream, file: &dyn File, piece: &Range<u64>) -> io::Result<usize> {
-    let from = file.as_fd().ok_or(io::ErrorKind::Unsupported)?;
-    let mut position = piece.start;
     let len = usize::try_from(piece.end - piece.start).unwrap_or(usize::MAX);
-    match rustix::fs::sendfile(stream, from, Some(&mut position), len) {
-        // Some sandboxes and file systems refuse it: see NOTES in sendfile(2).
-        Err(Errno::INVAL | Errno::NOSYS) => copy_piece(stream, file, piece.start, len),
-        sent => Ok(sent?),
+    #[cfg(target_os = "linux")]
+    if !ottla_world::platform::uses_portable_io() {
+        use rustix::io::Errno;
+
+        let from = file.as_fd().ok_or(io::ErrorKind::Unsupported)?;
+        let mut position = piece.start;
+        match rustix::fs::sendfile(stream, from, Some(&mut position), len) {
+            // Some sandboxes and file systems refuse it: see NOTES in sendfile(2).
+            Err(Errno::INVAL | Errno::NOSYS) => {}
+            sent => return Ok(sent?),
+        }
     }
+    copy_piece(stream, file, piece.start, len)
 }
 
 /// Sends the beginning of a piece through memory.
@@ -156,6 +162,18 @@ mod tests {
         sent.expect("sent");
         read.expect("received");
         assert!(received == file.contents[1000..], "{} bytes", received.len());
+    }
+
+    #[tokio::test]
+    async fn copying_a_file_that_has_become_shorter_is_an_error() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("bound");
+        let _client = TcpStream::connect(address).await.expect("a connection");
+        let (server, _) = listener.accept().await.expect("a connection");
+        let directory = std::fs::File::open("/").expect("a directory");
+        let file = RefusedFile { contents: vec![7; 100], directory };
+        let sent = send(&server, &file, 0..200, Duration::from_secs(60)).await;
+        assert_eq!(sent.expect_err("bytes are missing").kind(), io::ErrorKind::UnexpectedEof);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

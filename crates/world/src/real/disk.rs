@@ -1,7 +1,6 @@
 //! The file system of the machine, through `pread`, `pwritev` and friends.
 use std::fs;
-use std::io::{self, ErrorKind, IoSlice, IoSliceMut};
-use std::ops::Range;
+use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -9,10 +8,11 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::fs::FallocateFlags;
-use rustix::io::ReadWriteFlags;
+use rustix::io::Errno;
 
 use super::lock::RealLock;
 use crate::disk::{Disk, Entry, File, Lock, Metadata, OpenMode, Space};
+use crate::platform::uses_portable_io;
 
 /// The file system of the machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +30,7 @@ impl File for RealFile {
         if let [slice] = slices {
             return self.0.write_at(slice, offset);
         }
-        // Linux takes at most 1,024 slices a call; the rest is for the caller's next one.
+        // Linux and macOS take at most 1,024 slices a call; the rest is for the caller's next one.
         let slices = &slices[..slices.len().min(1024)];
         Ok(rustix::io::pwritev(&self.0, slices, offset)?)
     }
@@ -47,12 +47,10 @@ impl File for RealFile {
         if len == 0 {
             return Ok(());
         }
-        match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, len) {
-            Ok(()) => Ok(()),
-            // Some file systems can't reserve: a sparse file is what Kafka makes there too.
-            Err(rustix::io::Errno::OPNOTSUPP) if self.len()? < len => self.0.set_len(len),
-            Err(rustix::io::Errno::OPNOTSUPP) => Ok(()),
-            Err(error) => Err(error.into()),
+        if uses_portable_io() {
+            self.reserve_if_shorter(len, Self::reserve)
+        } else {
+            self.reserve(len)
         }
     }
 
@@ -64,23 +62,49 @@ impl File for RealFile {
         self.0.sync_all()
     }
 
-    fn is_in_memory(&self, range: Range<u64>) -> bool {
+    // Other systems cannot tell, and keep the default of the trait.
+    #[cfg(target_os = "linux")]
+    fn is_in_memory(&self, range: std::ops::Range<u64>) -> bool {
+        if uses_portable_io() {
+            return true;
+        }
         let is_there = |position| {
             let read = rustix::io::preadv2(
                 &self.0,
-                &mut [IoSliceMut::new(&mut [0])],
+                &mut [io::IoSliceMut::new(&mut [0])],
                 position,
-                ReadWriteFlags::NOWAIT,
+                rustix::io::ReadWriteFlags::NOWAIT,
             );
             // Only `EAGAIN` shows that the disk is needed. File systems without `RWF_NOWAIT` return other
             // errors.
-            !matches!(read, Err(rustix::io::Errno::AGAIN))
+            !matches!(read, Err(Errno::AGAIN))
         };
         range.is_empty() || (is_there(range.start) && is_there(range.end - 1))
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {
         Some(self.0.as_fd())
+    }
+}
+
+impl RealFile {
+    /// Reserves room only if the file has to grow. On macOS `fallocate` ends with `ftruncate`, which would cut a longer file.
+    fn reserve_if_shorter(
+        &self,
+        len: u64,
+        reserve: impl FnOnce(&Self, u64) -> io::Result<()>,
+    ) -> io::Result<()> {
+        if self.len()? < len { reserve(self, len) } else { Ok(()) }
+    }
+
+    fn reserve(&self, len: u64) -> io::Result<()> {
+        match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, len) {
+            // Some file systems cannot reserve room; Kafka makes a sparse file there too. The two codes differ on macOS.
+            Err(error) if [Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
+                self.reserve_if_shorter(len, Self::set_len)
+            }
+            reserved => Ok(reserved?),
+        }
     }
 }
 
@@ -164,5 +188,36 @@ impl Disk for RealDisk {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         Ok(Box::new(RealLock::take(path)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file_with(contents: &[u8]) -> RealFile {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(contents, 0).unwrap();
+        RealFile(file)
+    }
+
+    #[test]
+    fn allocation_extends_a_file_and_never_shortens_it() {
+        let file = file_with(b"records");
+        file.allocate(3).unwrap();
+        assert_eq!(file.len().unwrap(), 7);
+        file.allocate(4096).unwrap();
+        assert_eq!(file.len().unwrap(), 4096);
+    }
+
+    /// `set_len` stands for the `fallocate` of macOS, which sets the length in both directions.
+    #[test]
+    fn portable_allocation_keeps_the_contents_of_a_longer_file() {
+        let file = file_with(b"records");
+        file.reserve_if_shorter(3, RealFile::set_len).unwrap();
+        file.reserve_if_shorter(9, RealFile::set_len).unwrap();
+        let mut contents = [1; 16];
+        let read = file.read_at(&mut contents, 0).unwrap();
+        assert_eq!(&contents[..read], b"records\0\0");
     }
 }

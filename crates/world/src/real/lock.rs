@@ -65,7 +65,9 @@ fn id_of(metadata: &fs::Metadata) -> FileId {
     (metadata.dev(), metadata.ino())
 }
 
+// Only Linux shows a process its own record locks, and keeps them apart from `flock`.
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 

@@ -1,6 +1,8 @@
 //! Implementations that call the operating system.
 mod disk;
 mod lock;
+mod open_files;
 
 pub use disk::RealDisk;
+pub use open_files::raise_open_files_limit;
 pub use ottla_clock::{OsRandom, SystemClock};
