@@ -15,6 +15,8 @@
 //! - [`unread`]: settings that a connector does not serve
 //! - [`process`]: messages to and from a connector in a process of its own
 
+#![warn(missing_docs)]
+
 pub mod config;
 mod connector;
 pub mod convert;
@@ -32,3 +34,8 @@ pub use connector::{
     SourceConnector, SourceOffsets, SourceRecord, SourceTask, TransactionEnd,
 };
 pub use error::ConnectError;
+
+/// Compiles the example in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeDoctests;

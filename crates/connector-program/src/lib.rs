@@ -27,6 +27,8 @@
 //!
 //! The name of the program begins with `ottla-connector-`. What it writes to standard error goes to the worker's log.
 
+#![warn(missing_docs)]
+
 use std::cell::RefCell;
 use std::io::{BufRead, Write};
 use std::process::ExitCode;
@@ -270,6 +272,11 @@ impl SourceOffsets for KnownOffsets {
         self.0.clone()
     }
 }
+
+/// Compiles the example in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeDoctests;
 
 #[cfg(test)]
 mod tests {

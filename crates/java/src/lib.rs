@@ -11,6 +11,8 @@
 //! - [`duration`]: texts of `Duration`
 //! - [`similar`]: the known name that a misspelt one most likely stands for
 
+#![warn(missing_docs)]
+
 pub mod calendar;
 pub mod date_pattern;
 pub mod decimal;

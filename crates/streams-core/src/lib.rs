@@ -13,6 +13,9 @@
 //! - [`test_driver`]: runs a topology in a test
 //!
 //! All that a typed application names is at the root. Names that are there twice, such as `Record`, belong to [`typed`].
+
+#![warn(missing_docs)]
+
 pub mod assignor;
 pub mod config;
 pub mod dsl;

@@ -35,6 +35,8 @@
 //! - `state_dir`: stores on disk
 //! - `thread`: stream threads, which run the tasks
 
+#![warn(missing_docs)]
+
 mod application;
 mod errors;
 mod global;
@@ -76,3 +78,8 @@ struct StreamsPage;
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/streams-first-steps.md")]
 struct FirstStepsPage;
+
+/// Compiles the example in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeDoctests;

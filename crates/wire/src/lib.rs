@@ -9,6 +9,8 @@
 //! - `additions`: Ottla's own tagged fields; `group_explanation`: the one of described groups
 //! - `error_code`, `murmur2`, `uuid`: error codes, the hash behind keys, ids
 
+#![warn(missing_docs)]
+
 pub mod additions;
 pub mod api;
 pub mod codec;
@@ -26,3 +28,8 @@ pub use codec::{Chunk, DecodeError, EncodeError, Message, Reader, Records, Write
 pub use error_code::ErrorCode;
 pub use group_explanation::GroupExplanation;
 pub use uuid::Uuid;
+
+/// Compiles the example in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeDoctests;

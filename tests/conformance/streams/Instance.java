@@ -53,7 +53,7 @@ public final class Instance {
         if (streams.state() == KafkaStreams.State.ERROR) System.exit(1);
     }
 
-    /** The same steps as in topologies.rs. Results go to topics whose names begin with the application's id. */
+    /** The same steps as in crates/streams/examples/instance/topologies.rs. Results go to topics whose names begin with the application's id. */
     private static void add(String name, StreamsBuilder builder, String application) {
         String output = application + ".";
         switch (name) {

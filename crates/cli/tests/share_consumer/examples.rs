@@ -7,11 +7,11 @@ use tokio::time::timeout;
 
 use crate::queue::{PATIENCE, start_node};
 
-#[path = "../../../../examples/queue-order.rs"]
+#[path = "../../../client/examples/queue-order.rs"]
 mod order;
-#[path = "../../../../examples/queue-retries.rs"]
+#[path = "../../../client/examples/queue-retries.rs"]
 mod retries;
-#[path = "../../../../examples/queue-workers.rs"]
+#[path = "../../../client/examples/queue-workers.rs"]
 mod workers;
 
 #[tokio::test]

@@ -1,16 +1,16 @@
 //! Typed topologies do what Apache Kafka Streams does with the same steps, as recorded in `golden.txt`.
 
-#[path = "../../../../examples/enriched-clicks.rs"]
+#[path = "../../examples/enriched-clicks.rs"]
 mod enriched_clicks;
-#[path = "../../../../examples/os-check.rs"]
+#[path = "../../examples/os-check.rs"]
 mod os_check;
-#[path = "../../../../examples/reprocessing.rs"]
+#[path = "../../examples/reprocessing.rs"]
 mod reprocessing;
-#[path = "../../../../examples/searches-and-clicks.rs"]
+#[path = "../../examples/searches-and-clicks.rs"]
 mod searches_and_clicks;
-#[path = "../../../../examples/top-movers.rs"]
+#[path = "../../examples/top-movers.rs"]
 mod top_movers;
-#[path = "../../../../examples/word-count.rs"]
+#[path = "../../examples/word-count.rs"]
 mod word_count;
 
 mod behaviour;

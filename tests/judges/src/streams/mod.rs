@@ -1,7 +1,8 @@
 //! `cargo xtask streams`: applications on `ottla-streams` beside the same ones on Apache Kafka Streams.
 //!
-//! Both run `tests/conformance/streams` on one cluster, over the same records in disorder, while instances of ours are
-//! killed and started again. Then an application moves between the two with its state, and runs on both at once.
+//! The Java program is in `tests/conformance/streams`, and the Rust program is the `streams-instance` example of
+//! `ottla-streams`. Both run on one cluster, over the same out-of-order records, while the Rust instances are killed and
+//! restarted. Then an application moves between the two with its state, and runs on both at once.
 //!
 //! # Layout
 //! - `stage`: the cluster, and the programs

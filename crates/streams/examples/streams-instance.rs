@@ -1,20 +1,21 @@
 //! An instance of an application on `ottla-streams`, the twin of `Instance.java`. It prints its states, and closes on
-//! SIGTERM.
+//! SIGTERM (Ctrl-C on Windows).
 //!
 //! - `TOPOLOGY KEY=VALUE...` runs an instance with these settings
 //! - `describe TOPOLOGY KEY=VALUE...` prints the topology
 //! - `feed TOPIC KEY=VALUE...` writes input: to a topic, or with `judged` to all topics of that topology
 
-mod feed;
-mod topologies;
+mod instance;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use feed::Settings;
+use instance::feed::{self, Settings};
+use instance::topologies;
 use ottla_streams::{
     Error, ErrorKind, KafkaStreams, Result, State, StreamsBuilder, StreamsConfig, Topology,
 };
+#[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
@@ -60,7 +61,10 @@ fn topology(name: &str, config: &StreamsConfig) -> Result<Topology> {
 async fn run(name: &str, config: StreamsConfig) -> Result<()> {
     let streams = KafkaStreams::new(&topology(name, &config)?, config)?;
     streams.set_state_listener(|state, _| println!("{state}"))?;
+    #[cfg(unix)]
     let mut stop = signal(SignalKind::terminate()).map_err(failed)?;
+    #[cfg(windows)]
+    let mut stop = tokio::signal::windows::ctrl_c().map_err(failed)?;
     streams.start()?;
     tokio::select! {
         ended = streams.wait_for(State::NotRunning) => ended,
