@@ -20,11 +20,17 @@ pub const HIDDEN: &str = "[hidden]";
 /// Type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigType {
+    /// `true` or `false`.
     Boolean,
+    /// A string.
     String,
+    /// A 16-bit signed integer.
     Short,
+    /// A 32-bit signed integer.
     Int,
+    /// A 64-bit signed integer.
     Long,
+    /// A comma-separated list of strings.
     List,
     /// Name of a plugin.
     Class,
@@ -47,17 +53,24 @@ impl From<ConfigType> for Kind {
 /// How much a key matters to most users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Importance {
+    /// Most users need to set or review the key.
     High,
+    /// Some users need to set the key.
     Medium,
+    /// The key rarely needs to be set.
     Low,
 }
 
 /// Width of the key's field in a form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Width {
+    /// No width is specified.
     None,
+    /// A short input field.
     Short,
+    /// An input field of medium width.
     Medium,
+    /// A long input field.
     Long,
 }
 
@@ -66,17 +79,24 @@ pub enum Width {
 pub enum DefaultValue {
     /// There is none: the key has to be given.
     Required,
+    /// The key is optional and defaults to null.
     Null,
+    /// The default, written as it would be in a properties file.
     Text(Cow<'static, str>),
 }
 
 /// A value by its type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigValue {
+    /// No value.
     Null,
+    /// The value of a [`ConfigType::Boolean`] key.
     Boolean(bool),
+    /// The value of a [`ConfigType::Short`], [`ConfigType::Int`] or [`ConfigType::Long`] key.
     Number(i64),
+    /// The value of a [`ConfigType::String`] or [`ConfigType::Class`] key.
     Text(String),
+    /// The items of a [`ConfigType::List`] key.
     List(Vec<String>),
 }
 
@@ -86,16 +106,27 @@ pub type Check = fn(&str, &ConfigValue) -> Result<(), String>;
 /// Definition of a key.
 #[derive(Clone, Debug)]
 pub struct ConfigKey {
+    /// The name of the key in a configuration.
     pub name: Cow<'static, str>,
+    /// The type that the value is parsed as.
     pub kind: ConfigType,
+    /// The value to use when a configuration omits the key.
     pub default: DefaultValue,
+    /// How important the key is to most users.
     pub importance: Importance,
+    /// The description that is shown to users.
     pub documentation: Cow<'static, str>,
+    /// The group under which a form shows the key, if any.
     pub group: Option<Cow<'static, str>>,
+    /// The position of the key within its group; -1 if unspecified.
     pub order: i32,
+    /// The width of the key's input field in a form.
     pub width: Width,
+    /// The label of the key in a form.
     pub display_name: Cow<'static, str>,
+    /// The validators that the parsed value must pass.
     pub checks: Vec<Check>,
+    /// The values that a form suggests.
     pub recommended: Vec<String>,
 }
 
@@ -280,14 +311,18 @@ impl ConfigValue {
 /// All keys of a plugin.
 #[derive(Clone, Debug, Default)]
 pub struct ConfigDef {
+    /// The definitions of the keys.
     pub keys: Vec<ConfigKey>,
 }
 
 /// Mistakes in the value of one key.
 #[derive(Clone, Debug)]
 pub struct Validated {
+    /// The definition of the key.
     pub key: ConfigKey,
+    /// The parsed value; null if it is missing or cannot be parsed.
     pub value: ConfigValue,
+    /// The error messages; empty if the value is valid.
     pub errors: Vec<String>,
 }
 

@@ -126,6 +126,7 @@ pub trait SourceOffsets: Send + Sync {
 /// A record with the place that it came from.
 #[derive(Clone, Debug)]
 pub struct SourceRecord {
+    /// The record to write to Kafka.
     pub record: ConnectRecord,
     /// Such as `{"filename": "/var/log/messages"}`.
     pub partition: Json,
@@ -136,8 +137,11 @@ pub struct SourceRecord {
 /// Place that a record has in its topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordPlace {
+    /// The name of the topic.
     pub topic: Arc<str>,
+    /// The partition index.
     pub partition: i32,
+    /// The offset of the record in the partition.
     pub offset: i64,
 }
 
@@ -212,7 +216,9 @@ pub trait SinkConnector: Connector {
 /// Partition of a topic that a sink's task reads.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SinkPartition {
+    /// The name of the topic.
     pub topic: Arc<str>,
+    /// The partition index.
     pub partition: i32,
 }
 

@@ -10,8 +10,11 @@ use crate::config::invalid;
 /// A failure, with the class that Kafka's own would have: users search for these names.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConnectError {
+    /// The fully qualified name of the Java exception that Kafka Connect would throw.
     pub class: Cow<'static, str>,
+    /// The error message.
     pub message: String,
+    /// The underlying error, if there is one.
     pub cause: Option<Box<ConnectError>>,
 }
 

@@ -60,20 +60,33 @@ const LISTS_ALL_KEYS: &str = "lists_all_keys";
 /// Description of a connector.
 #[derive(Clone, Debug)]
 pub struct Description {
+    /// The class name by which configurations select the connector.
     pub class: String,
+    /// The version of the connector.
     pub version: String,
+    /// True for a source connector, false for a sink connector.
     pub is_source: bool,
     /// True if its work can be shared: `task.id` tells each of `tasks.max` tasks which one it is.
     pub has_many_tasks: bool,
+    /// Whether a source connector supports exactly-once delivery; `None` if it does not say.
     pub exactly_once: Option<bool>,
+    /// The definitions of the connector's settings.
     pub config: ConfigDef,
 }
 
 /// A request to a task.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    Start { config: Properties, offsets: Vec<(Json, Json)> },
+    /// Starts the task.
+    Start {
+        /// The configuration of the task.
+        config: Properties,
+        /// The stored offsets of a source, as pairs of source partition and offset.
+        offsets: Vec<(Json, Json)>,
+    },
+    /// Asks a source task for its next records.
     Poll,
+    /// Passes records to a sink task.
     Put(Vec<ConnectRecord>),
 }
 
@@ -82,10 +95,14 @@ pub enum Request {
 pub enum Answer {
     /// The task has started, or has taken the records.
     Done,
+    /// The response of a source task to [`Request::Poll`].
     Records {
+        /// The records to write to Kafka.
         records: Vec<SourceRecord>,
+        /// The source partitions that have ended, from [`crate::SourceTask::ended_partitions`].
         ended: Vec<Json>,
     },
+    /// The request failed.
     Failed(ConnectError),
 }
 
@@ -236,7 +253,9 @@ fn parse_settings(json: Option<&Json>) -> Result<Properties, ConnectError> {
 /// Work that a program divides among its tasks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Division {
+    /// The configuration of the connector.
     pub config: Properties,
+    /// The maximum number of tasks (`tasks.max`).
     pub tasks_max: usize,
 }
 

@@ -5,21 +5,28 @@ use crate::data::SchemaAndValue;
 /// A record: from a source on its way to a topic, or from a topic on its way to a sink.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConnectRecord {
+    /// The topic that the record is written to or was read from.
     pub topic: String,
+    /// The partition index; `None` in a source record leaves the choice to the producer.
     pub partition: Option<i32>,
     /// Offset in the topic; a source's records have none yet.
     pub offset: Option<i64>,
     /// Milliseconds since 1970.
     pub timestamp: Option<i64>,
+    /// The key and its schema.
     pub key: SchemaAndValue,
+    /// The value and its schema.
     pub value: SchemaAndValue,
+    /// The headers, in order.
     pub headers: Vec<Header>,
 }
 
 /// A header; several may have the same key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Header {
+    /// The name of the header.
     pub key: String,
+    /// The value of the header and its schema.
     pub value: SchemaAndValue,
 }
 

@@ -6,6 +6,7 @@ pub const DAY_MS: i64 = 86_400_000;
 /// A moment in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DateTime {
+    /// The calendar year, such as 1970.
     pub year: i64,
     /// From 1.
     pub month: i64,

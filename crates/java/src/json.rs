@@ -15,14 +15,21 @@ use crate::number::double_text;
 /// as they are, as in Java's strings.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
+    /// `null`.
     Null,
+    /// `true` or `false`.
     Boolean(bool),
+    /// An integer that fits in 64 bits.
     Integer(i64),
+    /// A floating-point number.
     Double(f64),
     /// A number with its digits as they stand.
     Number(String),
+    /// A string.
     String(String),
+    /// An array.
     Array(Vec<Json>),
+    /// The members of an object, in order.
     Object(Vec<(String, Json)>),
 }
 

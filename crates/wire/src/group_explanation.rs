@@ -30,6 +30,7 @@ pub struct GroupExplanation {
 /// One rebalance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rebalance {
+    /// The start time, in milliseconds since the Unix epoch.
     pub began_at_ms: i64,
     /// -1 while it goes on.
     pub took_ms: i64,
@@ -41,6 +42,7 @@ pub struct Rebalance {
     pub is_superseded: bool,
     /// The number of causes, also of those that [`Rebalance::causes`] had no room for.
     pub cause_count: i32,
+    /// The recorded causes, which can be fewer than [`Rebalance::cause_count`].
     pub causes: Vec<Cause>,
 }
 
@@ -51,7 +53,9 @@ pub struct Cause {
     pub kind: String,
     /// Empty when it was no member.
     pub member_id: String,
+    /// The client ID of the member that caused the rebalance.
     pub client_id: String,
+    /// The host of the member that caused the rebalance.
     pub host: String,
     /// The client's reason (KIP-800), or details of the cause.
     pub reason: String,
@@ -60,15 +64,20 @@ pub struct Cause {
 /// Offsets of one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExplainedTopic {
+    /// The name of the topic.
     pub name: String,
+    /// The group's committed offsets in the topic's partitions.
     pub offsets: Vec<ExplainedOffset>,
 }
 
 /// A committed offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExplainedOffset {
+    /// The partition index.
     pub partition: i32,
+    /// The committed offset.
     pub offset: i64,
+    /// The commit time, in milliseconds since the Unix epoch.
     pub committed_at_ms: i64,
     /// Time from which it may be removed; -1 while it is in use.
     pub expires_at_ms: i64,

@@ -19,6 +19,7 @@ pub use json::{JsonConverter, check_json_size, content_bytes, value_of_json};
 pub struct TopicHeader {
     /// The name, UTF-8 by convention.
     pub key: Bytes,
+    /// The serialized value; `None` is null.
     pub value: Option<Bytes>,
 }
 
@@ -100,9 +101,11 @@ pub trait Converter: Send + Sync {
 
 /// A converter that configurations can name.
 pub struct ConverterPlugin {
+    /// The fully qualified class name by which configurations select the converter.
     pub class: &'static str,
     /// True if it converts keys and values; one converts headers alone.
     pub is_for_records: bool,
+    /// Returns the definitions of the converter's settings.
     pub config: fn() -> ConfigDef,
     create: fn(&Properties) -> Result<Box<dyn Converter>, ConnectError>,
 }

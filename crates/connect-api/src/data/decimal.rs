@@ -9,7 +9,9 @@ use ottla_java::decimal;
 /// `unscaled` divided by ten to the power of `scale`. The integer has up to 38 digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decimal {
+    /// The digits of the number as an integer: 1234 for 12.34.
     pub unscaled: i128,
+    /// The number of digits after the decimal point: 2 for 12.34.
     pub scale: i32,
 }
 

@@ -14,17 +14,29 @@ pub static OPTIONAL_STRING: LazyLock<Arc<Schema>> =
 /// Type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SchemaType {
+    /// An 8-bit signed integer.
     Int8,
+    /// A 16-bit signed integer.
     Int16,
+    /// A 32-bit signed integer.
     Int32,
+    /// A 64-bit signed integer.
     Int64,
+    /// A 32-bit IEEE 754 floating-point number.
     Float32,
+    /// A 64-bit IEEE 754 floating-point number.
     Float64,
+    /// A boolean.
     Boolean,
+    /// A Unicode string.
     String,
+    /// A sequence of bytes.
     Bytes,
+    /// An ordered list whose elements have the schema [`Schema::element`].
     Array,
+    /// A map from keys with the schema [`Schema::key`] to values with the schema [`Schema::element`].
     Map,
+    /// A structure with the named fields in [`Schema::fields`].
     Struct,
 }
 
@@ -87,12 +99,19 @@ pub const SCALE: &str = "scale";
 /// Type of a value with everything that describes it. Records share schemas by reference.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Schema {
+    /// The type of the values.
     pub kind: SchemaType,
+    /// Whether a value may be null.
     pub optional: bool,
+    /// The default value, if there is one.
     pub default: Option<Value>,
+    /// The name of the schema, which also identifies the [`logical`] types.
     pub name: Option<String>,
+    /// The version of the schema; newer versions have higher numbers.
     pub version: Option<i32>,
+    /// A description of the schema for users.
     pub doc: Option<String>,
+    /// Additional properties as name-value pairs, such as the [`SCALE`] of a decimal.
     pub parameters: Vec<(String, String)>,
     /// Fields of a struct, in order.
     pub fields: Vec<Field>,
@@ -105,7 +124,9 @@ pub struct Schema {
 /// Field of a struct.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Field {
+    /// The name of the field.
     pub name: String,
+    /// The schema of the field's values.
     pub schema: Arc<Schema>,
 }
 

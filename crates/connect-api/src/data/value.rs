@@ -13,18 +13,31 @@ use super::schema::{STRING, Schema, SchemaType};
 /// A value of a record, with or without a schema beside it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
+    /// The absence of a value.
     Null,
+    /// An 8-bit signed integer.
     Int8(i8),
+    /// A 16-bit signed integer.
     Int16(i16),
+    /// A 32-bit signed integer.
     Int32(i32),
+    /// A 64-bit signed integer.
     Int64(i64),
+    /// A 32-bit IEEE 754 floating-point number.
     Float32(f32),
+    /// A 64-bit IEEE 754 floating-point number.
     Float64(f64),
+    /// A boolean.
     Boolean(bool),
+    /// A Unicode string.
     String(String),
+    /// A sequence of bytes.
     Bytes(Bytes),
+    /// An ordered list of values.
     Array(Vec<Value>),
+    /// The entries of a map, as key-value pairs.
     Map(Vec<(Value, Value)>),
+    /// A structure with named fields.
     Struct(Struct),
     /// Value of the logical type `Decimal`.
     Decimal(Decimal),
@@ -35,14 +48,18 @@ pub enum Value {
 /// Values in the order of their schema's fields.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Struct {
+    /// The schema that names the fields.
     pub schema: Arc<Schema>,
+    /// One value for each field of the schema, in the same order.
     pub values: Vec<Value>,
 }
 
 /// A value and its schema; without one, the value's own type counts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SchemaAndValue {
+    /// The schema; `None` for schemaless data.
     pub schema: Option<Arc<Schema>>,
+    /// The value that the schema describes.
     pub value: Value,
 }
 

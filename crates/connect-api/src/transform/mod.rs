@@ -46,6 +46,7 @@ pub struct TransformPlugin {
     class: &'static str,
     /// `None` for transforms that don't choose between key and value.
     side: Option<Side>,
+    /// Returns the definitions of the transform's settings.
     pub config: fn() -> ConfigDef,
     create: Create,
 }
@@ -125,9 +126,11 @@ pub fn all() -> impl Iterator<Item = &'static TransformPlugin> {
 
 /// Outcome of a search by name.
 pub enum Found {
+    /// The transform that has the name.
     Transform(&'static TransformPlugin),
     /// The name lacks `$Key` or `$Value`.
     Abstract(String),
+    /// No transform has the name.
     Nothing,
 }
 

@@ -9,14 +9,19 @@ use crate::record::ConnectRecord;
 
 /// A condition on records.
 pub enum Predicate {
+    /// Matches records that have a header with this name.
     HasHeaderKey(String),
+    /// Matches records whose value is null.
     RecordIsTombstone,
+    /// Matches records whose whole topic name matches the regular expression.
     TopicNameMatches(Regex),
 }
 
 /// A predicate that configurations can name.
 pub struct PredicatePlugin {
+    /// The fully qualified class name by which configurations select the predicate.
     pub class: &'static str,
+    /// Returns the definitions of the predicate's settings.
     pub config: fn() -> ConfigDef,
     create: fn(&Properties) -> Result<Predicate, ConnectError>,
 }

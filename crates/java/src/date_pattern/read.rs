@@ -13,6 +13,7 @@ const CENTURY_ENDS: i64 = 46;
 pub struct Parsed<'t> {
     /// Milliseconds since 1970 on the clocks of the zone. Parts that the text lacks are those of 1970-01-01T00:00.
     pub local_ms: i64,
+    /// The time zone that the text names, if any.
     pub zone: Option<Zone<'t>>,
 }
 

@@ -23,15 +23,20 @@ pub enum EventKind {
     Change = 0,
     /// A request that the authorizer refused, or a change that failed.
     Refusal = 1,
+    /// A failed authentication.
     RefusedLogin = 2,
 }
 
 /// Something that a client did or tried, once or several times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Event {
+    /// The outcome of the event.
     pub kind: EventKind,
+    /// The time of the first occurrence, in milliseconds since the Unix epoch.
     pub first_ms: i64,
+    /// The time of the latest occurrence, in milliseconds since the Unix epoch.
     pub last_ms: i64,
+    /// The number of occurrences.
     pub count: i64,
     /// The error of a change that failed; otherwise 0.
     pub error_code: i16,
@@ -39,9 +44,11 @@ pub struct Event {
     pub missing_operation: Option<i8>,
     /// The code of the resource's type in ACLs; 0 for a login.
     pub resource_type: i8,
+    /// The name of the resource; empty for a login.
     pub resource: String,
     /// Such as `User:alice`. For a login the user that the client claimed to be, or empty.
     pub principal: String,
+    /// The network address of the client.
     pub address: String,
     /// The name of the API; for a login the mechanism, or empty.
     pub request: String,

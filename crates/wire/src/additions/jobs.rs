@@ -9,6 +9,7 @@ const JOB_BYTES_MIN: usize = 29;
 /// The failing background jobs that a node knows of. Requested and returned in DescribeCluster and BrokerHeartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobFailures {
+    /// One entry for each failing kind of job on each node.
     pub jobs: Vec<JobFailure>,
 }
 
@@ -27,8 +28,11 @@ pub struct JobFailure {
     pub subjects: Vec<String>,
     /// The number of all such subjects.
     pub subject_count: i32,
+    /// How long the job has been failing, in milliseconds.
     pub failing_for_ms: i64,
+    /// The number of failed attempts.
     pub attempts: i64,
+    /// The error message of the latest failed attempt.
     pub last_error: String,
 }
 

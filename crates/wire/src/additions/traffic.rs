@@ -14,8 +14,11 @@ const CLIENT_BYTES_MIN: usize = 11;
 /// without an error.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Rates {
+    /// Records produced per second.
     pub records_in: f64,
+    /// Bytes produced per second.
     pub bytes_in: f64,
+    /// Bytes consumed per second.
     pub bytes_out: f64,
 }
 
@@ -37,7 +40,9 @@ pub struct NodeReport {
 /// A broker in the minute before a moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Point {
+    /// The end of the interval, in milliseconds since the Unix epoch.
     pub at_ms: i64,
+    /// The average traffic during the interval.
     pub rates: Rates,
     /// Time within which 99 of 100 produce requests were answered, estimated from a histogram; 0 without any.
     pub slow_write_ms: f64,
@@ -50,7 +55,9 @@ pub struct Point {
 /// The certificate of a listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Certificate {
+    /// The name of the listener.
     pub listener: String,
+    /// The expiration time, in milliseconds since the Unix epoch.
     pub expires_at_ms: i64,
 }
 
@@ -63,6 +70,7 @@ pub struct ThrottledClient {
     pub client_id: String,
     /// The quota's key, such as `producer_byte_rate`.
     pub quota: String,
+    /// The throttle time of the client's last request, in milliseconds.
     pub delay_ms: i64,
 }
 
