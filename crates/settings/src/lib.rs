@@ -7,7 +7,7 @@
 //! - [`rule`]: bounds on values beyond their type
 //! - [`invalid`]: the refusal of a value, in Kafka's words
 //! - [`values`]: values of a part's configuration, by key
-//! - [`review`]: notices about keys that are unknown or have no effect, refusals of those that would protect
+//! - [`review`](mod@review): notices about keys that are unknown or have no effect, refusals of those that would protect
 //! - [`page`]: tables of keys in the manual
 //! - `secrets`: settings that are not shown
 

@@ -32,7 +32,12 @@ pub type Acknowledged = (Json, Json, Option<RecordPlace>);
 #[non_exhaustive]
 pub enum Call {
     /// `SinkTask::assigned`
-    Assigned { given: Vec<SinkPartition>, taken: Vec<SinkPartition> },
+    Assigned {
+        /// The partitions that were newly assigned to the task.
+        given: Vec<SinkPartition>,
+        /// The partitions that were revoked from the task.
+        taken: Vec<SinkPartition>,
+    },
     /// `SinkTask::tick`
     Tick,
     /// `SinkTask::committable`
