@@ -1,5 +1,5 @@
-//! Has the linker pack the program's relocations, where the C library of this machine reads them. Unpacked, they are
-//! nearly 4 MB that each start reads, and that stay in the memory of the process.
+//! Names the build for the startup message, and has the linker pack the program's relocations if the C library of this
+//! machine supports that. Unpacked, they are nearly 4 MB that each start reads and that stay resident.
 
 use std::env;
 use std::process::Command;
@@ -11,11 +11,21 @@ const GLIBC_MIN: (u32, u32) = (2, 36);
 
 fn main() {
     println!("cargo::rerun-if-env-changed={PORTABLE}");
+    println!("cargo::rustc-env=OTTLA_BUILD={}", build_description());
     let is_for_this_machine = env::var_os(PORTABLE).is_none()
         && env::var("TARGET")
             .is_ok_and(|target| target.ends_with("-linux-gnu") && env::var("HOST") == Ok(target));
     if is_for_this_machine && glibc().is_some_and(|version| version >= GLIBC_MIN) {
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+    }
+}
+
+/// Describes the profile. Cargo does not pass on its name, but each one optimizes this crate at a different level.
+fn build_description() -> &'static str {
+    match env::var("OPT_LEVEL").as_deref() {
+        Ok("0") => "development; `cargo run --release` builds a fully optimized node",
+        Ok("3") => "dist",
+        _ => "release",
     }
 }
 

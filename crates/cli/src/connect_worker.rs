@@ -103,6 +103,7 @@ pub(crate) fn serve<F: Future<Output = Result<u8>>>(
         Err(error) => return end(Err(Stop::refused(format_args!("error: cannot print: {error}")))),
     };
     let levels = WorkerLevels(log_levels::begin(&output));
+    ottla_world::real::raise_open_files_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let outcome = runtime.context("cannot start").and_then(|runtime| {
         let outcome = runtime.block_on(work(levels));

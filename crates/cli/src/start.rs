@@ -223,7 +223,7 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
     outcome
 }
 
-/// Addresses, data directories and a first command to try.
+/// The startup message: addresses, data directories, the kind of build and a first command to try.
 fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
     let directories: Vec<String> =
         node.directories.iter().map(|path| path.display().to_string()).collect();
@@ -247,6 +247,7 @@ fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
         "Ottla {} started in {} ms: node {}, cluster {}\n  \
          listening on {}{http}{parts}\n  \
          data in      {}\n  \
+         build        {}\n  \
          {first_command}stop with    {stop}\n",
         env!("CARGO_PKG_VERSION"),
         took.as_millis(),
@@ -254,12 +255,15 @@ fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
         node.cluster_id,
         node.listening.join(", "),
         directories.join(", "),
+        env!("OTTLA_BUILD"),
     )
 }
 
 /// This program as a person types it here: `ottla` if the shell finds it by that name, else its path.
 pub(crate) fn program() -> String {
-    let Ok(own) = std::env::current_exe() else { return "ottla".to_owned() };
+    let Ok(own) = std::env::current_exe().and_then(|path| path.canonicalize()) else {
+        return "ottla".to_owned();
+    };
     let folders = std::env::var_os("PATH").unwrap_or_default();
     let mut named = std::env::split_paths(&folders).map(|folder| folder.join("ottla"));
     if named.find_map(|path| path.canonicalize().ok()).is_some_and(|found| found == own) {

@@ -110,11 +110,13 @@ fn protobuf_options_are_nested_as_deeply_as_messages() {
 }
 
 /// Time for which this thread had a processor, in nanoseconds.
+#[cfg(target_os = "linux")]
 fn processor_ns() -> u64 {
     let times = std::fs::read_to_string("/proc/thread-self/schedstat").expect("readable");
     times.split(' ').next().and_then(|time| time.parse().ok()).expect("a number")
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn protobuf_schemas_are_read_in_a_time_that_grows_as_they_do() {
     const FEW: usize = 5_000;

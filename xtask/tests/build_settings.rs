@@ -1,0 +1,60 @@
+//! Checks the settings of the workspace that cargo would otherwise get wrong without a message.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The third-party crates that a selection of packages compiles, each with its sets of features.
+fn dependencies(selection: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
+    let mut tree = tooling::cargo(tooling::root(), &["tree", "--locked", "--prefix", "none"]);
+    let output = tree.args(["--format", "{p}|{f}"]).args(selection).output().expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let root = tooling::root().to_string_lossy();
+    let mut crates: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for line in String::from_utf8_lossy(&output.stdout).lines() {
+        if let Some((name, features)) = line.trim_end_matches(" (*)").split_once('|')
+            && !name.contains(root.as_ref())
+        {
+            crates.entry(name.to_owned()).or_default().insert(features.to_owned());
+        }
+    }
+    crates
+}
+
+#[test]
+fn tests_reuse_the_dependencies_of_cargo_run() {
+    let of_run = dependencies(&["--edges", "normal,build"]);
+    let of_tests = dependencies(&["--edges", "normal,build,dev", "--workspace"]);
+    assert!(of_run.len() > 100, "{of_run:?}");
+    for (name, features) in &of_run {
+        assert!(
+            features.is_subset(&of_tests[name]),
+            "{name} has {features:?} in `cargo run` and {:?} in the tests\n\
+             hint: enable the missing features in tests/shared-features/Cargo.toml",
+            of_tests[name]
+        );
+    }
+}
+
+/// The optimization levels that a table of the root manifest gives to single packages.
+fn optimization_levels(table: &str) -> BTreeMap<String, char> {
+    let manifest = std::fs::read_to_string(tooling::root().join("Cargo.toml")).expect("a manifest");
+    assert!(!manifest.contains(&format!("[{table}.")), "list packages inside [{table}]");
+    let header = format!("[{table}]");
+    let lines = manifest.lines().skip_while(|line| *line != header).skip(1);
+    lines
+        .take_while(|line| !line.starts_with('['))
+        .filter_map(|line| {
+            let (_, level) = line.split_once("opt-level = ")?;
+            let package = line.split(['.', ' ']).next()?;
+            Some((package.to_owned(), level.chars().next()?))
+        })
+        .collect()
+}
+
+#[test]
+fn packages_compile_every_crate_at_level_3() {
+    let mut levels = optimization_levels("profile.release.package");
+    assert!(!levels.is_empty());
+    levels.extend(optimization_levels("profile.dist.package"));
+    levels.retain(|_, level| *level != '3');
+    assert!(levels.is_empty(), "reset these in [profile.dist.package]: {levels:?}");
+}
