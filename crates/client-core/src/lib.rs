@@ -8,6 +8,8 @@
 //! - `members`: subscriptions and assignments of group members, for consumers and for describing groups
 //! - `metrics`: measurements for brokers that ask for them
 
+#![warn(missing_docs)]
+
 pub mod admin;
 pub mod cluster;
 pub mod config;

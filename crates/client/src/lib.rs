@@ -25,6 +25,14 @@
 //! }
 //! ```
 //!
+//! # Cargo features
+//! All features are on by default. Without them the crate needs no C compiler, and a setting that needs a disabled
+//! feature returns an error that names it.
+//! - `tls`: `security.protocol=SSL` and `SASL_SSL`, and `https` token endpoints
+//! - `oauth`: `sasl.mechanism=OAUTHBEARER`
+//! - `zstd`: writing and reading Zstandard batches
+//! - `lz4-hc`: values of `compression.lz4.level` other than the default
+//!
 //! # Layout
 //! The parts are crates of their own; this one re-exports them and tests them together (`tests/simulation`):
 //! - [`admin`], [`cluster`], [`config`], [`connection`] (`ottla-client-core`): operations on a cluster, metadata,
@@ -32,6 +40,8 @@
 //! - [`producer`] (`ottla-producer`)
 //! - [`consumer`] (`ottla-consumer`)
 //! - [`wire`] (`ottla-wire`): Kafka's messages, for requests that no method covers
+
+#![warn(missing_docs)]
 
 pub use bytes::Bytes;
 pub use ottla_client_core::wire::records::{

@@ -13,6 +13,8 @@
 //! - `share`: the consumer of a share group
 //! - `config`, `record`: configuration and record types
 
+#![warn(missing_docs)]
+
 mod assignors;
 mod client;
 mod commits;

@@ -220,7 +220,18 @@ fn compression(properties: &mut Properties<'_>) -> Result<Compression, ConfigErr
                 Compression::with_level(kind, level).expect("the key has the codec's range");
         }
     }
+    check_compression(compression)?;
     Ok(compression)
+}
+
+/// Rejects a codec or level that needs a disabled Cargo feature.
+pub(crate) fn check_compression(compression: Compression) -> Result<(), ConfigError> {
+    let Some(reason) = compression.unsupported_reason() else { return Ok(()) };
+    let (key, value) = match compression.kind() {
+        CompressionType::Lz4 => ("compression.lz4.level", compression.level().to_string()),
+        kind => ("compression.type", kind.to_string()),
+    };
+    Err(ConfigError::Invalid { key: key.to_owned(), value, reason: reason.to_owned() })
 }
 
 fn delivery_timeout(

@@ -11,6 +11,8 @@
 //! - `transactions`: the state machine of transactions, and its requests; `transactional`: the methods for them
 //! - `config`, `record`, `delivery`: settings, records, and results to await
 
+#![warn(missing_docs)]
+
 mod accumulator;
 mod availability;
 mod batch;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::accumulator::{Accumulator, Rules};
 use super::batch::Content;
-use super::config::{Partitioning, ProducerConfig};
+use super::config::{Partitioning, ProducerConfig, check_compression};
 use super::delivery::Delivery;
 use super::partitioner::Choice;
 use super::record::{ProducerRecord, RecordRef};
@@ -59,6 +59,7 @@ impl Drop for Life {
 impl Producer {
     /// Prepares a producer; connects when the first record is sent. Must be called inside a tokio runtime.
     pub fn new(mut config: ProducerConfig) -> Result<Producer, Error> {
+        check_compression(config.compression)?;
         if let (Some(id), true) = (&config.transactional_id, config.client.client_id.is_empty()) {
             config.client.client_id = format!("producer-{id}");
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hyper::header::HeaderValue;
 use ottla_http_client::authorization;
 use ottla_security::jaas::LoginModule;
-use ottla_tls::ClientTls;
+use ottla_tls::{ClientTls, TlsError};
 use percent_encoding::percent_decode_str;
 
 /// A property that cannot be used.
@@ -83,8 +83,10 @@ impl RegistryClientConfig {
         config.token = token(values)?;
         if config.urls.iter().any(|url| url.starts_with("https://")) {
             let tls = ClientTls::load(&|key| ssl(values, key));
-            config.tls =
-                Some(tls.map_err(|error| ConfigError(format!("schema.registry.{error}")))?);
+            config.tls = Some(tls.map_err(|error| match error {
+                TlsError::Setup(_) => ConfigError(error.to_string()),
+                _ => ConfigError(format!("schema.registry.{error}")),
+            })?);
         }
         if let Some(ms) = number(values, "http.read.timeout.ms")? {
             config.timeout = Duration::from_millis(ms.unsigned_abs());

@@ -1,10 +1,16 @@
 //! Client of a schema registry: Ottla's, Confluent's, or another with the same interface.
 //!
+//! # Cargo features
+//! - `tls` (default): registries with `https` URLs. It needs a C compiler.
+//!
 //! # Layout
 //! - [`config`]: Confluent's properties
 //! - [`client`]: schemas by subject and by id, cached
 //! - `details`: what belongs to a schema
 //! - [`http`]: one request to a server, on its own connection
+
+#![warn(missing_docs)]
+
 pub mod client;
 pub mod config;
 mod details;

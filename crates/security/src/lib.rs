@@ -34,8 +34,12 @@
 //!
 //! `fixtures/make.sh` writes the certificates, stores and tokens that the tests read, by keytool and OpenSSL.
 
+// Some helpers for DER and JWT are used only by the modules that need ring.
+#![cfg_attr(not(feature = "ring"), allow(dead_code))]
+
 pub mod acl;
 pub mod certificate;
+#[cfg(feature = "ring")]
 pub mod delegation_token;
 pub mod jaas;
 pub mod oauth;
@@ -43,6 +47,7 @@ pub mod principal;
 pub mod quota;
 pub mod sasl;
 pub mod scram;
+#[cfg(feature = "ring")]
 pub mod stores;
 
 pub use principal::{NotAPrincipal, Principal};

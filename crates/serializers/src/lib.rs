@@ -33,12 +33,17 @@
 //! # }
 //! ```
 //!
+//! # Cargo features
+//! - `tls` (default): registries with `https` URLs. It needs a C compiler.
+//!
 //! # Layout
 //! - [`serializer`], [`deserializer`]: values to bytes and back
 //! - [`config`]: names of subjects, and when schemas are registered; [`settings`]: all of Confluent's properties
 //! - [`framing`]: ids of schemas beside the data
 //! - [`avro`], [`protobuf`]: data of these formats as JSON
 //! - `schema`: schemas to write and to read with, and everything that they refer to; `subjects`: where they are registered
+
+#![warn(missing_docs)]
 
 pub mod avro;
 pub mod config;

@@ -13,10 +13,10 @@ use crate::ClientStream;
 use crate::error::TlsError;
 use crate::failure::TlsFailure;
 use crate::identity::Identity;
-use crate::settings::{self, Settings};
 use crate::stores::Stores;
 use crate::trust::Roots;
 use crate::verifier::ServerVerifier;
+use crate::{Settings, settings};
 
 /// TLS for connections to servers. Clones share what [`reload`](Self::reload) changes.
 #[derive(Clone, Debug)]

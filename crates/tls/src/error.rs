@@ -1,7 +1,6 @@
 //! Mistakes in settings and stores.
 
 use ottla_security::certificate::RulesError;
-use ottla_security::stores::StoreError;
 
 /// The reason for which settings can't be used, or a certificate gives no principal. The text holds no secret.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -18,8 +17,9 @@ pub enum TlsError {
         reason: String,
     },
     /// A store can't be read.
+    #[cfg(feature = "tls")]
     #[error(transparent)]
-    Store(#[from] StoreError),
+    Store(#[from] ottla_security::stores::StoreError),
     /// A server has no certificate to show.
     #[error(
         "a listener with TLS needs a certificate; hint: set ssl.keystore.location, or ssl.keystore.key and \
@@ -45,7 +45,7 @@ pub enum TlsError {
     /// `ssl.principal.mapping.rules` are malformed, or none of them matches.
     #[error(transparent)]
     Principal(#[from] RulesError),
-    /// rustls refuses the combination of settings.
+    /// rustls refuses the combination of settings, or the Cargo feature `tls` is disabled.
     #[error("TLS can't be set up: {0}")]
     Setup(String),
 }

@@ -13,28 +13,52 @@
 //! - `verifier`: rustls's questions to `trust`
 //! - `trial`: a handshake in memory
 //! - `error`: mistakes in settings; `failure`: handshakes that failed, in words for people
+//! - `disabled`: the client's types in a build without the Cargo feature `tls`
 
+#[cfg(feature = "tls")]
 mod client;
+#[cfg(not(feature = "tls"))]
+mod disabled;
 mod error;
+#[cfg(feature = "tls")]
 mod failure;
+#[cfg(feature = "tls")]
 mod identity;
+#[cfg(feature = "tls")]
 mod issuers;
+#[cfg(feature = "tls")]
 mod opening;
+#[cfg(feature = "tls")]
 mod server;
+#[cfg(feature = "tls")]
 pub mod session;
+#[cfg(feature = "tls")]
 mod settings;
+#[cfg(feature = "tls")]
 mod stores;
+#[cfg(feature = "tls")]
 mod trial;
+#[cfg(feature = "tls")]
 mod trust;
+#[cfg(feature = "tls")]
 mod verifier;
 
-#[cfg(test)]
+#[cfg(all(test, feature = "tls"))]
 mod tests;
 
+#[cfg(feature = "tls")]
 pub use client::ClientTls;
+#[cfg(not(feature = "tls"))]
+pub use disabled::{ClientTls, TlsFailure};
 pub use error::TlsError;
+#[cfg(feature = "tls")]
 pub use failure::TlsFailure;
+#[cfg(feature = "tls")]
 pub use server::ServerTls;
+#[cfg(feature = "tls")]
 pub use session::Session;
-pub use settings::Settings;
+#[cfg(feature = "tls")]
 pub use tokio_rustls::{client::TlsStream as ClientStream, server::TlsStream as ServerStream};
+
+/// Looks up a setting by its key. For a listener, its own key (`listener.name.x.…`) takes precedence.
+pub type Settings<'a> = &'a (dyn Fn(&str) -> Option<String> + 'a);

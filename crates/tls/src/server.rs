@@ -12,11 +12,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::TlsAcceptor;
 
 use crate::ServerStream;
+use crate::Settings;
 use crate::error::TlsError;
 use crate::failure::TlsFailure;
 use crate::identity::Identity;
 use crate::session::Session;
-use crate::settings::{self, ClientAuth, Settings};
+use crate::settings::{self, ClientAuth};
 use crate::stores::Stores;
 use crate::trust::Trust;
 use crate::verifier::ClientVerifier;

@@ -7,10 +7,8 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{ALL_CIPHER_SUITES, kx_group};
 use rustls::version::{TLS12, TLS13};
 
+use crate::Settings;
 use crate::error::TlsError;
-
-/// A look-up of settings. For a listener its own key (`listener.name.x.…`) counts first.
-pub type Settings<'a> = &'a (dyn Fn(&str) -> Option<String> + 'a);
 
 const PROTOCOLS: [(&str, &SupportedProtocolVersion); 2] =
     [("TLSv1.2", &TLS12), ("TLSv1.3", &TLS13)];

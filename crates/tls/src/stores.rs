@@ -8,8 +8,8 @@ use std::{fs, io};
 
 use ottla_security::stores::{Keystore, KeystoreConfig, StoreError, Truststore, TruststoreConfig};
 
+use crate::Settings;
 use crate::error::TlsError;
-use crate::settings::Settings;
 
 /// The stores of one side, and the state of their files when they were read.
 #[derive(Debug)]

@@ -5,18 +5,23 @@
 //! - `encryption`: TLS over a stream
 //! - `login`: SaslHandshake and SaslAuthenticate; `renewal`: both again before a session ends
 //! - `tokens`: tokens for OAUTHBEARER; `issuer`: those that are asked for, `refresh`: for how long each is kept
+//! - `tokens_disabled`: replaces `tokens` in a build without the Cargo feature `oauth`
 //! - `assertion`: signatures by which an issuer knows a client
 //! - [`keys`]: the table of settings; `values`: their check, and numbers among them
 //! - `error`: refusals, on either side
 
+#[cfg(feature = "oauth")]
 mod assertion;
 mod encryption;
 mod error;
+#[cfg(feature = "oauth")]
 mod issuer;
 pub mod keys;
 mod login;
+#[cfg(feature = "oauth")]
 mod refresh;
 mod renewal;
+#[cfg_attr(not(feature = "oauth"), path = "tokens_disabled.rs")]
 mod tokens;
 mod values;
 

@@ -1,6 +1,6 @@
 //! Values of the settings of TLS and logins.
 
-use ottla_settings::{Invalid, Kind, Value};
+use ottla_settings::Invalid;
 use ottla_tls::Settings;
 
 use super::error::SecurityError;
@@ -19,7 +19,10 @@ pub(super) fn check(settings: Settings<'_>) -> Result<(), SecurityError> {
 }
 
 /// A number that [`check`] has seen; `default` where it is not set.
+#[cfg(any(test, feature = "oauth"))]
 pub(super) fn number(settings: Settings<'_>, key: &str, default: f64) -> f64 {
+    use ottla_settings::{Kind, Value};
+
     match settings(key).map(|value| Kind::Double.read(&value)) {
         Some(Ok(Value::Double(number))) => number,
         _ => default,

@@ -10,11 +10,13 @@
 
 mod assertion;
 mod jwt;
+#[cfg(feature = "ring")]
 pub mod keys;
 mod message;
 pub mod retrieve;
 pub(crate) mod server;
 pub mod unsecured;
+#[cfg(feature = "ring")]
 pub mod validator;
 
 #[cfg(test)]
@@ -22,8 +24,10 @@ mod tests;
 
 pub use assertion::{AssertionSigner, AssertionSource};
 pub use jwt::{Token, TokenError, expires_at_ms};
+#[cfg(feature = "ring")]
 pub use keys::{KeySet, KeySetError};
 pub(crate) use message::{ClientMessage, validate_extension};
 pub use retrieve::{ClientCredentials, TokenRequest, token_from_file, token_from_response};
 pub use unsecured::UnsecuredSettings;
+#[cfg(feature = "ring")]
 pub use validator::TokenSettings;

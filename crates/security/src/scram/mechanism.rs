@@ -1,6 +1,11 @@
 //! The two mechanisms: names, codes, hashes.
 
-use ring::{digest, hmac, pbkdf2};
+use std::num::NonZeroU32;
+
+#[cfg(not(feature = "ring"))]
+use super::portable_hashes as hashes;
+#[cfg(feature = "ring")]
+use super::ring_hashes as hashes;
 
 /// A SCRAM mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -42,31 +47,17 @@ impl ScramMechanism {
     }
 
     pub(super) fn hash(self, bytes: &[u8]) -> Vec<u8> {
-        let algorithm = match self {
-            Self::Sha256 => &digest::SHA256,
-            Self::Sha512 => &digest::SHA512,
-        };
-        digest::digest(algorithm, bytes).as_ref().to_vec()
+        hashes::hash(self, bytes)
     }
 
     pub(super) fn hmac(self, key: &[u8], bytes: &[u8]) -> Vec<u8> {
-        let algorithm = match self {
-            Self::Sha256 => hmac::HMAC_SHA256,
-            Self::Sha512 => hmac::HMAC_SHA512,
-        };
-        hmac::sign(&hmac::Key::new(algorithm, key), bytes).as_ref().to_vec()
+        hashes::hmac(self, key, bytes)
     }
 
     /// The salted password: PBKDF2 over as many bytes as the hash has. This takes milliseconds of processor time.
     #[must_use]
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
-        let (algorithm, len) = match self {
-            Self::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, digest::SHA256_OUTPUT_LEN),
-            Self::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, digest::SHA512_OUTPUT_LEN),
-        };
-        let mut salted = vec![0; len];
-        let iterations = iterations.try_into().unwrap_or(std::num::NonZeroU32::MIN);
-        pbkdf2::derive(algorithm, iterations, salt, password.as_bytes(), &mut salted);
-        salted
+        let iterations = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);
+        hashes::pbkdf2(self, password.as_bytes(), salt, iterations)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! # Layout
 //! - [`mechanism`]: names, codes and hashes; [`credential`]: keys that a server stores
+//! - `ring_hashes`, `portable_hashes`: the hash functions with and without the Cargo feature `ring`
 //! - `messages`: the four messages
 //! - [`server`], [`client`]: both sides of a login
 
@@ -9,6 +10,10 @@ pub mod client;
 pub mod credential;
 pub mod mechanism;
 mod messages;
+#[cfg(any(test, not(feature = "ring")))]
+mod portable_hashes;
+#[cfg(feature = "ring")]
+mod ring_hashes;
 pub mod server;
 
 #[cfg(test)]

@@ -222,7 +222,8 @@ fn check(error_code: i16) -> Result<(), Error> {
 /// Compresses by the first codec of `accepted` that this client has, if any.
 fn compressed(data: Bytes, accepted: &[i8]) -> (CompressionType, Bytes) {
     let mut out = Vec::new();
-    match accepted.iter().find_map(|id| CompressionType::from_id(id.cast_unsigned())) {
+    let mut codecs = accepted.iter().filter_map(|id| CompressionType::from_id(id.cast_unsigned()));
+    match codecs.find(|codec| Compression::of(*codec).unsupported_reason().is_none()) {
         Some(codec) if compress(Compression::of(codec), &data, &mut out).is_ok() => {
             (codec, out.into())
         }

@@ -3,9 +3,8 @@
 use std::io::Write as _;
 
 use flate2::write::GzEncoder;
-use zstd::stream::write::Encoder as ZstdEncoder;
 
-use super::{Compression, CompressionError, CompressionType, gzip, lz4, snappy};
+use super::{Compression, CompressionError, CompressionType, gzip, lz4, snappy, zstd};
 
 /// A compressed stream that is being appended to a buffer.
 pub(in crate::records) enum Encoder {
@@ -13,7 +12,7 @@ pub(in crate::records) enum Encoder {
     Gzip(GzEncoder<Vec<u8>>),
     Snappy(Vec<u8>),
     Lz4 { out: Vec<u8>, level: i32 },
-    Zstd(ZstdEncoder<'static, Vec<u8>>),
+    Zstd(zstd::Encoder),
 }
 
 impl Encoder {
@@ -32,7 +31,7 @@ impl Encoder {
                 Self::Lz4 { out, level }
             }
             CompressionType::Zstd => {
-                Self::Zstd(ZstdEncoder::new(out, level).map_err(CompressionError::write)?)
+                Self::Zstd(zstd::Encoder::new(out, level).map_err(CompressionError::write)?)
             }
         })
     }

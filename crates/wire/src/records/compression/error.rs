@@ -1,6 +1,11 @@
 //! Pure. Errors of compression and decompression.
 use std::{fmt, io};
 
+pub(super) const ZSTD_DISABLED: &str =
+    "this build does not support zstd; hint: enable the Cargo feature `zstd`";
+pub(super) const LZ4_HC_DISABLED: &str =
+    "this build supports only the default LZ4 level, 9; hint: enable the Cargo feature `lz4-hc`";
+
 /// An error of compression or decompression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]

@@ -2,6 +2,9 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use super::error::{LZ4_HC_DISABLED, ZSTD_DISABLED};
+use super::lz4::FAST_LEVEL;
+
 /// A codec.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[repr(u8)]
@@ -111,6 +114,18 @@ impl Compression {
     /// The codec at this level; `None` when it has no such level.
     pub fn with_level(kind: CompressionType, level: i32) -> Option<Self> {
         kind.levels()?.contains(level).then_some(Compression { kind, level })
+    }
+
+    /// The reason why this build cannot write the codec at this level, or `None` if it can. The reason names the
+    /// Cargo feature that is disabled.
+    pub const fn unsupported_reason(self) -> Option<&'static str> {
+        match self.kind {
+            CompressionType::Zstd if !cfg!(feature = "zstd") => Some(ZSTD_DISABLED),
+            CompressionType::Lz4 if !cfg!(feature = "lz4-hc") && self.level != FAST_LEVEL => {
+                Some(LZ4_HC_DISABLED)
+            }
+            _ => None,
+        }
     }
 
     /// The codec.

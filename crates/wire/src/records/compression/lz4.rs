@@ -9,7 +9,7 @@ use bytes::buf::{Reader, Take};
 use lz4_flex::block::{CompressTable, compress_into_with_table, get_maximum_output_size};
 use lz4_flex::frame::FrameDecoder;
 
-use super::{CompressionError, corrupt};
+use super::{CompressionError, corrupt, lz4_hc};
 
 const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 const VERSION_MASK: u8 = 0xc0;
@@ -22,7 +22,7 @@ const DICTIONARY: u8 = 0x01;
 const UNCOMPRESSED: u32 = 1 << 31;
 
 /// Kafka's default level, which it writes with the fast compressor.
-const FAST_LEVEL: i32 = 9;
+pub(super) const FAST_LEVEL: i32 = 9;
 /// The frame header: magic, version 1 with independent blocks, 64 KiB, header checksum.
 pub(super) const FRAME_HEADER: [u8; 7] =
     [0x04, 0x22, 0x4d, 0x18, VERSION | INDEPENDENT_BLOCKS, 0x40, 0x82];
@@ -82,11 +82,7 @@ impl BlockCompressor {
             BlockCompressor::Fast(table) => {
                 compress_into_with_table(block, out, table).map_err(CompressionError::write)
             }
-            BlockCompressor::High(level) => {
-                let mode = lz4::block::CompressionMode::HIGHCOMPRESSION(*level);
-                lz4::block::compress_to_buffer(block, Some(mode), false, out)
-                    .map_err(CompressionError::write)
-            }
+            BlockCompressor::High(level) => lz4_hc::compress(block, *level, out),
         }
     }
 }

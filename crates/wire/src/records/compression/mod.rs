@@ -6,7 +6,8 @@
 //! # Layout
 //! - `kind`: which codecs there are, and their levels
 //! - `coding`: bytes through a codec; `encoder`: compression in pieces
-//! - `gzip`, `lz4`, `snappy`, `zstd`: one codec each
+//! - `gzip`, `lz4`, `snappy`, `zstd`: one codec each; `lz4_hc`: the LZ4 levels that need the C library
+//! - `zstd_disabled`, `lz4_hc_disabled`: the errors of a build without the Cargo feature
 //! - `error`: what can go wrong
 mod coding;
 mod encoder;
@@ -14,7 +15,10 @@ mod error;
 mod gzip;
 mod kind;
 mod lz4;
+#[cfg_attr(not(feature = "lz4-hc"), path = "lz4_hc_disabled.rs")]
+mod lz4_hc;
 mod snappy;
+#[cfg_attr(not(feature = "zstd"), path = "zstd_disabled.rs")]
 mod zstd;
 
 pub(super) use coding::Codec;

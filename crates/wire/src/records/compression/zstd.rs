@@ -18,6 +18,9 @@ const WINDOW_LOG_MAX: u32 = 27;
 /// A context that has grown beyond this is not kept.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
+/// Writes one frame from input that arrives in pieces.
+pub(super) type Encoder = zstd::stream::write::Encoder<'static, Vec<u8>>;
+
 thread_local! {
     static COMPRESSOR: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
     static DECOMPRESSOR: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };

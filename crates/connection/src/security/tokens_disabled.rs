@@ -1,0 +1,40 @@
+//! Rejects OAUTHBEARER in a build without the Cargo feature `oauth`.
+
+use ottla_security::jaas::LoginFile;
+use ottla_security::sasl::ClientLogin;
+use ottla_tls::Settings;
+
+use super::error::SecurityError;
+
+const DISABLED: &str =
+    "this build does not support OAUTHBEARER; hint: enable the Cargo feature `oauth`";
+
+/// The source of a login's tokens. This build has none.
+#[derive(Clone, Debug, Default)]
+pub struct Tokens(());
+
+impl Tokens {
+    /// Fails if the login needs tokens.
+    pub(super) fn new(
+        login: &ClientLogin,
+        _settings: Settings<'_>,
+        _file: Option<&LoginFile>,
+    ) -> Result<Self, SecurityError> {
+        if login.token_source().is_some() {
+            return Err(SecurityError::Invalid {
+                key: "sasl.mechanism",
+                value: login.mechanism().name().to_owned(),
+                reason: DISABLED.to_owned(),
+            });
+        }
+        Ok(Self::default())
+    }
+
+    /// Fails if the login needs a token, which is possible when the caller set the fields of `Security` directly.
+    pub(super) async fn token(&self, login: &ClientLogin) -> Result<Option<String>, String> {
+        match login.token_source() {
+            Some(_) => Err(DISABLED.to_owned()),
+            None => Ok(None),
+        }
+    }
+}

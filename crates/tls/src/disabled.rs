@@ -1,0 +1,47 @@
+//! The client's types in a build without the Cargo feature `tls`.
+//!
+//! Loading the settings fails, so the types have no values. Other crates keep their fields and signatures, and need no
+//! conditional compilation.
+
+use std::convert::Infallible;
+use std::{fmt, io};
+
+use crate::{Settings, TlsError};
+
+/// TLS for connections to servers, which this build does not support.
+#[derive(Clone, Debug)]
+pub struct ClientTls(Infallible);
+
+impl ClientTls {
+    /// Reports that TLS is disabled.
+    ///
+    /// # Errors
+    /// Always returns [`TlsError::Setup`], which names the Cargo feature.
+    pub fn load(_settings: Settings<'_>) -> Result<Self, TlsError> {
+        let reason = "this build does not support TLS; hint: enable the Cargo feature `tls`";
+        Err(TlsError::Setup(reason.to_owned()))
+    }
+
+    /// Cannot be called, because the type has no values.
+    pub async fn connect<S>(&self, _host: &str, _stream: S) -> io::Result<S> {
+        match self.0 {}
+    }
+}
+
+/// A connection that TLS refused, which cannot happen in this build.
+#[derive(Clone, Debug)]
+pub struct TlsFailure(Infallible);
+
+impl TlsFailure {
+    /// Returns `None`, because no error comes from TLS.
+    #[must_use]
+    pub fn of(_error: &io::Error) -> Option<Self> {
+        None
+    }
+}
+
+impl fmt::Display for TlsFailure {
+    fn fmt(&self, _formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {}
+    }
+}
