@@ -27,9 +27,12 @@ const CONTENT: &str = "application/vnd.schemaregistry.v1+json";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Schema {
+    /// The format: Avro, JSON Schema or Protobuf.
     #[serde(default)]
     pub schema_type: SchemaType,
+    /// The text of the schema.
     pub schema: String,
+    /// The registered schemas that this schema refers to.
     #[serde(default)]
     pub references: Vec<Reference>,
 }
@@ -44,8 +47,11 @@ impl Schema {
 /// A version of a subject.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct RegisteredSchema {
+    /// The ID of the schema in the registry.
     pub id: i32,
+    /// The version within the subject.
     pub version: i32,
+    /// The schema and its references.
     #[serde(flatten)]
     pub schema: Schema,
 }
@@ -54,13 +60,21 @@ pub struct RegisteredSchema {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
+    /// A setting is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
+    /// The registry did not respond.
     #[error(transparent)]
     Http(#[from] HttpError),
     /// The registry's own code and message.
     #[error("{message}; error code: {code}")]
-    Refused { code: u32, message: String },
+    Refused {
+        /// The error code, such as 40401 for an unknown subject.
+        code: u32,
+        /// The error message.
+        message: String,
+    },
+    /// The response is not the expected JSON.
     #[error("the registry's response is not understood: {0}")]
     Response(#[from] serde_json::Error),
 }

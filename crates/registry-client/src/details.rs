@@ -13,11 +13,17 @@ use crate::client::{ClientError, RegisteredSchema, Schema};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SchemaDetails {
+    /// The ID of the schema, if it is known.
     pub id: Option<i32>,
+    /// The version within the subject, if it is known.
     pub version: Option<i32>,
+    /// The globally unique ID, if the registry reports one.
     pub guid: Option<Guid>,
+    /// The schema and its references.
     pub schema: Arc<Schema>,
+    /// The tags and properties that were registered with the schema.
     pub metadata: Option<Metadata>,
+    /// The rules that were registered with the schema.
     pub rule_set: Option<RuleSet>,
 }
 

@@ -8,7 +8,9 @@ use ottla_registry_client::{ConfigError, RegistryClient};
 /// The part of a record that is serialized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Field {
+    /// The key of the record.
     Key,
+    /// The value of the record.
     Value,
 }
 
@@ -51,6 +53,7 @@ impl Field {
 /// Settings of a [`Serializer`](crate::Serializer).
 #[derive(Clone, Debug)]
 pub struct SerializerConfig {
+    /// Whether the serializer writes keys or values.
     pub field: Field,
     /// `auto.register.schemas`: registers the schema before its first record.
     pub auto_register: bool,

@@ -28,6 +28,7 @@ pub struct Deserializer {
 }
 
 impl Deserializer {
+    /// Creates a deserializer for keys or values, with the default settings.
     #[must_use]
     pub fn new(registry: Arc<RegistryClient>, field: Field) -> Self {
         Self::with_settings(registry, ReaderSettings::new(field))

@@ -11,6 +11,7 @@ pub enum Error {
     /// The registry cannot be reached, or refuses.
     #[error(transparent)]
     Registry(#[from] ClientError),
+    /// A setting is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A schema that this library does not understand.
@@ -19,6 +20,7 @@ pub enum Error {
     /// A value that does not fit its schema, or bytes that are not of it.
     #[error("{0}")]
     Data(String),
+    /// A value cannot be converted to or from JSON.
     #[error(transparent)]
     Json(#[from] serde_json::Error),
     /// A rule of the schema that would have to run, to encrypt data for example.

@@ -65,6 +65,7 @@ impl WriterSchema {
         Ok(Self { id, guid: details.guid, parsed })
     }
 
+    /// Returns the parsed schema.
     #[must_use]
     pub fn parsed(&self) -> &ParsedSchema {
         &self.parsed
@@ -184,6 +185,7 @@ pub struct ReaderSchema {
 }
 
 impl ReaderSchema {
+    /// Returns the parsed schema.
     #[must_use]
     pub fn parsed(&self) -> &ParsedSchema {
         &self.parsed

@@ -116,6 +116,7 @@ impl WriterSettings {
         Self { id_place, ..self }
     }
 
+    /// Returns the settings that choose the subject and control registration.
     #[must_use]
     pub fn config(&self) -> &SerializerConfig {
         &self.config
@@ -233,6 +234,7 @@ impl ReaderSettings {
         Ok(Self { field, ids, latest, subjects, rules: rules(values)? })
     }
 
+    /// Returns whether keys or values are read.
     #[must_use]
     pub fn field(&self) -> Field {
         self.field
