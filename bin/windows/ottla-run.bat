@@ -1,14 +1,39 @@
 @echo off
-rem Finds the built binary and runs it: OTTLA_BINARY, beside this file, target\release, target\debug.
-setlocal
+rem Runs the first binary that exists: OTTLA_BINARY, the one beside this file or in bin, or the newer of Cargo's release
+rem and debug builds.
+rem Arguments and paths stay outside parenthesized blocks, which a closing parenthesis in them would end.
+setlocal EnableExtensions DisableDelayedExpansion
 rem Tools behave as Apache's do, for scripts that depend on it.
-if "%OTTLA_TOOLS%"=="" set OTTLA_TOOLS=apache
-for %%B in ("%OTTLA_BINARY%" "%~dp0ottla.exe" "%~dp0..\ottla.exe" "%~dp0..\..\target\release\ottla.exe" "%~dp0..\..\target\debug\ottla.exe") do (
-  if not "%%~B"=="" if exist "%%~B" (
-    "%%~B" %*
-    exit /b
-  )
-)
+if not defined OTTLA_TOOLS set "OTTLA_TOOLS=apache"
+
+set "binary="
+if defined OTTLA_BINARY set "binary=%OTTLA_BINARY:"=%"
+if defined binary if exist "%binary%" goto run
+set "binary=%~dp0ottla.exe"
+if exist "%binary%" goto run
+set "binary=%~dp0..\ottla.exe"
+if exist "%binary%" goto run
+
+for %%D in ("%~dp0..\..") do set "root=%%~fD"
+set "target=%root%\target"
+if defined CARGO_TARGET_DIR for %%D in ("%CARGO_TARGET_DIR%") do set "target=%%~fD"
+set "release=%target%\release\ottla.exe"
+set "binary=%target%\debug\ottla.exe"
+if not exist "%release%" goto debug
+if not exist "%binary%" goto release
+rem The file times of cmd.exe depend on the locale and have no seconds. With /L, xcopy copies nothing, and with /D it
+rem lists the debug build only if that is newer.
+"%SystemRoot%\System32\xcopy.exe" /D /L /Y "%binary%" "%release%" <nul | "%SystemRoot%\System32\find.exe" "ottla.exe" >nul
+if not errorlevel 1 goto run
+:release
+set "binary=%release%"
+goto run
+:debug
+if exist "%binary%" goto run
 echo error: the ottla binary is not built 1>&2
-echo   hint: run cargo build --release in %~dp0..\.. 1>&2
+echo   hint: run `cargo build` in "%root%" 1>&2
 exit /b 1
+
+:run
+"%binary%" %*
+exit /b %ERRORLEVEL%
