@@ -119,8 +119,8 @@ impl StateDirectory {
         if !folder.exists() {
             return false;
         }
-        // Held until the end: a task that returns meanwhile waits, and loses no files under an open database.
-        let Some(_lock) = TaskState::lock(&folder) else { return false };
+        // A task that returns meanwhile waits for the lock, and loses no files under an open database.
+        let Some(lock) = TaskState::lock(&folder) else { return false };
         let changed_at = changed_at(&folder);
         let passed = changed_at.and_then(|time| SystemTime::now().duration_since(time).ok());
         if !age.is_zero() && passed.is_none_or(|passed| passed < age) {
@@ -130,6 +130,11 @@ impl StateDirectory {
         if deleted.exists() {
             // A process that deleted it has ended before it was done.
             self.log(name, fs::remove_dir_all(&deleted));
+        }
+        if cfg!(windows) {
+            // Windows does not rename a directory that contains an open file, such as the lock file. For the same
+            // reason, releasing the lock is safe: the rename fails if a task has opened its state in the meantime.
+            drop(lock);
         }
         let outcome = fs::rename(&folder, &deleted).and_then(|()| fs::remove_dir_all(&deleted));
         self.log(name, outcome)
