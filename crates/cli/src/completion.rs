@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use ottla_command_line::mode::Mode;
 use ottla_command_line::options::{Stop, end};
 
-use crate::{start, verbs};
+use crate::{platform, verbs};
 
 /// First argument of the shells' queries.
 pub(crate) const QUERY: &str = "__complete";
@@ -32,20 +32,11 @@ Usage: ottla completion bash|zsh|fish
   zsh    source <(ottla completion zsh)              in ~/.zshrc, after compinit
   fish   ottla completion fish | source              in ~/.config/fish/config.fish";
 
-/// Verbs that do not use the parsers of the tools, with their options.
-const OPTIONS: [(&str, &[&str]); 12] = [
-    ("start", &start::OPTIONS),
-    ("registry", &start::registry::OPTIONS),
-    ("sql-server", &start::sql::OPTIONS),
+/// Tools that do not use the parsers of the tools, with their options.
+const OPTIONS: [(&str, &[&str]); 3] = [
     ("sql", &ottla_sql_prompt::OPTIONS),
     ("completion", &["bash", "zsh", "fish"]),
     ("run-class", &["--help"]),
-    ("connect-standalone", &["--help"]),
-    ("connect-distributed", &["--help"]),
-    ("connect-internal-topics", &["create", "--worker-config", "--help"]),
-    ("connect-mirror-maker", &["--clusters", "--help"]),
-    ("zookeeper-start", &["--help"]),
-    ("zookeeper-stop", &["--help"]),
 ];
 
 /// Runs the verb.
@@ -86,7 +77,8 @@ fn print_options(words: &[String]) -> ExitCode {
     if name == "help" {
         return print_options(rest);
     }
-    if let Some((_, names)) = OPTIONS.iter().find(|(verb, _)| verb == name) {
+    let mut options = OPTIONS.iter().chain(platform::SERVER_OPTIONS);
+    if let Some((_, names)) = options.find(|(verb, _)| verb == name) {
         return end(Err(Stop::printed(lines(names))));
     }
     match verbs::find(name) {

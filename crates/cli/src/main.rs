@@ -12,29 +12,45 @@
 //! - `connect_worker`: a worker of Kafka Connect, `connect_topics`: the topics of its group
 //! - `run_class`: tools by the names of their Java classes
 //! - `zookeeper`: commands that scripts for older Kafkas still call
+//! - `platform`: the server commands on Unix, and their replacement on Windows
+//! - `wsl`: how to run the server commands on Windows
 //!
 //! All other verbs are those of `ottla-tools` and `ottla-console-tools`.
 
 use std::process::ExitCode;
 
 mod completion;
+#[cfg(unix)]
 mod configuration;
+#[cfg(unix)]
 mod connect_topics;
+#[cfg(unix)]
 mod connect_worker;
+#[cfg(unix)]
 mod dev;
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod documentation_tests;
+#[cfg(unix)]
 mod mirror_maker;
+#[cfg_attr(unix, path = "platform/unix.rs")]
+#[cfg_attr(windows, path = "platform/windows.rs")]
+mod platform;
 mod run_class;
+#[cfg(unix)]
 mod start;
+#[cfg(unix)]
 mod stop;
+#[cfg(unix)]
 mod storage;
 mod verbs;
+#[cfg(any(windows, test))]
+mod wsl;
+#[cfg(unix)]
 mod zookeeper;
 
 fn main() -> ExitCode {
     let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
     let program = words.next().unwrap_or_default();
     let arguments: Vec<String> = words.collect();
-    verbs::run(&program, &arguments)
+    platform::run_main(|| verbs::run(&program, &arguments))
 }

@@ -16,10 +16,7 @@ use ottla_tools::{
     streams_application_reset, streams_groups, topics, transactions,
 };
 
-use crate::{
-    completion, connect_topics, connect_worker, dev, mirror_maker, run_class, start, stop, storage,
-    zookeeper,
-};
+use crate::{completion, platform, run_class};
 
 /// `apache` has all tools behave as Apache's do; the launchers in `bin` set it. `ottla` is the opposite.
 const MODE: &str = "OTTLA_TOOLS";
@@ -35,40 +32,57 @@ const fn verb(name: &'static str, about: &'static str, run: fn(&[String]) -> Exi
     Verb { name, about, run }
 }
 
+/// The parts of `ottla --help` that depend on the operating system.
+pub(crate) struct PlatformHelp {
+    /// What `ottla` does without a verb.
+    pub(crate) without_verb: &'static str,
+    /// Text that follows the heading of the server commands.
+    pub(crate) servers_note: &'static str,
+    /// The command that starts a node for the examples.
+    pub(crate) start_example: &'static str,
+}
+
+/// Heading of the commands that run or manage a server on this machine.
+const SERVERS: &str = "Run a node";
+
 /// All verbs, in the groups that the help shows.
 const GROUPS: &[(&str, &[Verb])] = &[
     (
-        "Run a node",
+        SERVERS,
         &[
-            verb("start", "start a broker and its controller", start::run),
-            verb("dev", "run a cluster on this machine, to try things out", dev::run),
-            verb("stop", "stop the nodes that run on this machine", stop::run),
-            verb("storage", "format, inspect and restore log directories", storage::run),
-            verb("console", "serve the web console for any Kafka cluster", start::console::run),
-            verb("registry", "run a schema registry for a cluster", start::registry::run),
-            verb("sql-server", "run streams and tables in SQL for a cluster", start::sql::run),
+            verb("start", "start a broker and its controller", platform::start),
+            verb("dev", "run a cluster on this machine, to try things out", platform::dev),
+            verb("stop", "stop the nodes that run on this machine", platform::stop),
+            verb("storage", "format, inspect and restore log directories", platform::storage),
+            verb("console", "serve the web console for any Kafka cluster", platform::console),
+            verb("registry", "run a schema registry for a cluster", platform::registry),
+            verb("sql-server", "run streams and tables in SQL for a cluster", platform::sql_server),
             verb(
                 "connect-standalone",
                 "run connectors of Kafka Connect in one process",
-                connect_worker::run_standalone,
+                platform::connect_standalone,
             ),
             verb(
                 "connect-distributed",
                 "run connectors in a group of workers",
-                connect_worker::run_distributed,
+                platform::connect_distributed,
             ),
             verb(
                 "connect-internal-topics",
                 "create the topics of such a group",
-                connect_topics::run,
+                platform::connect_internal_topics,
             ),
             verb(
                 "connect-mirror-maker",
                 "replicate topics and groups between clusters",
-                mirror_maker::run,
+                platform::connect_mirror_maker,
             ),
-            verb("zookeeper-start", "explain that ZooKeeper is not needed", zookeeper::start),
-            verb("zookeeper-stop", "do nothing, for old scripts", zookeeper::stop),
+            verb(
+                "zookeeper-start",
+                "explain that ZooKeeper is not needed",
+                platform::zookeeper_start,
+            ),
+            verb("zookeeper-stop", "do nothing, for old scripts", platform::zookeeper_stop),
         ],
     ),
     (
@@ -245,12 +259,12 @@ pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
         name_verb(verb.name);
         return (verb.run)(arguments);
     }
-    let Some((name, rest)) = arguments.split_first() else { return start::run(&[]) };
+    let Some((name, rest)) = arguments.split_first() else { return platform::start(&[]) };
     match (name.as_str(), rest) {
         ("help", [name, rest @ ..]) if find(name).is_some() => {
             run_verb(name, &[rest, &["--help".to_owned()]].concat())
         }
-        ("-h" | "--help" | "help", _) => end(Err(Stop::printed(help()))),
+        ("-h" | "--help" | "help", _) => end(Err(Stop::printed(help(&platform::HELP)))),
         ("-V" | "--version" | "version", _) => {
             let version = env!("CARGO_PKG_VERSION");
             end(Err(Stop::printed(format!(
@@ -293,7 +307,9 @@ pub(crate) fn find(name: &str) -> Option<&'static Verb> {
 
 /// The verb that one of Apache's scripts runs, such as `kafka-topics.sh`. Packages leave out the ending.
 pub(crate) fn of_script(name: &str) -> Option<&'static Verb> {
-    let name = name.trim_end_matches(".sh").trim_end_matches(".bat");
+    // Windows passes the name of a program as it was typed, in any case.
+    let name = name.to_ascii_lowercase();
+    let name = name.trim_end_matches(".sh").trim_end_matches(".bat").trim_end_matches(".exe");
     match name {
         "kafka-server-start" => find("start"),
         "kafka-server-stop" => find("stop"),
@@ -319,28 +335,30 @@ fn nearest(name: &str) -> Option<&'static str> {
     of_script(name).map(|verb| verb.name).or(of_console).or_else(guessed)
 }
 
-fn help() -> String {
-    let mut text = String::from(
+fn help(platform: &PlatformHelp) -> String {
+    let PlatformHelp { without_verb, servers_note, start_example } = platform;
+    let mut text = format!(
         "Ottla is Kafka in one binary: broker, controller and the classic tools.\n\n\
-         Usage: ottla                      start a node on localhost:9092, data under ./ottla-data\n       \
+         Usage: ottla                      {without_verb}\n       \
          ottla VERB [OPTION]...     run one of the commands below\n       \
          ottla VERB --help          show its options\n",
     );
     for (group, verbs) in GROUPS {
-        text.push_str(&format!("\n{group}\n"));
+        let note = if *group == SERVERS { servers_note } else { "" };
+        text.push_str(&format!("\n{group}{note}\n"));
         for verb in *verbs {
             text.push_str(&format!("  {:<27}{}\n", verb.name, verb.about));
         }
     }
-    text.push_str(
+    text.push_str(&format!(
         "\nTools take the options of Apache Kafka's scripts: bin/kafka-topics.sh is `ottla topics`.\n\
          Without --bootstrap-server they ask the broker at localhost:9092.\n\
          Records with schemas: avro-console-producer and -consumer, and the same with json-schema- and protobuf-.\n\
          \nTry\n  \
-         ottla start --override log.dirs=/tmp/ottla &\n  \
+         {start_example}\n  \
          ottla topics --create --topic first\n  \
          ottla topics --describe --topic first\n",
-    );
+    ));
     text
 }
 
@@ -350,13 +368,24 @@ mod tests {
 
     #[test]
     fn help_lists_each_verb_once() {
-        let help = help();
+        let help = help(&platform::HELP);
         for verb in GROUPS.iter().flat_map(|(_, verbs)| verbs.iter()) {
             let rows =
                 help.lines().filter(|line| line.trim().starts_with(&format!("{} ", verb.name)));
             assert_eq!(rows.count(), 1, "{}", verb.name);
             assert!(verb.name.len() < 27, "{} is too long for its column", verb.name);
         }
+    }
+
+    #[test]
+    fn help_on_windows_marks_only_the_server_commands() {
+        let help = help(&crate::wsl::HELP);
+        let marked: Vec<&str> =
+            help.split("\n\n").filter(|part| part.contains("need WSL 2")).collect();
+        assert_eq!(marked.len(), 1, "{help}");
+        assert!(marked[0].contains("\n  start ") && marked[0].contains("\n  connect-standalone "));
+        assert!(!marked[0].contains("\n  topics "));
+        assert!(!help.contains("/tmp"), "{help}");
     }
 
     #[test]
@@ -368,6 +397,9 @@ mod tests {
             ("zookeeper-server-stop", Some("zookeeper-stop")),
             ("schema-registry-start", Some("registry")),
             ("kafka-avro-console-consumer", Some("avro-console-consumer")),
+            ("kafka-topics.exe", Some("topics")),
+            ("Kafka-Topics.EXE", Some("topics")),
+            ("ottla.exe", None),
             ("topics", None),
             ("ottla", None),
         ] {

@@ -1,7 +1,7 @@
 //! Reading of files that people write: settings, and the JSON of tools.
 
 use std::fmt;
-use std::io;
+use std::io::{self, Read as _};
 use std::path::Path;
 
 use ottla_text_files::decode;
@@ -46,6 +46,11 @@ pub fn text(path: impl AsRef<Path>) -> Result<String, FileError> {
     read(path.as_ref(), Ok)
 }
 
+/// Reads all of standard input as [`text`] reads a file.
+pub fn standard_input() -> Result<String, FileError> {
+    parse_bytes("standard input", stdin_bytes(), Ok)
+}
+
 /// Reads a `.properties` file.
 pub fn properties(path: impl AsRef<Path>) -> Result<Vec<Property>, FileError> {
     read(path.as_ref(), |text| properties::parse(&text))
@@ -62,11 +67,29 @@ pub fn json<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<String, FileE
 }
 
 fn read<T>(path: &Path, parse: impl Fn(String) -> Result<T, Mistake>) -> Result<T, FileError> {
-    let shown = || path.display().to_string();
-    let bytes =
-        std::fs::read(path).map_err(|source| FileError::Unreadable { path: shown(), source })?;
+    // Windows has neither of these devices, but commands in the manual and in the web console name them.
+    let bytes = match path.to_str() {
+        Some("/dev/stdin") if cfg!(windows) => stdin_bytes(),
+        Some("/dev/null") if cfg!(windows) => Ok(Vec::new()),
+        _ => std::fs::read(path),
+    };
+    parse_bytes(&path.display().to_string(), bytes, parse)
+}
+
+fn stdin_bytes() -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn parse_bytes<T>(
+    path: &str,
+    bytes: io::Result<Vec<u8>>,
+    parse: impl Fn(String) -> Result<T, Mistake>,
+) -> Result<T, FileError> {
+    let bytes = bytes.map_err(|source| FileError::Unreadable { path: path.to_owned(), source })?;
     let parsed = decode(&bytes).and_then(parse);
-    parsed.map_err(|mistake| FileError::Malformed { path: shown(), mistake })
+    parsed.map_err(|mistake| FileError::Malformed { path: path.to_owned(), mistake })
 }
 
 fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), Mistake> {
@@ -137,6 +160,11 @@ mod tests {
             assert!(mistake.starts_with(expected), "{mistake}");
             assert_eq!(mistake.is_empty(), expected.is_empty(), "{mistake}");
         }
+    }
+
+    #[test]
+    fn the_null_device_is_an_empty_file_on_every_platform() {
+        assert_eq!(text("/dev/null").expect("readable"), "");
     }
 
     #[test]

@@ -36,26 +36,59 @@ pub fn add_to_client(settings: &mut BTreeMap<String, String>) {
 fn path_of(value: &str) -> &str {
     let value = value.strip_prefix('=').unwrap_or(value).trim_matches(['"', '\'']);
     let path = value.strip_prefix("file:").unwrap_or(value);
-    path.strip_prefix("//").unwrap_or(path)
+    let path = path.strip_prefix("//").unwrap_or(path);
+    if cfg!(windows) { without_slash_before_drive(path) } else { path }
+}
+
+/// Turns `/C:/kafka`, the path of the URL `file:///C:/kafka`, into `C:/kafka`.
+fn without_slash_before_drive(path: &str) -> &str {
+    match path.as_bytes() {
+        [b'/', drive, b':', ..] if drive.is_ascii_alphabetic() => &path[1..],
+        _ => path,
+    }
 }
 
 /// Java's last option of a name counts.
 fn find(name: &str, options: &str) -> Option<String> {
-    let mut values = options.split_whitespace().filter_map(|option| {
+    split_options(options).iter().rev().find_map(|option| {
         option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('=').map(str::to_owned)
-    });
-    values.next_back()
+    })
+}
+
+/// Splits at whitespace outside double quotes, and removes the quotes. Paths on Windows often contain spaces.
+fn split_options(options: &str) -> Vec<String> {
+    let mut is_quoted = false;
+    let is_separator = |character: char| {
+        is_quoted ^= character == '"';
+        !is_quoted && character.is_whitespace()
+    };
+    options.split(is_separator).map(|option| option.replace('"', "")).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{find, path_of};
+    use super::*;
 
     #[test]
     fn properties_are_found_among_other_options() {
         let options = "-Xmx1G -Da.b=1  -Da.bc=2 -Da.b=/x=y";
         assert_eq!(find("a.b", options).as_deref(), Some("/x=y"));
         assert_eq!(find("a.b", "-Xmx1G a.b=1"), None);
+    }
+
+    #[test]
+    fn quoted_values_keep_their_spaces_and_backslashes() {
+        for options in [r#"-Da="C:\My Files\a" -Db=1"#, r#"-Db=1 "-Da=C:\My Files\a""#] {
+            assert_eq!(find("a", options).as_deref(), Some(r"C:\My Files\a"), "{options}");
+            assert_eq!(find("b", options).as_deref(), Some("1"), "{options}");
+        }
+    }
+
+    #[test]
+    fn windows_paths_start_with_their_drive_letter() {
+        assert_eq!(without_slash_before_drive("/C:/kafka"), "C:/kafka");
+        assert_eq!(without_slash_before_drive(r"C:\kafka"), r"C:\kafka");
+        assert_eq!(without_slash_before_drive("/etc/kafka"), "/etc/kafka");
     }
 
     #[test]

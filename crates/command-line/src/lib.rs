@@ -8,9 +8,11 @@
 //! - [`connect`]: from the command line to a client
 //! - [`local_broker`]: quick answers when no node runs on this machine
 //! - [`output`], [`failure`]: printing, log lines and errors; `reason`: errors without Java's words
+//! - [`binary_output`]: printing bytes that may not be text
 //! - [`log_targets`]: former names of log targets
 //! - [`java_options`]: `KAFKA_OPTS` and the like
 //! - [`message_json`]: Jackson's JSON of Kafka's messages
+pub mod binary_output;
 pub mod connect;
 pub mod failure;
 pub mod files;

@@ -14,7 +14,11 @@ use crate::output;
 /// Time for a node that was started a moment ago.
 const START_WAIT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Windows retries a refused connection for about two seconds before it reports the refusal. A loopback port with a
+/// listener accepts at once, so on Windows a short timeout counts as a refusal.
+const TIMEOUT_IS_REFUSAL: bool = cfg!(windows);
+const CONNECT_TIMEOUT: Duration =
+    Duration::from_millis(if TIMEOUT_IS_REFUSAL { 250 } else { 1000 });
 
 /// Waits a few seconds while all of these servers are on this machine and refuse connections, or none has an address.
 /// Apache's tools do not.
@@ -99,6 +103,7 @@ fn refuses_locally(server: &str) -> bool {
     for address in addresses {
         match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             Ok(_) => return false,
+            Err(error) if error.kind() == ErrorKind::TimedOut => is_refused |= TIMEOUT_IS_REFUSAL,
             Err(error) => is_refused |= error.kind() == ErrorKind::ConnectionRefused,
         }
     }

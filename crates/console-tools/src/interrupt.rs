@@ -1,9 +1,13 @@
-//! Being asked to stop: Ctrl-C and SIGTERM end a tool in good order, a second one at once.
+//! Requests to stop. The first Ctrl-C or SIGTERM shuts a tool down cleanly, and a second one ends it at once. On Windows,
+//! Ctrl-Break and closing the console count as SIGTERM.
 
 use std::io;
 
 use ottla_command_line::options::Stop;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+
+#[cfg_attr(unix, path = "interrupt/unix.rs")]
+#[cfg_attr(windows, path = "interrupt/windows.rs")]
+mod signals;
 
 /// Exit code of a program that Ctrl-C ended.
 const INTERRUPTED: u8 = 130;
@@ -12,24 +16,18 @@ const TERMINATED: u8 = 143;
 
 /// Hears of the wish to stop. From its making on the process no longer dies of it.
 pub(crate) struct Interrupt {
-    interrupt: Signal,
-    terminate: Signal,
+    signals: signals::Signals,
 }
 
 impl Interrupt {
     /// Must be called inside a tokio runtime.
     pub(crate) fn new() -> io::Result<Self> {
-        let interrupt = signal(SignalKind::interrupt())?;
-        let terminate = signal(SignalKind::terminate())?;
-        Ok(Self { interrupt, terminate })
+        Ok(Self { signals: signals::Signals::new()? })
     }
 
     /// Waits for it; gives the exit code.
     pub(crate) async fn heard(&mut self) -> u8 {
-        tokio::select! {
-            _ = self.interrupt.recv() => INTERRUPTED,
-            _ = self.terminate.recv() => TERMINATED,
-        }
+        self.signals.recv().await
     }
 
     /// Runs `farewell` to its end, unless the user does not want to wait for it.

@@ -1,7 +1,7 @@
 //! The command line.
 
 use std::collections::BTreeMap;
-use std::io::{IsTerminal as _, Read as _};
+use std::io::IsTerminal as _;
 
 use ottla_command_line::files;
 use ottla_command_line::options::Stop;
@@ -147,10 +147,7 @@ impl Arguments {
         }
         parsed.authorization = user.map(|user| authorization(&user, password));
         if parsed.source == Source::Prompt && !std::io::stdin().is_terminal() {
-            let mut text = String::new();
-            std::io::stdin()
-                .read_to_string(&mut text)
-                .map_err(|error| refused(format!("cannot read standard input: {error}")))?;
+            let text = files::standard_input().map_err(|error| refused(error.to_string()))?;
             parsed.source = Source::Text(text);
         }
         Ok(parsed)

@@ -30,10 +30,11 @@ Statements end with a semicolon and may take several lines. Ctrl-C ends a query,
 const HISTORY_MAX: usize = 1000;
 
 fn history_file() -> Option<PathBuf> {
-    let folder = std::env::var_os("XDG_STATE_HOME")
+    let variable = if cfg!(windows) { "LOCALAPPDATA" } else { "XDG_STATE_HOME" };
+    let folder = std::env::var_os(variable)
         .map(PathBuf::from)
-        .or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".local/state")))?;
-    Some(folder.join("ottla/sql-history"))
+        .or_else(|| Some(std::env::home_dir()?.join(".local").join("state")))?;
+    Some(folder.join("ottla").join("sql-history"))
 }
 
 /// Reads statements until the user leaves.

@@ -3,8 +3,9 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-/// The file that holds the machine's time zone.
-const ZONE_FILE: &str = "/etc/localtime";
+#[cfg_attr(unix, path = "local_time/unix.rs")]
+#[cfg_attr(windows, path = "local_time/windows.rs")]
+mod system;
 
 /// Milliseconds since the epoch as `2026-01-31T12:00`.
 pub(crate) fn date(ms: i64) -> String {
@@ -30,24 +31,9 @@ fn own_zone() -> TimeZone {
 /// the rule at the end of that file, as POSIX writes it.
 #[must_use]
 pub fn own_zone_name() -> String {
-    let is_known = |name: &String| TimeZone::get(name).is_ok();
     let named = std::env::var("TZ").ok().map(|name| name.trim_start_matches(':').to_owned());
-    let linked = || {
-        let file = std::fs::canonicalize(ZONE_FILE).ok()?;
-        let (_, name) = file.to_str()?.split_once("/zoneinfo/")?;
-        Some(name.to_owned()).filter(is_known)
-    };
-    let name = named.filter(is_known).or_else(linked);
-    let name = name.or_else(|| rule(&std::fs::read(ZONE_FILE).ok()?));
-    name.unwrap_or_else(|| "UTC".to_owned())
-}
-
-/// Rule in the last line of a file with a zone.
-fn rule(file: &[u8]) -> Option<String> {
-    let before = file.strip_suffix(b"\n")?;
-    let start = before.iter().rposition(|byte| *byte == b'\n')? + 1;
-    let rule = std::str::from_utf8(&before[start..]).ok()?;
-    TimeZone::posix(rule).ok().map(|_| rule.to_owned())
+    let named = named.filter(|name| TimeZone::get(name).is_ok());
+    named.or_else(system::zone_name).unwrap_or_else(|| "UTC".to_owned())
 }
 
 #[cfg(test)]
@@ -61,13 +47,5 @@ mod tests {
         assert_eq!(shown(ms, TimeZone::UTC, format), "2026-11-21T15:30:02,042");
         let berlin = TimeZone::get("Europe/Berlin").expect("in the database");
         assert_eq!(shown(ms, berlin, format), "2026-11-21T16:30:02,042");
-    }
-
-    #[test]
-    fn zones_without_a_name_have_a_rule() {
-        let file = b"TZif2\0\n\0\nCET-1CEST,M3.5.0,M10.5.0/3\n";
-        assert_eq!(rule(file).as_deref(), Some("CET-1CEST,M3.5.0,M10.5.0/3"));
-        assert_eq!(rule(b"TZif\0\0"), None);
-        assert_eq!(rule(b"TZif2\n\0\xff\n"), None);
     }
 }

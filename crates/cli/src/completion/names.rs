@@ -85,8 +85,11 @@ fn value<'l>(line: &'l [String], option: &str) -> Option<&'l str> {
 /// A word with the value of `~` or of an exported `$VARIABLE` at its beginning: shells pass words as they are typed.
 fn expanded(word: &str) -> String {
     let (first, rest) = word.split_at(word.find(['/', ':']).unwrap_or(word.len()));
-    let variable = if first == "~" { Some("HOME") } else { first.strip_prefix('$') };
-    let value = variable.and_then(|name| std::env::var(name.trim_matches(['{', '}'])).ok());
+    let value = if first == "~" {
+        std::env::home_dir().map(|home| home.to_string_lossy().into_owned())
+    } else {
+        first.strip_prefix('$').and_then(|name| std::env::var(name.trim_matches(['{', '}'])).ok())
+    };
     value.map_or_else(|| word.to_owned(), |value| value + rest)
 }
 

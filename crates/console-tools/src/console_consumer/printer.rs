@@ -5,6 +5,7 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 use ottla_client::{ConsumerRecord, Error};
+use ottla_command_line::binary_output::BinaryOutput;
 use ottla_command_line::failure::Failure;
 use ottla_command_line::mode::Mode;
 use ottla_command_line::options::Stop;
@@ -94,7 +95,7 @@ impl Printer {
         if self.writing.is_none() && !self.out.is_empty() {
             let bytes = mem::take(&mut self.out);
             self.writing = Some(spawn_blocking(move || {
-                let mut out = io::stdout().lock();
+                let mut out = BinaryOutput::stdout();
                 out.write_all(&bytes).and_then(|()| out.flush()).map(|()| bytes)
             }));
         }

@@ -1,7 +1,7 @@
 //! The batches of a segment file, read one after the other.
 
 use std::fs::File;
-use std::os::unix::fs::FileExt as _;
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
@@ -53,7 +53,8 @@ impl Batches {
             return Ok(None);
         }
         let mut start = [0; LENGTH_END as usize];
-        self.file.read_exact_at(&mut start, self.position)?;
+        self.file.seek(SeekFrom::Start(self.position))?;
+        self.file.read_exact(&mut start)?;
         let length = i32::from_be_bytes([start[8], start[9], start[10], start[11]]);
         if length < OVERHEAD_MIN {
             bail!(
@@ -66,7 +67,8 @@ impl Batches {
             return Ok(None);
         }
         let mut bytes = vec![0; usize::try_from(size)?];
-        self.file.read_exact_at(&mut bytes, self.position)?;
+        bytes[..start.len()].copy_from_slice(&start);
+        self.file.read_exact(&mut bytes[start.len()..])?;
         let batch = Batch::first(&Bytes::from(bytes))
             .with_context(|| format!("at position {} of {}", self.position, self.name))?;
         self.position += size;

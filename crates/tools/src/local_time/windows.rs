@@ -1,0 +1,8 @@
+//! The time zone of a Windows machine.
+
+use jiff::tz::TimeZone;
+
+/// The IANA name that corresponds to the zone in the system's settings.
+pub(super) fn zone_name() -> Option<String> {
+    TimeZone::try_system().ok()?.iana_name().map(str::to_owned)
+}
