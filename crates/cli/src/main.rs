@@ -30,6 +30,8 @@ mod connect_worker;
 mod dev;
 #[cfg(all(test, unix))]
 mod documentation_tests;
+#[cfg(all(test, unix))]
+mod launcher_tests;
 #[cfg(unix)]
 mod mirror_maker;
 #[cfg_attr(unix, path = "platform/unix.rs")]

@@ -1,0 +1,76 @@
+//! Tests of the binary that `bin/ottla-run` chooses.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use tempfile::TempDir;
+
+const OLDER: &str = "202001010000";
+const NEWER: &str = "202001020000";
+
+/// A directory with the launcher and no binary.
+fn checkout() -> TempDir {
+    let root = tempfile::tempdir().unwrap();
+    fs::create_dir(root.path().join("bin")).unwrap();
+    fs::write(root.path().join("bin/ottla-run"), include_str!("../../../bin/ottla-run")).unwrap();
+    root
+}
+
+/// Creates `DIRECTORY/ottla`, which prints the directory. A shell writes it, because executing a file fails while a
+/// process that another test forked holds it open for writing.
+fn build(root: &Path, directory: &str, modified: &str) {
+    let script = r#"mkdir -p "$1" && cd "$1" && printf '#!/bin/sh\nprintf %s\n' "$1" > ottla &&
+        chmod +x ottla && touch -t "$2" ottla"#;
+    let mut command = Command::new("sh");
+    command.current_dir(root).args(["-c", script, "sh", directory, modified]);
+    assert!(command.status().unwrap().success());
+}
+
+fn launch(root: &Path, variables: &[(&str, &str)]) -> Output {
+    Command::new("sh")
+        .arg("bin/ottla-run")
+        .current_dir(root)
+        .env_remove("OTTLA_BINARY")
+        .env_remove("CARGO_TARGET_DIR")
+        .envs(variables.iter().copied())
+        .output()
+        .unwrap()
+}
+
+fn chosen(root: &Path, variables: &[(&str, &str)]) -> String {
+    String::from_utf8(launch(root, variables).stdout).unwrap()
+}
+
+#[test]
+fn the_newer_build_runs() {
+    let checkout = checkout();
+    let root = checkout.path();
+    build(root, "target/debug", OLDER);
+    assert_eq!(chosen(root, &[]), "target/debug");
+    build(root, "target/release", NEWER);
+    assert_eq!(chosen(root, &[]), "target/release");
+    build(root, "target/release", OLDER);
+    build(root, "target/debug", NEWER);
+    assert_eq!(chosen(root, &[]), "target/debug");
+    build(root, "elsewhere/release", OLDER);
+    assert_eq!(chosen(root, &[("CARGO_TARGET_DIR", "elsewhere")]), "elsewhere/release");
+}
+
+#[test]
+fn a_named_or_packaged_binary_takes_precedence_over_builds() {
+    let checkout = checkout();
+    let root = checkout.path();
+    build(root, "target/debug", NEWER);
+    build(root, "bin", OLDER);
+    build(root, "named", OLDER);
+    assert_eq!(chosen(root, &[]), "bin");
+    assert_eq!(chosen(root, &[("OTTLA_BINARY", "named/ottla")]), "named");
+}
+
+#[test]
+fn a_missing_binary_fails_with_a_hint() {
+    let output = launch(checkout().path(), &[]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8(output.stderr).unwrap().contains("hint: run `cargo build` in "));
+}
