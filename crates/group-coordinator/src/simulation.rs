@@ -2,7 +2,7 @@
 //!
 //! A seed decides everything. Clients join, sync, commit, stall, lose responses, repeat requests and leave, while the
 //! coordinator crashes at random appends and is loaded again from its log. Then the faults end, and the group must
-//! become stable. Each test runs the same seeds every time, and then new ones for a few seconds.
+//! become stable. Each test runs the same seeds every time; `cargo xtask soak` runs new ones.
 
 mod classic_client;
 mod classic_commits;
@@ -18,11 +18,9 @@ mod streams_client;
 mod streams_group;
 mod transactions;
 
-use std::time::Duration;
-
 use classic_group::ClassicGroupRun;
 use mixed_group::MixedGroup;
-use ottla_sim::{Crash, Dice, Seed, new_seeds, seeds};
+use ottla_sim::{Crash, Dice, Seed, seeds};
 use reload_checks::check_cleaned;
 use share_group::ShareGroupRun;
 use streams_group::StreamsGroupRun;
@@ -36,9 +34,6 @@ const CONSUMER_SEEDS: u64 = 30;
 const SHARE_SEEDS: u64 = 30;
 const STREAMS_SEEDS: u64 = 30;
 const TRANSACTION_SEEDS: u64 = 30;
-
-/// Time for new seeds, in each test.
-const NEW_SEEDS_TIME: Duration = Duration::from_secs(2);
 
 /// Steps with faults in each run.
 const STEPS: usize = 400;
@@ -103,7 +98,6 @@ fn groups_survive_faults() {
     assert!(runs == 1 || generations > 5 * runs, "{generations} generations");
     assert!(runs == 1 || commits > 5 * runs, "{commits} commits");
     assert!(runs == 1 || transactions > runs, "{transactions} transactions");
-    new_seeds(NEW_SEEDS_TIME).for_each(|seed| drop(run_classic(seed)));
 }
 
 fn run_mixed(seed: u64, only_consumers: bool) -> MixedGroup {
@@ -144,7 +138,6 @@ fn groups_of_both_protocols_survive_faults() {
     assert!(runs == 1 || transactions > runs, "{transactions} transactions");
     assert!(runs == 1 || commits + transactions > 10 * runs, "{commits} commits");
     assert!(runs == 1 || refused > runs / 2, "{refused} late commits");
-    new_seeds(NEW_SEEDS_TIME).for_each(|seed| drop(run_mixed(seed, false)));
 }
 
 /// Members of the consumer protocol only: the group is never replaced by an upgrade or a downgrade.
@@ -171,7 +164,6 @@ fn groups_of_consumers_survive_faults() {
     assert!(runs == 1 || commits + transactions > 10 * runs, "{commits} commits");
     assert!(runs == 1 || transactions > runs, "{transactions} transactions");
     assert!(runs == 1 || refused > runs / 2, "{refused} late commits");
-    new_seeds(NEW_SEEDS_TIME).for_each(|seed| drop(run_mixed(seed, true)));
 }
 
 fn run_share(seed: u64) -> ShareGroupRun {
@@ -213,7 +205,6 @@ fn share_groups_survive_faults() {
     assert!(runs == 1 || crashes > runs, "{crashes} crashes");
     assert!(runs == 1 || epochs > 10 * runs, "{epochs} epochs");
     assert!(runs == 1 || fenced > runs, "{fenced} members joined again");
-    new_seeds(NEW_SEEDS_TIME).for_each(|seed| drop(run_share(seed)));
 }
 
 /// Threads of an application on several processes.
@@ -230,7 +221,6 @@ fn streams_groups_survive_faults() {
     println!("{runs} seeds: {crashes} crashes, {epochs} epochs");
     assert!(runs == 1 || crashes > runs, "{crashes} crashes");
     assert!(runs == 1 || epochs > 20 * runs, "{epochs} epochs");
-    new_seeds(NEW_SEEDS_TIME).for_each(|seed| drop(run_streams(seed)));
 }
 
 fn run_transactions(seed: u64) -> transactions::Cluster {
@@ -271,7 +261,6 @@ fn transactions_are_all_or_nothing_over_partitions_and_groups() {
     assert!(runs == 1 || 4 * kept > runs, "{kept} prepared transactions taken over");
     assert!(runs == 1 || duplicates > runs, "{duplicates} duplicates");
     assert!(runs == 1 || forged > runs, "{forged} forged requests");
-    new_seeds(NEW_SEEDS_TIME).for_each(|seed| drop(run_transactions(seed)));
 }
 
 /// A failure can be repeated from its seed only if nothing else has an influence on the run.

@@ -12,5 +12,5 @@ pub mod seeds;
 pub mod trial;
 
 pub use dice::Dice;
-pub use seeds::{Seed, new_seeds, seeds};
+pub use seeds::{Seed, seed, seeds};
 pub use trial::{Crash, RecordOf, Subject, Trial};

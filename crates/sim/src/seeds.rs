@@ -1,8 +1,10 @@
 //! Selection of seeds for a test, and their output in a failure.
+//!
+//! A test runs the same seeds every time, unless the environment selects others. `cargo xtask soak` selects new ones.
 use std::ops::Range;
-use std::time::Duration;
 
-use ottla_world::{Clock, OsRandom, Random, SystemClock};
+/// The seed of a test that runs only one. With it, the storage combinations have three brokers and tiering.
+const DEFAULT_SEED: u64 = 5;
 
 /// Prints the seed of a failure when it is dropped in a panic.
 #[derive(Debug)]
@@ -16,25 +18,38 @@ impl Drop for Seed {
     }
 }
 
-/// The seeds of a test: one that is to be repeated (`OTTLA_TEST_SEED`), or as many as are asked for
-/// (`OTTLA_TEST_ROUNDS`).
-pub fn seeds(usual: u64) -> Range<u64> {
-    asked_for().unwrap_or(0..usual)
+/// Returns the seed of a test that runs only one: `OTTLA_TEST_SEED`, or a fixed default.
+pub fn seed() -> u64 {
+    variable("OTTLA_TEST_SEED").unwrap_or(DEFAULT_SEED)
 }
 
-/// New seeds in each run of a test, for as long as `time` has not passed. None if `OTTLA_TEST_SEED` or
-/// `OTTLA_TEST_ROUNDS` ask for certain ones.
-pub fn new_seeds(time: Duration) -> impl Iterator<Item = u64> {
-    let clock = SystemClock::new();
-    // Short enough to be typed, and beyond the usual seeds.
-    let first = (1 << 32) | (OsRandom.next_u64() >> 32);
-    let time = if asked_for().is_some() { Duration::ZERO } else { time };
-    (first..).take_while(move |_| clock.monotonic() < time)
+/// Returns the seeds of a test that runs many: `0..default_count`, unless `OTTLA_TEST_SEED` sets the first seed or
+/// `OTTLA_TEST_ROUNDS` the count. `OTTLA_TEST_SEED` alone selects that one seed.
+pub fn seeds(default_count: u64) -> Range<u64> {
+    range(variable("OTTLA_TEST_SEED"), variable("OTTLA_TEST_ROUNDS"), default_count)
 }
 
-fn asked_for() -> Option<Range<u64>> {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let first = number("OTTLA_TEST_SEED");
-    let rounds = number("OTTLA_TEST_ROUNDS").or(first.map(|_| 1))?;
-    Some(first.unwrap_or(0)..first.unwrap_or(0) + rounds)
+fn range(first: Option<u64>, count: Option<u64>, default_count: u64) -> Range<u64> {
+    match first {
+        Some(first) => first..first + count.unwrap_or(1),
+        None => 0..count.unwrap_or(default_count),
+    }
+}
+
+fn variable(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number, but is {text:?}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_environment_changes_the_seeds() {
+        assert_eq!(range(None, None, 30), 0..30);
+        assert_eq!(range(None, Some(100), 30), 0..100);
+        assert_eq!(range(Some(7), None, 30), 7..8);
+        assert_eq!(range(Some(7), Some(100), 30), 7..107);
+    }
 }

@@ -9,7 +9,9 @@ use proptest::collection::vec;
 use proptest::option::of;
 use proptest::prelude::*;
 use proptest::sample::select;
+use proptest::test_runner::RngSeed;
 
+const DEFAULT_SEED: u64 = 1;
 const BYTES_MAX: usize = 1 << 20;
 const RULES: RecordRules = RecordRules {
     now_ms: 0,
@@ -87,7 +89,19 @@ fn fix_crc(bytes: &mut [u8]) {
     }
 }
 
+/// Draws the cases from `OTTLA_TEST_SEED`, or from a fixed default.
+fn seeded_config() -> ProptestConfig {
+    let seed = std::env::var("OTTLA_TEST_SEED")
+        .map_or(DEFAULT_SEED, |seed| seed.parse().expect("OTTLA_TEST_SEED is a number"));
+    println!("repeat with OTTLA_TEST_SEED={seed}");
+    // A file of earlier failures would make the cases depend on more than the seed.
+    let failure_persistence = None;
+    ProptestConfig { rng_seed: RngSeed::Fixed(seed), failure_persistence, ..Default::default() }
+}
+
 proptest! {
+    #![proptest_config(seeded_config())]
+
     #[test]
     fn records_round_trip(
         contents in vec(content(), 1..20),

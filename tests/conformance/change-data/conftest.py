@@ -2,7 +2,6 @@
 
 import itertools
 import os
-import random
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
@@ -27,7 +26,7 @@ def pytest_collection_modifyitems(config, items):
 
 @pytest.fixture(scope="session")
 def seed():
-    return int(os.environ.get("OTTLA_TEST_SEED") or random.getrandbits(63))
+    return int(os.environ.get("OTTLA_TEST_SEED") or 1)
 
 
 @pytest.fixture(scope="session")

@@ -52,7 +52,7 @@ final class Cleaning {
     private static final List<History> HISTORIES = new ArrayList<>();
 
     static void tests(Judge judge) {
-        long seed = Long.getLong("seed", System.nanoTime());
+        long seed = Long.parseLong(System.getenv().getOrDefault("OTTLA_TEST_SEED", "1"));
         judge.test("cleaning: both start", () -> pair = new Pair("cleaning", "transaction.partition.verification.enable=false",
             "log.initial.task.delay.ms=200", "log.cleaner.backoff.ms=100", "log.flush.offset.checkpoint.interval.ms=100", "log.cleaner.dedupe.buffer.size=8388608", "log.segment.delete.delay.ms=0"));
         for (String deleteRetention : List.of("0", "86400000")) {

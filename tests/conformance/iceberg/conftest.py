@@ -1,9 +1,19 @@
 """Fixtures: one store and one DuckDB for all tests, and servers that end with their test."""
 
+import os
+import random
+
 import pytest
 
 import readers
 from servers import MINIO, Node, Store
+
+
+@pytest.fixture(autouse=True)
+def seed():
+    seed = int(os.environ.get("OTTLA_TEST_SEED") or 1)
+    print(f"repeat with OTTLA_TEST_SEED={seed}")
+    random.seed(seed)
 
 
 @pytest.fixture(scope="session")

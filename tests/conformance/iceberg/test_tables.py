@@ -121,7 +121,7 @@ def test_raw_table_has_committed_records_after_an_outage_of_the_store(node, stor
 
     def transaction(name, end):
         producer.begin_transaction()
-        for key, value in [(None, name), (b"\xff", None), (b"", b""), (name, os.urandom(100_000))]:
+        for key, value in [(None, name), (b"\xff", None), (b"", b""), (name, random.randbytes(100_000))]:
             producer.produce("app.events", value, key, headers=[("a", b"\0"), ("a", None)] if key else None)
         producer.flush()
         end(PATIENCE)

@@ -1,7 +1,5 @@
 //! Random numbers from a seed that every failure shows.
 
-use std::hash::{BuildHasher, RandomState};
-
 /// A small generator (SplitMix64, Steele and others, 2014).
 pub struct Random {
     /// The number that repeats the run.
@@ -10,12 +8,9 @@ pub struct Random {
 }
 
 impl Random {
-    /// From `OTTLA_TEST_SEED`, or a new seed, which is printed: a test that fails shows it.
+    /// From `OTTLA_TEST_SEED`, or the fixed default. The seed is printed, so a test that fails shows it.
     pub fn new() -> Random {
-        let seed = match std::env::var("OTTLA_TEST_SEED") {
-            Ok(seed) => seed.parse().expect("OTTLA_TEST_SEED is a number"),
-            Err(_) => RandomState::new().hash_one(0),
-        };
+        let seed = ottla_sim::seed();
         println!("repeat with OTTLA_TEST_SEED={seed}");
         Random::from_seed(seed)
     }

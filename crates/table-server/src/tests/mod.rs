@@ -16,7 +16,7 @@ use ottla_world::Random as _;
 use ottla_world::memory::{ManualClock, SeededRandom};
 use tokio::time::{advance, timeout};
 
-use crate::catalog::{BucketCatalog, Catalog as _, now_ms, random};
+use crate::catalog::{BucketCatalog, Catalog as _, now_ms};
 use crate::error::Error;
 use crate::files::TableFolder;
 use crate::topics::TableTopic;
@@ -88,10 +88,11 @@ async fn live(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i64 {
 
 #[tokio::test(start_paused = true)]
 async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once() {
-    let rounds = std::env::var("OTTLA_TEST_ROUNDS").map_or(20, |n| n.parse().expect("a number"));
+    let seeds = ottla_sim::seeds(20);
+    let rounds = seeds.end - seeds.start;
     let mut all = 0;
-    for seed in (0..rounds).map(|_| random() as u64) {
-        println!("seed {seed}");
+    for seed in seeds {
+        let _seed = ottla_sim::Seed(seed);
         let (store, dice) = (MemoryStore::new(seed, now_ms()), SeededRandom::new(!seed));
         let (delay_max, late_max) = (Duration::from_millis(100), Duration::from_secs(3));
         let one_in = 40;
@@ -111,7 +112,7 @@ async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once()
         assert!(first.max(second) < end, "{first} and {second} were committed, {end} is the end");
         all += end;
     }
-    assert!(all > 3 * rounds, "only {all} rows were written");
+    assert!(rounds == 1 || all > 3 * rounds, "only {all} rows were written");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,13 +2,14 @@
 
 use crate::schema::{Field, Kind, Schema};
 use crate::value::{Structure, Value, default};
-use std::hash::{BuildHasher, RandomState};
 
-/// The seed of this run: `OTTLA_TEST_SEED`, or a new one. Failures print it.
+const DEFAULT_SEED: u64 = 1;
+
+/// The seed of this run: `OTTLA_TEST_SEED`, or a fixed default. Failures print it.
 pub fn seed() -> u64 {
     match std::env::var("OTTLA_TEST_SEED") {
         Ok(seed) => seed.parse().expect("OTTLA_TEST_SEED is a number"),
-        Err(_) => RandomState::new().hash_one(0),
+        Err(_) => DEFAULT_SEED,
     }
 }
 

@@ -14,7 +14,7 @@ mod verdict;
 
 use anyhow::Result;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tooling::{Clients, Outcome, cache_folder};
 
 use copier::Copier;
@@ -41,8 +41,8 @@ pub struct Options {
     #[arg(long, default_value_t = RATE)]
     rate: u64,
     /// Draws the moments at which the node is killed
-    #[arg(long)]
-    seed: Option<u64>,
+    #[arg(long, env = "OTTLA_TEST_SEED", default_value_t = 1)]
+    seed: u64,
     /// Drill this binary instead of target/release/ottla
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
@@ -56,7 +56,6 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
     let copiers = if options.only.is_empty() { &Copier::ALL[..] } else { &options.only };
     let ground = Ground::prepare(&clients, options.binary.as_deref(), copiers, options.keep)?;
-    let seed = options.seed.unwrap_or_else(seed_of_now);
     let versions =
         if options.versions.is_empty() { &TRANSACTION_VERSIONS[..] } else { &options.versions };
     let plans = versions.iter().flat_map(|version| {
@@ -65,7 +64,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
             transaction_version: *version,
             lasting: Duration::from_secs_f64(options.minutes * 60.0),
             rate: options.rate,
-            seed,
+            seed: options.seed,
         })
     });
     let outcome = carry_out(&ground, plans);
@@ -89,9 +88,4 @@ fn carry_out(ground: &Ground, plans: impl Iterator<Item = Plan>) -> Outcome {
         }
     }
     outcome
-}
-
-fn seed_of_now() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    now.as_secs() ^ u64::from(now.subsec_nanos())
 }

@@ -42,7 +42,7 @@ pub struct Options {
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
     /// Draws the records
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, env = "OTTLA_TEST_SEED", default_value_t = 1)]
     seed: u64,
     /// Leave directories and logs where they are
     #[arg(long)]

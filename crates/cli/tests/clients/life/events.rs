@@ -3,7 +3,7 @@
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use ottla_sim::{Dice, Seed, new_seeds, seeds};
+use ottla_sim::{Dice, Seed};
 use tempfile::TempDir;
 
 use super::changes::{Table, Writer};
@@ -57,8 +57,7 @@ pub fn duration() -> Option<Duration> {
 
 /// Lets all events happen again and again for the [`duration`], or a few of them without one.
 pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
-    let seed = seeds(0).next().or_else(|| new_seeds(Duration::MAX).next());
-    let seed = Seed(seed.expect("there is always one"));
+    let seed = Seed(ottla_sim::seed());
     println!("repeat with OTTLA_TEST_SEED={}", seed.0);
     let dice = Dice::new(seed.0);
     let begun = Instant::now();
