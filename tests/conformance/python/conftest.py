@@ -8,7 +8,7 @@ import expect
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "long: takes a minute or more; runs when it is named or drawn")
+    config.addinivalue_line("markers", "long: left out of the short lanes; runs by name and in the soak")
 
 
 def pytest_sessionstart(session):

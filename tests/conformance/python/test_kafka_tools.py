@@ -13,12 +13,24 @@ from expect import BOOTSTRAP, until
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
 # Each test starts several virtual machines, beside other suites.
 pytestmark = pytest.mark.timeout(300)
+long = pytest.mark.long
 TOOLS = "org.apache.kafka.tools."
 TOPICS = TOOLS + "TopicCommand"
 CONFIGS = TOOLS + "ConfigCommand"
 GROUPS = TOOLS + "consumer.group.ConsumerGroupCommand"
 CONSOLE_PRODUCER = TOOLS + "ConsoleProducer"
 CONSOLE_CONSUMER = TOOLS + "consumer.ConsoleConsumer"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared_classes(tmp_path_factory):
+    """Archives the classes that a tool loads, which nearly halves the CPU time of every later start."""
+    archive = tmp_path_factory.mktemp("classes") / "tools.jsa"
+    java, *arguments = command(TOPICS, "--list")
+    subprocess.run([java, f"-XX:ArchiveClassesAtExit={archive}", *arguments], capture_output=True, timeout=120)
+    # Not every JVM can write an archive.
+    if archive.exists():
+        JAVA.append(f"-XX:SharedArchiveFile={archive}")
 
 
 def command(tool, *arguments):
@@ -79,6 +91,7 @@ def test_topics(name):
     until(lambda: name not in run(TOPICS, "--list"), f"{name} gone from the list")
 
 
+@long
 def test_bad_topics(name):
     create(name)
     assert f"Topic '{name}' already exists." in run(TOPICS, "--create", "--topic", name, fails=True)
@@ -106,6 +119,7 @@ def test_topic_configs(name):
     assert "InvalidConfigurationException" in run(CONFIGS, "--alter", *topic, "--add-config", "retention.ms=x", fails=True)
 
 
+@long
 def test_broker_configs():
     node = cluster_told()["node"]
     broker = ["--entity-type", "brokers", "--entity-name", node]
@@ -143,7 +157,7 @@ def test_cluster_and_versions():
 # --- produce and consume ---
 
 
-@pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.parametrize("codec", ["zstd", *(pytest.param(codec, marks=long) for codec in ["none", "gzip", "snappy", "lz4"])])
 def test_console_round_trip(name, codec):
     create(name)
     lines = [f"line {number}" for number in range(300)]
@@ -151,7 +165,7 @@ def test_console_round_trip(name, codec):
     assert consume(name, 300) == lines
 
 
-@pytest.mark.parametrize("acks", ["0", "1", "all"])
+@pytest.mark.parametrize("acks", [pytest.param("0", marks=long), pytest.param("1", marks=long), "all"])
 def test_console_acks(name, acks):
     create(name)
     produce(name, ["one", "two"], "--request-required-acks", acks)
@@ -284,6 +298,7 @@ def test_verifiable_producer_and_consumer(name):
     assert all(event["success"] for event in events if event["name"] == "offsets_committed")
 
 
+@long
 def test_verifiable_consumers_cooperate(name):
     create(name, 4)
     strategy = ["--assignment-strategy", "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"]
@@ -315,6 +330,7 @@ def test_verifiable_consumers_cooperate(name):
             member.wait(30)
 
 
+@long
 def test_performance_tools(name):
     create(name)
     load = ["--topic", name, "--num-records", "20000", "--record-size", "100", "--throughput", "-1"]
@@ -324,6 +340,7 @@ def test_performance_tools(name):
     assert said.splitlines()[-1].split(", ")[4] == "20000", said
 
 
+@long
 def test_client_compatibility(name):
     yes = ["offsets-for-times-supported", "cluster-id-supported", "create-topics-supported"]
     yes += ["describe-configs-supported", "idempotent-producer-supported"]

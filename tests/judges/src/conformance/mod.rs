@@ -16,6 +16,9 @@ use tooling::{Clients, Entry, Report, cache_folder, free_port};
 pub use server::{Against, Server};
 use suites::{Outcome, Suite};
 
+/// Options for a JVM that runs too briefly to gain from the optimizing compiler or a concurrent collector.
+const QUICK_JVM: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+
 /// Options of `cargo xtask conformance`.
 #[derive(Debug, clap::Args)]
 pub struct Options {

@@ -264,6 +264,7 @@ fn kafka(clients: &Clients, place: &Place, settings: &str) -> Result<Command> {
 
 fn java(classpath: &str) -> Command {
     let mut command = Command::new("java");
+    command.args(super::QUICK_JVM);
     command.args(["-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath]);
     command
 }

@@ -1,6 +1,6 @@
 //! The suites: how each is run, and how its counts are read from what it prints.
 
-use super::{Against, Choice, Part};
+use super::{Against, Choice, Part, QUICK_JVM};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::Path;
@@ -176,7 +176,8 @@ impl Suite {
                 let mut command = Command::new("java");
                 command.arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=off");
                 command
-                    .args(["-XX:+UseSerialGC", "-cp", &classpath, "JavaClients"])
+                    .args(QUICK_JVM)
+                    .args(["-cp", &classpath, "JavaClients"])
                     .args(choice.named());
                 Ok(command)
             }
@@ -230,7 +231,7 @@ fn kafka_tests(
         bail!("they judge Ottla alone");
     }
     let mut command = Command::new("java");
-    command.args(["-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]);
+    command.args(QUICK_JVM).arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=off");
     command.args(["-cp", classpath, main]).args(choice.named());
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
@@ -307,7 +308,7 @@ fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
     }
     let classpath = clients.classes(&["exchange", "java"])?;
     let mut command = Command::new("java");
-    command.args(["-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]);
+    command.args(QUICK_JVM).arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=off");
     command.args(["-cp", &classpath, "Exchange"]).args(choice.named());
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
@@ -335,7 +336,7 @@ fn cluster(
     }
     let classpath = clients.cluster()?;
     let mut command = Command::new("java");
-    command.args(["-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]);
+    command.args(QUICK_JVM).arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=off");
     command.args(["-cp", &classpath, main]).args(choice.named());
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));

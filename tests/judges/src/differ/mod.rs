@@ -32,6 +32,9 @@ pub struct Options {
     /// Ask only the cases whose name holds this, or one of these
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
+    /// Leave out the cases that need further servers with special settings
+    #[arg(long, conflicts_with = "only")]
+    short: bool,
     /// The binary that is compared; the release build when not given
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
@@ -43,7 +46,7 @@ pub struct Options {
 /// Asks every case and fails if something is different without a reason.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let mut play = play::Play::new(expected::read(root)?, options.verbose);
-    let mut cases = cases::all();
+    let mut cases = if options.short { cases::short() } else { cases::all() };
     if !options.only.is_empty() {
         cases.extend(cases::when_named());
     }
@@ -66,5 +69,5 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         }
         alike.iter().zip(&open).for_each(|(case, open)| play.fail(case, open));
     }
-    play.close(options.only.is_empty()).close("exchanges differ")
+    play.close(options.only.is_empty() && !options.short).close("exchanges differ")
 }

@@ -57,12 +57,16 @@ fn usual() -> Vec<Case> {
     subjects.into_iter().flatten().collect()
 }
 
-/// Every other case, in the order in which they are asked.
+/// Returns the first cases of [`all`]. The remaining cases need further servers with special settings.
+pub fn short() -> Vec<Case> {
+    let subjects = [groups::before_all(), vec![transactions::before_groups()], usual()];
+    subjects.into_iter().flatten().collect()
+}
+
+/// Returns all cases except those of [`when_named`], in the order in which they run.
 pub fn all() -> Vec<Case> {
     let subjects = [
-        groups::before_all(),
-        vec![transactions::before_groups()],
-        usual(),
+        short(),
         transactions::unstable::cases(UNSTABLE),
         groups::expiry::cases(FORGETFUL),
         groups::expiry::cases(LINGERING),
