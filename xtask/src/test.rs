@@ -2,41 +2,100 @@
 //!
 //! Needs cargo and a C compiler, and installs nothing. Real clients are `cargo xtask clients`.
 //! Clippy's driver builds the tests, so that the workspace is compiled once for lints and tests.
+//! With `--changed`, only the targets that the changed files can affect are built and run.
 
 mod binaries;
+mod changed;
 mod skips;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 use tooling::{Entry, Report, cargo, linted};
 
-use self::binaries::Results;
+use self::binaries::{Binary, Results};
 use self::skips::AllowedSkips;
 
 const FORMAT: [&str; 3] = ["fmt", "--all", "--check"];
-const BUILD: [&str; 5] = ["test", "--workspace", "--all-targets", "--no-run", "--quiet"];
-const TESTS: [&str; 6] = ["test", "--workspace", "--no-run", "--quiet", "--message-format", "json"];
-const DOCUMENTATION: [&str; 5] = ["test", "--workspace", "--no-fail-fast", "--quiet", "--doc"];
+
+/// Options of `cargo xtask test`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Run only the tests that changed and untracked files can affect
+    #[arg(long)]
+    changed: bool,
+    /// Compare with this revision [default: the merge base with the upstream branch, or HEAD]
+    #[arg(long, value_name = "REV", requires = "changed")]
+    since: Option<String>,
+    /// Print the selected tests and the reasons, and run nothing
+    #[arg(long, requires = "changed")]
+    list: bool,
+}
+
+/// The part of the workspace that a run builds and tests.
+struct Scope {
+    /// Cargo's arguments that select the packages and targets.
+    targets: Vec<String>,
+    /// Cargo's arguments that select the packages whose doc tests run, if there are any.
+    doc_packages: Option<Vec<String>>,
+    /// Root source files of the test binaries to run. `None` runs every binary that cargo builds.
+    binaries: Option<Vec<PathBuf>>,
+}
+
+impl Scope {
+    fn workspace() -> Scope {
+        let workspace = vec!["--workspace".to_owned()];
+        Scope { targets: workspace.clone(), doc_packages: Some(workspace), binaries: None }
+    }
+
+    fn includes(&self, binary: &Binary) -> bool {
+        self.binaries.as_ref().is_none_or(|sources| sources.contains(&binary.source))
+    }
+}
 
 /// Runs every stage, also after one failed, and fails if any did.
-pub fn run(root: &Path) -> Result<()> {
+pub fn run(root: &Path, options: &Options) -> Result<()> {
+    if !options.changed {
+        return run_stages(root, &Scope::workspace());
+    }
+    match changed::scope(root, options.since.as_deref())? {
+        Some(scope) if !options.list => run_stages(root, &scope),
+        _ => Ok(()),
+    }
+}
+
+fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
     let begun = Instant::now();
     let allowed = AllowedSkips::read(root)?;
     let mut report = Report::default();
     report.add(stage("format", cargo(root, &FORMAT))?);
-    let build = stage("lints, build of the tests", linted(root, &BUILD)?)?;
+
+    // Without a choice of targets, cargo builds each example once, as the program that lanes run.
+    let mut build = linted(root, &["test", "--quiet", "--no-run"])?;
+    build.args(&scope.targets);
+    let build = stage("lints, build of the tests", build)?;
     // Code with findings is not built with them as errors, but its tests run all the same.
     let is_clean = build.failed == 0;
     report.add(build);
-    let command = |arguments: &[&str]| match is_clean {
-        true => linted(root, arguments),
-        false => Ok(cargo(root, arguments)),
+    if is_clean && scope.binaries.is_none() {
+        let benches = ["test", "--quiet", "--no-run", "--workspace", "--bench", "*"];
+        report.add(stage("lints of the benches", linted(root, &benches)?)?);
+    }
+    let command = |options: &[&str], selection: &[String]| -> Result<Command> {
+        let mut command = if is_clean { linted(root, &[])? } else { cargo(root, &[]) };
+        command.args(["test", "--quiet"]).args(options).args(selection);
+        Ok(command)
     };
-    tests(command(&TESTS)?, &allowed, &mut report)?;
-    report.add(documentation(command(&DOCUMENTATION)?)?);
+
+    let listing = command(&["--no-run", "--message-format", "json"], &scope.targets)?;
+    let mut binaries = binaries::compiled(listing)?;
+    binaries.retain(|binary| scope.includes(binary));
+    tests(binaries, &allowed, &mut report)?;
+    if let Some(packages) = &scope.doc_packages {
+        report.add(documentation(command(&["--no-fail-fast", "--doc"], packages)?)?);
+    }
     report.close(false, begun.elapsed())
 }
 
@@ -50,11 +109,11 @@ fn stage(name: &str, mut command: Command) -> Result<Entry> {
     Ok(Entry { name, passed, failed: 1 - passed, skipped: None, took: begun.elapsed() })
 }
 
-/// Runs every test but those in the documentation. In CI, a skipped test fails unless it is `allowed`.
-fn tests(command: Command, allowed: &AllowedSkips, report: &mut Report) -> Result<()> {
-    println!("== tests: cargo test --workspace");
+/// Runs the test binaries. In CI, a skipped test fails unless it is `allowed`.
+fn tests(binaries: Vec<Binary>, allowed: &AllowedSkips, report: &mut Report) -> Result<()> {
+    println!("== tests: {} binaries", binaries.len());
     let begun = Instant::now();
-    let Results { passed, mut failed, skipped } = binaries::run(binaries::compiled(command)?)?;
+    let Results { passed, mut failed, skipped } = binaries::run(binaries)?;
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     for skip in skipped {
         if is_ci && !allowed.contains(&skip) {

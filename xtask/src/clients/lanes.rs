@@ -1,18 +1,11 @@
-//! The lanes: commands of the project, or of cargo, with the minutes that they take.
+//! The lists of lanes: the short ones that CI runs, and the long ones that the soak runs.
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 
-/// Program that a lane runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Program {
-    Judges,
-    /// This one.
-    Xtask,
-    Cargo,
-}
+use super::lane::{Lane, SeedInput};
 
 /// Classes of Kafka's tests that take longer than a minute or so: into how many lanes they are split, and the minutes of each.
 const SLOW_CLASSES: [(&str, u8, f64); 9] = [
@@ -27,43 +20,13 @@ const SLOW_CLASSES: [(&str, u8, f64); 9] = [
     ("StreamsUncaughtExceptionHandlerIntegrationTest", 1, 3.0),
 ];
 
-/// One command with nodes of its own.
-#[derive(Clone, Debug)]
-pub struct Lane {
-    pub name: String,
-    /// Measured on two cores beside two other lanes.
-    pub minutes: f64,
-    pub program: Program,
-    pub arguments: Vec<String>,
-    pub environment: Vec<(&'static str, &'static str)>,
-}
+/// Short lanes whose input depends on the seed.
+const SEEDED_SHORT_LANES: [&str; 2] = ["exchange", "drill-java-2"];
 
-impl Lane {
-    /// A command of the judges.
-    pub fn new(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
-        let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
-        let name = name.to_owned();
-        Lane { name, minutes, program: Program::Judges, arguments, environment: Vec::new() }
-    }
+const MINUTES: &str = "OTTLA_TEST_MINUTES";
+const ROUNDS: &str = "OTTLA_TEST_ROUNDS";
 
-    fn of_xtask(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
-        Lane { program: Program::Xtask, ..Lane::new(name, minutes, arguments) }
-    }
-
-    /// Tests with more random rounds than `cargo test` runs, as the tests' build has compiled them.
-    fn seeds(
-        name: &str,
-        minutes: f64,
-        arguments: &[&str],
-        rounds: (&'static str, &'static str),
-    ) -> Lane {
-        let arguments = [&["test", "--quiet", "--workspace"], arguments].concat();
-        let lane = Lane::new(name, minutes, &arguments);
-        Lane { program: Program::Cargo, environment: vec![rounds], ..lane }
-    }
-}
-
-/// Lanes that always run.
+/// Returns the lanes that CI runs.
 pub fn short() -> Vec<Lane> {
     let suite = |name: &str, minutes| Lane::new(name, minutes, &["conformance", name]);
     vec![
@@ -80,72 +43,104 @@ pub fn short() -> Vec<Lane> {
         suite("registry-go", 1.0),
         suite("manual", 0.5),
         suite("console", 3.0),
-        Lane::new("kafka-tools", 8.0, &["conformance", "kafka-tools"]),
+        Lane::new("kafka-tools", 4.0, &["conformance", "kafka-tools", "--part", "short"]),
         Lane::new("groups", 3.0, &["conformance", "groups", "--part", "short"]),
         Lane::new("exchange", 3.5, &["conformance", "exchange", "--part", "short"]),
-        Lane::new("differ", 7.0, &["differ"]),
+        Lane::new("differ", 5.0, &["differ", "--short"]),
         Lane::new("nginx", 1.0, &["nginx"]),
-        Lane::of_xtask("packages", 2.0, &["package", "--trial"]),
+        Lane::xtask("packages", 2.0, &["package", "--trial"]),
         drill("java", "2"),
     ]
 }
 
-/// Lanes that run when they are named, or drawn.
+/// Returns the lanes that run only by name and in the soak.
 pub fn long(root: &Path) -> Result<Vec<Lane>> {
     let mut lanes = vec![
+        Lane::new("differ-all", 8.0, &["differ"]),
+        Lane::new("kafka-tools-long", 3.0, &["conformance", "kafka-tools", "--part", "long"]),
         Lane::new("groups-long", 3.0, &["conformance", "groups", "--part", "long"]),
         Lane::new("exchange-long", 4.5, &["conformance", "exchange", "--part", "long"]),
         Lane::new("connect-group", 4.5, &["conformance", "connect"]),
         Lane::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
         Lane::new("iceberg", 3.5, &["conformance", "iceberg"]),
         Lane::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
-        Lane::of_xtask("life", 4.5, &["life", "--minutes", "3"]),
-        Lane::seeds(
-            "postgres",
-            2.5,
-            &["--test", "clients", "postgres::life"],
-            ("OTTLA_TEST_MINUTES", "1"),
-        ),
-        Lane::seeds(
-            "mariadb",
-            2.5,
-            &["--test", "clients", "mysql::life"],
-            ("OTTLA_TEST_MINUTES", "1"),
-        ),
-        Lane::seeds(
-            "tiered",
-            4.0,
-            &["--test", "system", "tiered::outage", "--", "--ignored"],
-            ("OTTLA_TEST_OUTAGE_SECONDS", "90"),
-        ),
+        Lane::xtask("life", 4.5, &["life", "--minutes", "3"]),
+        Lane::new("streams", 5.0, &["streams", "--records", "20000"]),
         Lane::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
         Lane::new("notes", 0.5, &["pipeline", "--notes"]),
-        Lane::of_xtask("disk-seeds-os", 2.0, &["sim", "--seeds", "3000"]),
-        Lane::of_xtask(
-            "disk-seeds-fsync",
-            2.0,
-            &["sim", "--seeds", "3000", "--durability", "fsync"],
-        ),
-        Lane::seeds("client-seeds", 2.0, &["--test", "simulation"], ("CLIENT_SEEDS", "1000..5000")),
-        Lane::seeds("parser-seeds", 3.0, &["--test", "mutations"], ("OTTLA_TEST_ROUNDS", "300")),
-        Lane::of_xtask("clouds", 4.0, &["clouds"]),
-        Lane::seeds("journal-seeds", 2.0, &["--test", "stored"], ("OTTLA_TEST_ROUNDS", "800")),
-        Lane::seeds(
-            "coordinator-seeds",
-            3.0,
-            &["--lib", "simulation::"],
-            ("OTTLA_TEST_ROUNDS", "1000"),
-        ),
+        Lane::xtask("clouds", 4.0, &["clouds"]),
     ];
+    lanes.extend(system_tests());
+    lanes.extend(simulations());
     for program in ["java", "confluent-kafka", "aiokafka", "ottla"] {
         let versions =
             ["0", "1", "2"].into_iter().filter(|version| (program, *version) != ("java", "2"));
         lanes.extend(versions.map(|version| drill(program, version)));
     }
-    lanes.extend(["postgres-json_with_schemas", "mysql-protobuf", "mariadb-avro"].map(change_data));
+    for database in ["postgres", "mysql", "mariadb"] {
+        let converters = ["avro", "protobuf", "json_schema", "json_with_schemas"];
+        lanes.extend(converters.map(|converter| change_data(&format!("{database}-{converter}"))));
+    }
     lanes.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
     lanes.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
     Ok(lanes)
+}
+
+/// Returns the lanes of the soak: the long lanes, and the short lanes that depend on the seed.
+pub fn soak(root: &Path) -> Result<Vec<Lane>> {
+    let mut lanes = long(root)?;
+    lanes.extend(short().into_iter().filter(|lane| SEEDED_SHORT_LANES.contains(&&*lane.name)));
+    Ok(lanes)
+}
+
+/// Rust tests that start real processes.
+fn system_tests() -> Vec<Lane> {
+    vec![
+        Lane::tests("postgres", 2.5, "--test clients postgres::life").env(MINUTES, 1),
+        Lane::tests("mariadb", 2.5, "--test clients mysql::life").env(MINUTES, 1),
+        Lane::tests("mirror-maker", 8.0, "--test clients mirror::comparison -- --ignored")
+            .env(ROUNDS, 1),
+        Lane::tests("tiered", 4.0, "--test system tiered::outage -- --ignored")
+            .env("OTTLA_TEST_OUTAGE_SECONDS", 90),
+        Lane::tests("faults", 4.0, "--test system faults::faults_of_one_node").env(MINUTES, 3),
+        Lane::tests("cluster-shapes", 4.0, "--test system faults::shapes")
+            .env("OTTLA_TEST_SEEDS", 12),
+        Lane::tests("generated-sql", 3.0, "--test system sql_queries::generated").env(ROUNDS, 200),
+        Lane::tests("storage-combinations", 3.0, "--test system diskless::combinations")
+            .env("OTTLA_TEST_STEPS", 30),
+        Lane::tests("crash-seeds", 2.0, "--test system -- crash:: damage::"),
+        Lane::tests("request-seeds", 1.0, "--test system -- hostile:: mutations::"),
+    ]
+}
+
+/// Simulations and property tests, with more seeds than `cargo xtask test` runs.
+fn simulations() -> Vec<Lane> {
+    let disk = |durability: &str| {
+        let arguments = ["sim", "--seeds", "3000", "--durability", durability];
+        let lane = Lane::xtask(&format!("disk-seeds-{durability}"), 2.0, &arguments);
+        Lane { seed_input: SeedInput::FromOption, ..lane }
+    };
+    let client = Lane::tests("client-seeds", 2.0, "--test simulation");
+    let client = Lane { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
+    let properties = "--lib -- acl::tests batches:: assignor::tests::properties foreign_key_tests";
+    let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed";
+    vec![
+        disk("os"),
+        disk("fsync"),
+        // The simulation of share partitions has the same target name, so it runs in this lane too.
+        client.env(ROUNDS, 300),
+        Lane::tests("parser-seeds", 3.0, "--test mutations").env(ROUNDS, 300),
+        Lane::tests("journal-seeds", 2.0, "--test stored").env(ROUNDS, 800),
+        Lane::tests("coordinator-seeds", 3.0, "--lib simulation::").env(ROUNDS, 1000),
+        Lane::tests("cluster-model-seeds", 2.0, "--lib quorum::model").env(ROUNDS, 60),
+        Lane::tests("raft-seeds", 1.5, "--test quorum").env(ROUNDS, 1500),
+        Lane::tests("remote-log-seeds", 1.5, "--test remote").env(ROUNDS, 1000),
+        Lane::tests("wire-seeds", 0.5, "--test messages --test records_properties"),
+        Lane::tests("property-seeds", 2.0, properties).env(ROUNDS, 1000),
+        Lane::tests("table-seeds", 2.0, tables).env(ROUNDS, 20),
+        Lane::tests("schema-seeds", 2.0, "--lib --test inference -- leaves:: every_leaf")
+            .env(ROUNDS, 600),
+    ]
 }
 
 /// A program copies exactly once while the node is killed, at one level of `transaction.version`.
@@ -188,12 +183,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lanes_have_names_of_their_own_and_fit_what_a_commit_draws() {
+    fn lane_names_are_unique() {
         let long = long(tooling::root()).expect("the list of Kafka's tests");
         assert!(long.len() > 50, "{}", long.len());
-        assert!(long.iter().all(|lane| lane.minutes <= super::super::DRAWN_MINUTES));
         let lanes: Vec<Lane> = short().into_iter().chain(long).collect();
         let names: BTreeSet<&str> = lanes.iter().map(|lane| lane.name.as_str()).collect();
         assert_eq!(names.len(), lanes.len());
+    }
+
+    #[test]
+    fn the_soak_includes_the_seeded_short_lanes() {
+        let lanes = soak(tooling::root()).expect("the list of Kafka's tests");
+        for name in SEEDED_SHORT_LANES {
+            assert!(lanes.iter().any(|lane| lane.name == name), "{name}");
+        }
     }
 }

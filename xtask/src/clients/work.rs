@@ -10,7 +10,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 use tooling::{Entry, Report, closing_line, linted, log_folder};
 
-use super::lanes::{Lane, Program};
+use super::lane::{Lane, Program};
 
 /// Lines of a failed lane's log that are shown; the whole log stays in its file.
 const SHOWN_LINES_MAX: usize = 400;
@@ -30,7 +30,6 @@ pub fn side_by_side(
     jobs: usize,
     report: &mut Report,
 ) -> Result<()> {
-    fs::create_dir_all(log_folder(root))?;
     lanes.sort_by(|one, other| other.minutes.total_cmp(&one.minutes));
     let waiting = Mutex::new(VecDeque::from(lanes));
     let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
@@ -40,8 +39,9 @@ pub fn side_by_side(
             let (ended, next) = (ended.clone(), &next);
             scope.spawn(move || {
                 while let Some(lane) = next() {
+                    let log = log_folder(root).join(format!("lane-{}.log", lane.name));
                     // The receiver lives as long as the scope.
-                    let _ = ended.send(run(root, programs, &lane));
+                    let _ = ended.send(run(root, programs, &lane, &log));
                 }
             });
         }
@@ -53,20 +53,21 @@ pub fn side_by_side(
     })
 }
 
-fn run(root: &Path, programs: &Programs, lane: &Lane) -> Result<Entry> {
+/// Runs one lane with its output in the file at `path`, and prints the end of that file if the lane fails.
+pub fn run(root: &Path, programs: &Programs, lane: &Lane, path: &Path) -> Result<Entry> {
     let begun = Instant::now();
-    let path = log_folder(root).join(format!("lane-{}.log", lane.name.replace([' ', '/'], "-")));
-    let log = File::create(&path).with_context(|| path.display().to_string())?;
+    fs::create_dir_all(log_folder(root))?;
+    let log = File::create(path).with_context(|| path.display().to_string())?;
     let mut command = match lane.program {
         Program::Judges => Command::new(&programs.judges),
         Program::Xtask => Command::new(std::env::current_exe()?),
         Program::Cargo => linted(root, &[])?,
     };
-    command.args(&lane.arguments).envs(lane.environment.iter().copied());
+    command.args(&lane.arguments).envs(lane.environment.iter().cloned());
     command.env("OTTLA_BINARY", &programs.ottla).env("CI", "true").current_dir(root);
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let status = command.status().with_context(|| format!("cannot start {command:?}"))?;
-    let text = fs::read(&path)?;
+    let text = fs::read(path)?;
     let text = String::from_utf8_lossy(&text);
     let mut closing = text.lines().filter_map(closing_line);
     let (passed, mut failed) = match lane.program {

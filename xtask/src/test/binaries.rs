@@ -17,6 +17,9 @@ const JOBS: usize = 2;
 /// Names of targets that take longest; they start first, so that nothing is left running alone.
 const LONG: [&str; 2] = ["system", "clients"];
 
+/// Minimum number of test threads of the [`LONG`] targets, whose tests mostly wait for other processes.
+const LONG_THREADS_MIN: usize = 4;
+
 /// One compiled test, as `cargo test` would run it.
 #[derive(Debug, PartialEq)]
 pub struct Binary {
@@ -24,6 +27,8 @@ pub struct Binary {
     /// Folder of its package, in which it runs.
     folder: PathBuf,
     path: PathBuf,
+    /// Root source file of its target.
+    pub source: PathBuf,
 }
 
 /// The results of one or more binaries. A skipped test is not counted as passed.
@@ -47,6 +52,7 @@ struct Message {
 #[derive(Deserialize)]
 struct Target {
     name: String,
+    src_path: PathBuf,
 }
 
 #[derive(Deserialize)]
@@ -69,14 +75,13 @@ fn listed(output: &str) -> Result<Vec<Binary>> {
         let message: Message = serde_json::from_str(line).context("a message of cargo")?;
         let is_test = message.reason == "compiler-artifact"
             && message.profile.is_some_and(|profile| profile.test);
-        let (Some(path), Some(manifest), true) =
-            (message.executable, message.manifest_path, is_test)
+        let (Some(path), Some(manifest), Some(target), true) =
+            (message.executable, message.manifest_path, message.target, is_test)
         else {
             continue;
         };
         let folder = manifest.parent().unwrap_or(Path::new(".")).to_owned();
-        let name = message.target.map_or_else(String::new, |target| target.name);
-        binaries.push(Binary { name, folder, path });
+        binaries.push(Binary { name: target.name, folder, path, source: target.src_path });
     }
     Ok(binaries)
 }
@@ -113,6 +118,10 @@ pub fn run(binaries: Vec<Binary>) -> Result<Results> {
 fn run_one(binary: &Binary) -> Result<(String, Results)> {
     let mut command = Command::new(&binary.path);
     command.current_dir(&binary.folder).env("CARGO_MANIFEST_DIR", &binary.folder);
+    if LONG.contains(&binary.name.as_str()) && std::env::var_os("RUST_TEST_THREADS").is_none() {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        command.arg(format!("--test-threads={}", cores.max(LONG_THREADS_MIN)));
+    }
     let package = binary.folder.file_name().unwrap_or_default().to_string_lossy();
     run_command(command, &format!("{package}/{}", binary.name))
 }
@@ -148,20 +157,26 @@ mod tests {
     fn only_tests_that_can_run_are_listed() {
         let output = r#"
             ignored
-{"reason":"compiler-artifact","manifest_path":"/p/log/Cargo.toml","target":{"name":"disk"},"profile":{"test":true},"executable":"/t/disk-1"}
-{"reason":"compiler-artifact","manifest_path":"/p/log/Cargo.toml","target":{"name":"log"},"profile":{"test":false},"executable":"/t/log"}
-{"reason":"compiler-artifact","manifest_path":"/p/log/Cargo.toml","target":{"name":"log"},"profile":{"test":true},"executable":null}
+{"reason":"compiler-artifact","manifest_path":"/p/log/Cargo.toml","target":{"name":"disk","src_path":"/p/log/disk.rs"},"profile":{"test":true},"executable":"/t/disk-1"}
+{"reason":"compiler-artifact","manifest_path":"/p/log/Cargo.toml","target":{"name":"log","src_path":"/p/log/lib.rs"},"profile":{"test":false},"executable":"/t/log"}
+{"reason":"compiler-artifact","manifest_path":"/p/log/Cargo.toml","target":{"name":"log","src_path":"/p/log/lib.rs"},"profile":{"test":true},"executable":null}
 {"reason":"build-script-executed","package_id":"x"}
 {"reason":"build-finished","success":true}"#;
         let name = "disk".to_owned();
         let (folder, path) = (PathBuf::from("/p/log"), PathBuf::from("/t/disk-1"));
-        assert_eq!(listed(output).expect("messages"), [Binary { name, folder, path }]);
+        let source = PathBuf::from("/p/log/disk.rs");
+        assert_eq!(listed(output).expect("messages"), [Binary { name, folder, path, source }]);
     }
 
     #[test]
     fn a_test_that_dies_has_failed() {
         let path = PathBuf::from("/bin/false");
-        let binary = Binary { name: "dies".to_owned(), folder: PathBuf::from("/"), path };
+        let binary = Binary {
+            name: "dies".to_owned(),
+            folder: PathBuf::from("/"),
+            path,
+            source: PathBuf::new(),
+        };
         let (_, results) = run_one(&binary).expect("a program");
         assert_eq!((results.passed, results.failed), (0, 1));
     }

@@ -1,0 +1,126 @@
+//! A lane is a command of the project or of cargo, with its expected duration.
+
+use anyhow::{Result, ensure};
+
+/// Number of seeds that the client simulation runs in its lane.
+const CLIENT_SEED_COUNT: u64 = 4000;
+
+/// One command with its own nodes.
+#[derive(Clone, Debug)]
+pub struct Lane {
+    pub name: String,
+    /// Expected duration on two cores, beside two other lanes.
+    pub minutes: f64,
+    pub program: Program,
+    pub arguments: Vec<String>,
+    /// Environment variables. A later entry replaces an earlier entry of the same name.
+    pub environment: Vec<(&'static str, String)>,
+    pub seed_input: SeedInput,
+}
+
+/// The program that a lane runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Program {
+    Judges,
+    Xtask,
+    Cargo,
+}
+
+/// The way in which a lane's program receives a seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeedInput {
+    /// Only the variable `OTTLA_TEST_SEED`.
+    Variable,
+    /// The option `--from` of the disk simulator.
+    FromOption,
+    /// The range in `CLIENT_SEEDS` of the client simulation.
+    ClientRange,
+}
+
+impl Lane {
+    /// Creates a lane that runs a command of the judges.
+    pub fn new(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
+        Lane {
+            name: name.to_owned(),
+            minutes,
+            program: Program::Judges,
+            arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
+            environment: Vec::new(),
+            seed_input: SeedInput::Variable,
+        }
+    }
+
+    /// Creates a lane that runs a command of `cargo xtask`.
+    pub fn xtask(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
+        Lane { program: Program::Xtask, ..Lane::new(name, minutes, arguments) }
+    }
+
+    /// Creates a lane that runs Rust tests. `selection` has arguments of `cargo test`, separated by spaces.
+    pub fn tests(name: &str, minutes: f64, selection: &str) -> Lane {
+        let mut arguments = vec!["test", "--quiet", "--workspace"];
+        arguments.extend(selection.split(' '));
+        Lane { program: Program::Cargo, ..Lane::new(name, minutes, &arguments) }
+    }
+
+    /// Sets an environment variable to a number.
+    pub fn env(mut self, name: &'static str, value: u64) -> Lane {
+        self.environment.push((name, value.to_string()));
+        self
+    }
+
+    /// Makes the lane use this seed, or consecutive seeds that start with it.
+    pub fn with_seed(mut self, seed: u64) -> Lane {
+        match self.seed_input {
+            SeedInput::Variable => {}
+            SeedInput::FromOption => self.arguments.extend(["--from".to_owned(), seed.to_string()]),
+            SeedInput::ClientRange => {
+                let end = seed.saturating_add(CLIENT_SEED_COUNT);
+                self.environment.push(("CLIENT_SEEDS", format!("{seed}..{end}")));
+            }
+        }
+        self.env("OTTLA_TEST_SEED", seed)
+    }
+}
+
+/// Keeps the named lanes, or all lanes if there are no names. A name that no lane has is a prefix.
+pub fn select(lanes: Vec<Lane>, names: &[String]) -> Result<Vec<Lane>> {
+    if names.is_empty() {
+        return Ok(lanes);
+    }
+    let matches = |lane: &Lane, name: &String| {
+        let is_prefix = lanes.iter().all(|other| other.name != *name);
+        lane.name == *name || is_prefix && lane.name.starts_with(name)
+    };
+    for name in names {
+        let exists = lanes.iter().any(|lane| matches(lane, name));
+        ensure!(exists, "no lane begins with {name}\nhint: --list shows the lanes");
+    }
+    Ok(lanes.iter().filter(|lane| names.iter().any(|name| matches(lane, name))).cloned().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected(name: &str) -> Result<Vec<String>> {
+        let lanes = ["groups", "groups-long", "java"].map(|name| Lane::new(name, 1.0, &[]));
+        let lanes = select(lanes.to_vec(), &[name.to_owned()])?;
+        Ok(lanes.into_iter().map(|lane| lane.name).collect())
+    }
+
+    #[test]
+    fn an_exact_name_selects_one_lane_and_a_prefix_several() {
+        assert_eq!(selected("groups").unwrap(), ["groups"]);
+        assert_eq!(selected("gro").unwrap(), ["groups", "groups-long"]);
+        assert!(selected("kcat").is_err());
+    }
+
+    #[test]
+    fn the_seed_reaches_each_kind_of_program() {
+        let seeded = |seed_input| Lane { seed_input, ..Lane::new("a", 1.0, &[]) }.with_seed(7);
+        assert_eq!(seeded(SeedInput::Variable).environment, [("OTTLA_TEST_SEED", "7".to_owned())]);
+        assert_eq!(seeded(SeedInput::FromOption).arguments, ["--from", "7"]);
+        let range = ("CLIENT_SEEDS", "7..4007".to_owned());
+        assert!(seeded(SeedInput::ClientRange).environment.contains(&range));
+    }
+}

@@ -1,0 +1,127 @@
+//! `cargo xtask soak`: runs the long lanes and the seeded tests with new seeds, for a given time.
+//!
+//! Lanes run one at a time, so the command that reproduces a failure runs its lane under the same load.
+//!
+//! # Layout
+//! - `history`: when each lane last ran on this machine
+//! - `schedule`: which lane runs next
+
+mod history;
+mod schedule;
+
+use std::fs;
+use std::hash::{BuildHasher as _, RandomState};
+use std::path::Path;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context as _, Result};
+use tooling::{Entry, Report, cache_folder, log_folder};
+
+use self::history::History;
+use self::schedule::Schedule;
+use crate::clients::{self, lane, lanes, work};
+
+const HISTORY_FILE: &str = "soak-history.json";
+
+/// Options of `cargo xtask soak`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Run only these lanes. A prefix selects all lanes that begin with it
+    #[arg(value_name = "NAME")]
+    lanes: Vec<String>,
+    /// Time for the lanes, after the build. The first lane runs even if it takes longer
+    #[arg(long, value_name = "N", required_unless_present = "list")]
+    minutes: Option<u32>,
+    /// List the lanes, least recently run first, and run nothing. With --minutes, list those that are expected to fit
+    #[arg(long)]
+    list: bool,
+}
+
+/// Runs lanes until the time is over, and fails if one of them failed.
+pub fn run(root: &Path, options: &Options) -> Result<()> {
+    let lanes = lane::select(lanes::soak(root)?, &options.lanes)?;
+    let history_file = cache_folder()?.join(HISTORY_FILE);
+    let history = History::load(&history_file).unwrap_or_else(|error| {
+        eprintln!("warning: {error:#}\nhint: the next lane that ends starts a new history");
+        History::default()
+    });
+    let minutes = options.minutes.map_or(f64::INFINITY, f64::from);
+    let schedule = Schedule::new(lanes, history, minutes);
+    if options.list {
+        list(schedule);
+        return Ok(());
+    }
+    run_lanes(root, schedule, &history_file)
+}
+
+/// Prints one round of the schedule.
+fn list(mut schedule: Schedule) {
+    let mut elapsed_minutes = 0.0;
+    while let Some(lane) = schedule.start_next(elapsed_minutes) {
+        let minutes = schedule.expected_minutes(&lane);
+        let last_run = match schedule.history().ended_at_ms(&lane.name) {
+            Some(ended_at_ms) => {
+                let hours = now_ms().saturating_sub(ended_at_ms) as f64 / 3_600_000.0;
+                format!("{hours:.1} h ago")
+            }
+            None => "never".to_owned(),
+        };
+        println!("{minutes:4.1} min  {last_run:>12}  {}", lane.name);
+        elapsed_minutes += minutes;
+        schedule.remove(&lane.name);
+    }
+}
+
+fn run_lanes(root: &Path, mut schedule: Schedule, history_file: &Path) -> Result<()> {
+    let programs = clients::build_programs(root, None)?;
+    let begun = Instant::now();
+    let mut report = Report::default();
+    let mut failures = Vec::new();
+    while let Some(lane) = schedule.start_next(begun.elapsed().as_secs_f64() / 60.0) {
+        let seed = new_seed();
+        let lane = lane.with_seed(seed);
+        println!("== starting {} with seed {seed}", lane.name);
+        let log = log_folder(root).join(format!("soak-{}-{seed}.log", lane.name));
+        // An error must not end the soak, or the earlier failures would be missing from the summary.
+        let entry = work::run(root, &programs, &lane, &log).unwrap_or_else(|error| {
+            eprintln!("error: {error:#}");
+            Entry { name: lane.name.clone(), failed: 1, ..Entry::default() }
+        });
+        if entry.failed == 0 {
+            schedule.passed(&lane.name, now_ms(), entry.took.as_secs_f64() / 60.0);
+            warn_on_error(fs::remove_file(&log).with_context(|| log.display().to_string()));
+        } else {
+            schedule.failed(&lane.name, now_ms());
+            let failure = format!(
+                "FAILED {name}\n  reproduce: cargo xtask clients --seed {seed} {name}\n  log: {}",
+                log.display(),
+                name = lane.name,
+            );
+            println!("{failure}");
+            failures.push(failure);
+        }
+        report.add(entry);
+        warn_on_error(schedule.history().save(history_file));
+    }
+    let outcome = report.close(true, begun.elapsed());
+    for failure in failures {
+        println!("{failure}");
+    }
+    outcome
+}
+
+/// Returns a random seed that is short enough to type, and above the fixed seeds of all tests.
+fn new_seed() -> u64 {
+    (1 << 32) | (RandomState::new().hash_one(0) >> 32)
+}
+
+fn now_ms() -> u64 {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn warn_on_error(outcome: Result<()>) {
+    if let Err(error) = outcome {
+        eprintln!("warning: {error:#}");
+    }
+}

@@ -1,0 +1,114 @@
+//! The choice of the next lane. This module reads no clock and no file.
+
+use super::history::History;
+use crate::clients::lane::Lane;
+
+/// The lanes of one soak, and its time limit.
+pub struct Schedule {
+    lanes: Vec<Lane>,
+    history: History,
+    limit_minutes: f64,
+    has_started: bool,
+}
+
+impl Schedule {
+    pub fn new(lanes: Vec<Lane>, history: History, limit_minutes: f64) -> Schedule {
+        Schedule { lanes, history, limit_minutes, has_started: false }
+    }
+
+    /// Returns the least recently run lane that fits into the remaining time.
+    ///
+    /// The first lane does not have to fit. Otherwise short soaks would never run the longest lanes.
+    pub fn start_next(&mut self, elapsed_minutes: f64) -> Option<Lane> {
+        let fits =
+            |lane: &Lane| elapsed_minutes + self.expected_minutes(lane) <= self.limit_minutes;
+        let candidates = self.lanes.iter().filter(|lane| !self.has_started || fits(lane));
+        let lane = candidates.min_by_key(|lane| self.history.ended_at_ms(&lane.name))?.clone();
+        self.has_started = true;
+        Some(lane)
+    }
+
+    /// Returns the lane's last duration on this machine, or else its declared duration.
+    pub fn expected_minutes(&self, lane: &Lane) -> f64 {
+        self.history.minutes(&lane.name).unwrap_or(lane.minutes)
+    }
+
+    pub fn passed(&mut self, name: &str, now_ms: u64, minutes: f64) {
+        self.history.record(name, now_ms, Some(minutes));
+    }
+
+    /// Records a failure. The lane does not run again in this soak, because one that fails at once would fill the output.
+    pub fn failed(&mut self, name: &str, now_ms: u64) {
+        self.history.record(name, now_ms, None);
+        self.remove(name);
+    }
+
+    pub fn remove(&mut self, name: &str) {
+        self.lanes.retain(|lane| lane.name != name);
+    }
+
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the names of the lanes in the order in which they run. Lanes `a`, `b` and `c` take 1, 5 and 2 minutes.
+    /// The clock stands still at zero, before every entry of the history.
+    fn simulate(history: History, limit_minutes: f64, failing: &str) -> String {
+        let lanes = [("a", 1.0), ("b", 5.0), ("c", 2.0)];
+        let lanes = lanes.map(|(name, minutes)| Lane::new(name, minutes, &[]));
+        let mut schedule = Schedule::new(lanes.to_vec(), history, limit_minutes);
+        let mut elapsed_minutes = 0.0;
+        let mut order = String::new();
+        while let Some(lane) = schedule.start_next(elapsed_minutes) {
+            elapsed_minutes += lane.minutes;
+            order.push_str(&lane.name);
+            if lane.name == failing {
+                schedule.failed(&lane.name, 0);
+            } else {
+                schedule.passed(&lane.name, 0, lane.minutes);
+            }
+        }
+        order
+    }
+
+    fn history(oldest_first: &[&str]) -> History {
+        let mut history = History::default();
+        for name in oldest_first {
+            history.record(name, 1000, None);
+        }
+        history
+    }
+
+    #[test]
+    fn lanes_that_never_ran_come_first_and_then_the_least_recent() {
+        assert_eq!(simulate(history(&["b", "a"]), 8.0, ""), "cba");
+    }
+
+    #[test]
+    fn lanes_repeat_while_they_fit() {
+        assert_eq!(simulate(History::default(), 12.0, ""), "abcaca");
+    }
+
+    #[test]
+    fn only_the_first_lane_may_exceed_the_limit() {
+        assert_eq!(simulate(history(&["b", "a", "c"]), 3.0, ""), "b");
+        assert_eq!(simulate(history(&["a", "b", "c"]), 3.0, ""), "ac");
+    }
+
+    #[test]
+    fn a_failed_lane_does_not_run_again() {
+        assert_eq!(simulate(History::default(), 15.0, "a"), "abcbc");
+    }
+
+    #[test]
+    fn a_measured_duration_replaces_the_declared_one() {
+        let mut history = History::default();
+        history.record("a", 1, Some(10.0));
+        assert_eq!(simulate(history, 8.0, ""), "bc");
+    }
+}
