@@ -11,6 +11,7 @@ mod life;
 mod package;
 mod programs;
 mod sim;
+mod soak;
 mod test;
 mod tidy;
 
@@ -59,8 +60,10 @@ enum Verb {
     Package(package::Options),
     /// Crash logs on a simulated disk, from seeds
     Sim(sim::Options),
-    /// Check format, lints and every Rust test
-    Test,
+    /// Run the long lanes with new seeds, starting with those that ran least recently
+    Soak(soak::Options),
+    /// Check format, lints and every Rust test, or only the tests that a change can affect
+    Test(test::Options),
     /// Have real clients, and Apache Kafka itself, judge this build
     Clients(clients::Options),
 }
@@ -82,7 +85,8 @@ fn main() -> ExitCode {
         Verb::Tidy => tidy::run(root),
         Verb::Package(options) => package::run(root, &options),
         Verb::Sim(options) => sim::run(root, &options),
-        Verb::Test => test::run(root),
+        Verb::Soak(options) => soak::run(root, &options),
+        Verb::Test(options) => test::run(root, &options),
         Verb::Clients(options) => clients::run(root, &options),
         Verb::Bench(_) => programs::become_program(root, programs::BENCH, &words[1..]),
         Verb::Conformance(_)
