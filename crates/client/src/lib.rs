@@ -71,3 +71,8 @@ struct ClientPage;
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/queues.md")]
 struct QueuesPage;
+
+/// Compiles the example in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeDoctests;

@@ -22,3 +22,8 @@ pub use details::SchemaDetails;
 pub use ottla_registry::framing::SchemaId;
 pub use ottla_registry::schema::SchemaType;
 pub use ottla_registry::state::content::{Guid, Reference, RuleSet};
+
+/// Compiles the example in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeDoctests;

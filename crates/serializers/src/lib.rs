@@ -67,3 +67,8 @@ pub use ottla_wire::records::RecordHeader;
 pub use schema::{ReaderSchema, WriterSchema, load, resolve};
 pub use serializer::Serializer;
 pub use settings::{IdPlace, ReaderSettings, WriterSettings};
+
+/// Compiles the example in the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeDoctests;
