@@ -1,20 +1,45 @@
 //! The project's own commands: `cargo xtask <verb>`, one module a verb.
 //!
 //! Judges, drills and benches live with what they test: `tests/judges`, `bench/runner`. `programs` builds and runs them.
+//!
+//! Only `test-portable` exists on Windows. The other verbs depend on Unix processes, permissions or paths.
 
+#[cfg(unix)]
 mod clients;
+#[cfg(unix)]
 mod clouds;
+#[cfg(unix)]
+mod commands;
+#[cfg(unix)]
+mod cross;
+#[cfg(unix)]
 mod docs;
+#[cfg(unix)]
 mod faults;
+#[cfg(unix)]
 mod generate;
+#[cfg(unix)]
+mod install;
+#[cfg(unix)]
 mod life;
+#[cfg(unix)]
 mod package;
+#[cfg(unix)]
+mod platforms;
+mod portable;
+#[cfg(unix)]
 mod programs;
+#[cfg(unix)]
+mod release_check;
+#[cfg(unix)]
 mod sim;
+#[cfg(unix)]
 mod test;
+#[cfg(unix)]
 mod tidy;
 
 use clap::{Parser, Subcommand};
+#[cfg(unix)]
 use programs::Words;
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -29,6 +54,16 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
+    #[cfg(unix)]
+    #[command(flatten)]
+    Unix(UnixVerb),
+    /// Run the unit tests of the libraries and tools, and start the binary; works on macOS and Windows too
+    TestPortable,
+}
+
+#[cfg(unix)]
+#[derive(Debug, Subcommand)]
+enum UnixVerb {
     /// Generate the protocol's messages from Kafka's definitions
     Gen(generate::Options),
     /// Judge a fresh server through real clients
@@ -55,8 +90,12 @@ enum Verb {
     Nginx(Words),
     /// Follow an access log through Kafka Connect and Kafka Streams, with kill -9 on the way
     Pipeline(Words),
-    /// Write a tar, a Debian package and the files of an image, with checksums
+    /// Write archives, Debian packages and the files of an image, with checksums
     Package(package::Options),
+    /// Compile for macOS, Windows and ARM64, and run what this machine can emulate
+    Platforms(platforms::Options),
+    /// Check licenses, workflows, and the packaging, documentation and features of the public crates
+    ReleaseCheck(release_check::Options),
     /// Crash logs on a simulated disk, from seeds
     Sim(sim::Options),
     /// Check format, lints and every Rust test
@@ -74,22 +113,33 @@ fn main() -> ExitCode {
         words[2] = "--help".into();
     }
     tooling::exit_code(match Arguments::parse_from(&words).verb {
-        Verb::Gen(options) => generate::run(root, &options),
-        Verb::Faults(options) => faults::run(root, &options),
-        Verb::Life(options) => life::run(root, &options),
-        Verb::Clouds => clouds::run(root),
-        Verb::Docs => docs::run(root),
-        Verb::Tidy => tidy::run(root),
-        Verb::Package(options) => package::run(root, &options),
-        Verb::Sim(options) => sim::run(root, &options),
-        Verb::Test => test::run(root),
-        Verb::Clients(options) => clients::run(root, &options),
-        Verb::Bench(_) => programs::become_program(root, programs::BENCH, &words[1..]),
-        Verb::Conformance(_)
-        | Verb::Differ(_)
-        | Verb::Drill(_)
-        | Verb::Streams(_)
-        | Verb::Nginx(_)
-        | Verb::Pipeline(_) => programs::become_program(root, programs::JUDGES, &words[1..]),
+        #[cfg(unix)]
+        Verb::Unix(verb) => run_unix_verb(root, verb, &words),
+        Verb::TestPortable => portable::run(root),
     })
+}
+
+#[cfg(unix)]
+fn run_unix_verb(root: &std::path::Path, verb: UnixVerb, words: &[OsString]) -> anyhow::Result<()> {
+    match verb {
+        UnixVerb::Gen(options) => generate::run(root, &options),
+        UnixVerb::Faults(options) => faults::run(root, &options),
+        UnixVerb::Life(options) => life::run(root, &options),
+        UnixVerb::Clouds => clouds::run(root),
+        UnixVerb::Docs => docs::run(root),
+        UnixVerb::Tidy => tidy::run(root),
+        UnixVerb::Package(options) => package::run(root, &options),
+        UnixVerb::Platforms(options) => platforms::run(root, &options),
+        UnixVerb::ReleaseCheck(options) => release_check::run(root, &options),
+        UnixVerb::Sim(options) => sim::run(root, &options),
+        UnixVerb::Test => test::run(root),
+        UnixVerb::Clients(options) => clients::run(root, &options),
+        UnixVerb::Bench(_) => programs::become_program(root, programs::BENCH, &words[1..]),
+        UnixVerb::Conformance(_)
+        | UnixVerb::Differ(_)
+        | UnixVerb::Drill(_)
+        | UnixVerb::Streams(_)
+        | UnixVerb::Nginx(_)
+        | UnixVerb::Pipeline(_) => programs::become_program(root, programs::JUDGES, &words[1..]),
+    }
 }

@@ -53,16 +53,26 @@ pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
 /// A cargo command that compiles with lints, and finds what others of its kind have compiled.
 pub fn linted(root: &Path, arguments: &[&str]) -> Result<Command> {
     let mut command = cargo(root, arguments);
-    command.env("RUSTC_WORKSPACE_WRAPPER", clippy_driver(root)?).env("CLIPPY_ARGS", LINT_LEVEL);
+    add_lints(&mut command, &sysroot(root)?)?;
     Ok(command)
 }
 
-/// Path of clippy's driver in the toolchain that compiles the project.
-fn clippy_driver(root: &Path) -> Result<PathBuf> {
+/// Makes a cargo command compile the workspace with the clippy driver in `sysroot`, and with warnings as errors.
+pub fn add_lints(command: &mut Command, sysroot: &Path) -> Result<()> {
+    let driver = sysroot.join(format!("bin/clippy-driver{}", std::env::consts::EXE_SUFFIX));
+    ensure!(
+        driver.exists(),
+        "no clippy in {}\nhint: rustup component add clippy",
+        sysroot.display()
+    );
+    command.env("RUSTC_WORKSPACE_WRAPPER", driver).env("CLIPPY_ARGS", LINT_LEVEL);
+    Ok(())
+}
+
+/// Returns the folder of the toolchain that compiles the project.
+pub fn sysroot(root: &Path) -> Result<PathBuf> {
     let mut command = Command::new("rustc");
-    let asked = command.args(["--print", "sysroot"]).current_dir(root).output();
-    let sysroot = String::from_utf8(asked.context("cannot run rustc")?.stdout)?;
-    let driver = Path::new(sysroot.trim()).join("bin/clippy-driver");
-    ensure!(driver.exists(), "no clippy in {}\nhint: rustup component add clippy", sysroot.trim());
-    Ok(driver)
+    let output = command.args(["--print", "sysroot"]).current_dir(root).output();
+    let sysroot = String::from_utf8(output.context("cannot run rustc")?.stdout)?;
+    Ok(PathBuf::from(sysroot.trim()))
 }

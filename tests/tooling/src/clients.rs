@@ -82,7 +82,8 @@ impl Clients {
         self.node_project("registry", &["registry.test.mjs"])
     }
 
-    fn python_environment(&self, folder: &Path, requirements: &Path) -> Result<()> {
+    /// Creates a virtual environment in `folder`, unless it already has these requirements.
+    pub fn python_environment(&self, folder: &Path, requirements: &Path) -> Result<()> {
         self.once(folder, requirements, || {
             run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(folder))?;
             let pip = folder.join("bin/pip");

@@ -13,7 +13,9 @@ pub mod minio;
 mod report;
 mod servers;
 
-pub use cargo::{cargo, example, linted, log_folder, ottla_binary, root, target_folder};
+pub use cargo::{
+    add_lints, cargo, example, linted, log_folder, ottla_binary, root, sysroot, target_folder,
+};
 pub use clients::{Clients, cache_folder};
 pub use report::{Entry, Outcome, Report, closing_line, exit_code};
 pub use servers::{CLUSTER_ID, free_port, last_lines, single_kafka, spawn_logged};

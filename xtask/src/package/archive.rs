@@ -4,13 +4,15 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
-use super::{Package, copy, copy_all, write};
+use super::{DOCUMENTS, Package, copy, copy_all, write};
+use crate::commands;
+use crate::cross::{Os, Runner};
 
-/// Writes the tar, the Containerfile that takes it in, and the compose file for that image.
-pub fn build(package: &Package) -> Result<PathBuf> {
-    let name = format!("ottla-{}", package.version);
+/// Writes the tar and returns its path.
+pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
+    let name = package.folder_name();
     let folder = package.folder.join(&name);
     copy(&package.binary, &folder.join("bin/ottla"), 0o755)?;
     for (from, mode) in [("bin", 0o755), ("config", 0o644)] {
@@ -24,23 +26,27 @@ pub fn build(package: &Package) -> Result<PathBuf> {
     write(&folder.join("config/server.properties"), package.settings()?.as_bytes(), 0o644)?;
     copy_all(&package.root.join("docs"), &folder.join("docs"))?;
     copy_all(&package.root.join("packaging/monitoring"), &folder.join("monitoring"))?;
-    copy(&package.root.join("packaging/ottla.service"), &folder.join("ottla.service"), 0o644)?;
+    if package.target.os == Os::Linux {
+        copy(&package.root.join("packaging/ottla.service"), &folder.join("ottla.service"), 0o644)?;
+    }
     for shell in ["bash", "zsh", "fish"] {
         let path = folder.join("completions").join(format!("ottla.{shell}"));
-        write(&path, &package.completion(shell)?, 0o644)?;
+        write(&path, &package.completion(runner, shell)?, 0o644)?;
     }
-    for file in ["LICENSE", "README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md"] {
+    for file in DOCUMENTS {
         copy(&package.root.join(file), &folder.join(file), 0o644)?;
     }
-    let archive = format!("{name}-linux-{}.tar.gz", std::env::consts::ARCH);
+    let archive = package.archive_name();
     let mut tar = Command::new("tar");
-    tar.args(["--create", "--gzip", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]);
-    tar.arg(format!("--mtime=@{}", package.date)).args(["--file", &archive, &name]);
-    ensure!(tar.current_dir(&package.folder).status()?.success(), "tar failed");
-    let marks = [("@ARCHIVE@", archive.as_str()), ("@FOLDER@", &name)];
-    for file in ["Containerfile", "docker-compose.yml"] {
-        write(&package.folder.join(file), package.template(file, &marks)?.as_bytes(), 0o644)?;
+    tar.args(["--create", "--gzip", "--numeric-owner"]);
+    if cfg!(target_os = "macos") {
+        // BSD tar has no options for a fixed order or time.
+        tar.args(["--uid", "0", "--gid", "0", "--no-xattrs"]).env("COPYFILE_DISABLE", "1");
+    } else {
+        tar.args(["--sort=name", "--owner=0", "--group=0"])
+            .arg(format!("--mtime=@{}", package.date));
     }
+    commands::run(tar.args(["--file", &archive, &name]).current_dir(&package.folder))?;
     fs::remove_dir_all(folder)?;
     Ok(package.folder.join(archive))
 }

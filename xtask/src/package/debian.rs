@@ -7,10 +7,12 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::{Package, copy, copy_all, said, write};
+use super::{Package, copy, copy_all, write};
+use crate::commands::stdout_of;
+use crate::cross::Runner;
 
 /// Writes the package with Debian's `dpkg-deb`.
-pub fn build(package: &Package) -> Result<PathBuf> {
+pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     let tree = package.folder.join("debian");
     copy(&package.binary, &tree.join("usr/bin/ottla"), 0o755)?;
     for name in commands(&package.root)? {
@@ -27,7 +29,7 @@ pub fn build(package: &Package) -> Result<PathBuf> {
         ("zsh", "usr/share/zsh/vendor-completions/_ottla"),
         ("fish", "usr/share/fish/vendor_completions.d/ottla.fish"),
     ] {
-        write(&tree.join(path), &package.completion(shell)?, 0o644)?;
+        write(&tree.join(path), &package.completion(runner, shell)?, 0o644)?;
     }
     let documents = tree.join("usr/share/doc/ottla");
     copy(&package.root.join("LICENSE"), &documents.join("copyright"), 0o644)?;
@@ -36,12 +38,13 @@ pub fn build(package: &Package) -> Result<PathBuf> {
     copy_all(&package.root.join("config"), &tree.join("usr/share/ottla/config"))?;
     copy_all(&package.root.join("packaging/monitoring"), &tree.join("usr/share/ottla/monitoring"))?;
     control(package, &tree)?;
-    let architecture = architecture()?;
+    let architecture = package.target.debian_architecture();
     let path = package.folder.join(format!("ottla_{}_{architecture}.deb", package.version));
     let mut build = Command::new("dpkg-deb");
-    build.args(["--root-owner-group", "-Zxz", package.compression, "--build"]);
+    build.args(["--root-owner-group", "-Zxz", package.compression.option(), "--build"]);
     build.arg(&tree).arg(&path);
-    said(build.env("SOURCE_DATE_EPOCH", &package.date)).context("dpkg-deb, of Debian's dpkg")?;
+    stdout_of(build.env("SOURCE_DATE_EPOCH", &package.date))
+        .context("dpkg-deb, of Debian's dpkg")?;
     fs::remove_dir_all(tree)?;
     Ok(path)
 }
@@ -68,12 +71,13 @@ fn with_directory(settings: &str, directory: &str) -> Result<String> {
 
 fn control(package: &Package, tree: &Path) -> Result<()> {
     let size_kb = fs::metadata(&package.binary)?.len() / 1024;
-    let (size, architecture) = (size_kb.to_string(), architecture()?);
+    let size = size_kb.to_string();
+    let glibc = package.required_glibc()?.to_string();
     let marks = [
         ("@VERSION@", package.version.as_str()),
-        ("@ARCHITECTURE@", &architecture),
+        ("@ARCHITECTURE@", package.target.debian_architecture()),
         ("@SIZE_KB@", &size),
-        ("@LIBC@", &libc_version(&package.binary)?),
+        ("@LIBC@", &glibc),
     ];
     let text = package.template("debian/control", &marks)?;
     write(&tree.join("DEBIAN/control"), text.as_bytes(), 0o644)?;
@@ -83,31 +87,6 @@ fn control(package: &Package, tree: &Path) -> Result<()> {
         write(&tree.join("DEBIAN").join(script), text.as_bytes(), 0o755)?;
     }
     Ok(())
-}
-
-fn architecture() -> Result<String> {
-    said(Command::new("dpkg").arg("--print-architecture")).context("dpkg, of Debian")
-}
-
-/// Mark of a binary with packed relocations, and the first version of the C library that reads them.
-const PACKED_RELOCATIONS: (&[u8], (u32, u32)) = (b"GLIBC_ABI_DT_RELR", (2, 36));
-
-/// The newest version of the C library whose symbols the binary names.
-fn libc_version(binary: &Path) -> Result<String> {
-    let bytes = fs::read(binary)?;
-    let marks = bytes.windows(6).enumerate().filter(|(_, window)| *window == b"GLIBC_");
-    let versions = marks.filter_map(|(at, _)| {
-        let rest = &bytes[at + 6..];
-        let end = rest.iter().position(|byte| !byte.is_ascii_digit() && *byte != b'.')?;
-        let text = std::str::from_utf8(&rest[..end]).ok()?;
-        let mut numbers = text.split('.').map(str::parse::<u32>);
-        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
-    });
-    let (name, version) = PACKED_RELOCATIONS;
-    let packed = bytes.windows(name.len()).any(|window| window == name).then_some(version);
-    let newest = versions.chain(packed).max();
-    let (major, minor) = newest.context("the binary names no version of the C library")?;
-    Ok(format!("{major}.{minor}"))
 }
 
 #[cfg(test)]

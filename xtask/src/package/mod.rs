@@ -1,13 +1,19 @@
-//! `cargo xtask package`: a tar, a Debian package and the files of an image under `target/package`, with checksums.
+//! `cargo xtask package`: archives, Debian packages and the files of an image under `target/package`, with checksums.
 //!
 //! # Layout
-//! - `archive`: the folder that runs from anywhere, as a tar
+//! - `archive`: the tar for Linux and macOS
 //! - `debian`: the package with a systemd unit
-//! - `trial`: installs each in a scratch root and follows the README there
+//! - `windows`: the zip with the command-line tools
+//! - `image`: the Containerfile for all Linux architectures
+//! - `glibc`: the version of the C library that a binary requires
+//! - `trial`: installs each Linux package in a scratch root and follows the README there
 
 mod archive;
 mod debian;
+mod glibc;
+mod image;
 mod trial;
+mod windows;
 
 use std::ffi::OsString;
 use std::fs;
@@ -15,7 +21,15 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
+
+use crate::commands::{capture, stdout_of};
+use crate::cross::{GlibcVersion, Os, Runner, Target, Toolchain};
+pub use trial::unpack;
+
+/// Files of the project's root that every archive includes.
+const DOCUMENTS: [&str; 6] =
+    ["LICENSE", "README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md"];
 
 /// Line of the configuration that packages switch on.
 const CONSOLE: &str = "ottla.console.listener=localhost:9021";
@@ -26,6 +40,12 @@ const CHECKSUMS: &str = "SHA256SUMS";
 /// Options of `cargo xtask package`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
+    /// Package for this target; may be repeated [default: Linux on x86-64 and ARM64; on a Mac or with --binary, this machine]
+    #[arg(long = "target", value_name = "TRIPLE")]
+    targets: Vec<Target>,
+    /// Build with this cargo profile
+    #[arg(long, value_name = "NAME", default_value = "dist", conflicts_with = "binary")]
+    profile: String,
     /// Package this binary instead of building one
     #[arg(long, value_name = "PATH", env = "OTTLA_BINARY")]
     binary: Option<PathBuf>,
@@ -37,47 +57,113 @@ pub struct Options {
     upgrade_from: Option<PathBuf>,
 }
 
-/// Everything that goes into a package.
+impl Options {
+    /// Returns the targets to package on `host`, each once.
+    fn targets(&self, host: Target) -> Result<Vec<Target>> {
+        let mut targets = self.targets.clone();
+        if targets.is_empty() {
+            targets = if self.binary.is_none() && host.os == Os::Linux {
+                vec![Target::LINUX_X86_64, Target::LINUX_ARM64]
+            } else {
+                vec![host]
+            };
+        }
+        targets.sort();
+        targets.dedup();
+        ensure!(
+            self.binary.is_none() || targets.len() == 1,
+            "one binary cannot serve several targets\nhint: name one --target, or omit --binary and OTTLA_BINARY"
+        );
+        ensure!(
+            !self.has_trial() || (host.os == Os::Linux && targets.contains(&host)),
+            "--trial and --upgrade-from need a Linux package for this machine\n\
+             hint: run them on Linux, and include this machine's --target"
+        );
+        Ok(targets)
+    }
+
+    fn has_trial(&self) -> bool {
+        self.trial || self.upgrade_from.is_some()
+    }
+}
+
+/// Everything that goes into the packages of one target.
 pub struct Package {
     root: PathBuf,
     /// Folder of the results.
     folder: PathBuf,
+    target: Target,
     binary: PathBuf,
     version: String,
     /// Seconds of the Unix epoch of the packaged commit, so that the same tree gives the same bytes.
     date: String,
-    /// Option of `dpkg-deb`: a trial, often of a development build, is soon compressed.
-    compression: &'static str,
+    compression: Compression,
 }
 
-/// Writes the packages and names them.
+/// Compression of a Debian package.
+#[derive(Clone, Copy)]
+pub enum Compression {
+    /// For checks, which often package a large development build.
+    Fast,
+    Small,
+}
+
+impl Compression {
+    /// Returns the option of `dpkg-deb`.
+    fn option(self) -> &'static str {
+        match self {
+            Compression::Fast => "-z1",
+            Compression::Small => "-z6",
+        }
+    }
+}
+
+/// The files that were written for one target.
+pub struct Artifacts {
+    /// A tar, or a zip for Windows.
+    pub archive: PathBuf,
+    pub debian: Option<PathBuf>,
+}
+
+/// Writes the packages and prints their paths.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let binary = match &options.binary {
-        Some(binary) => binary.clone(),
-        None => build(root)?,
-    };
+    let host = Target::host()?;
+    let targets = options.targets(host)?;
+    if options.binary.is_none() {
+        ensure_committed(root)?;
+    }
     let folder = root.join("target/package");
     let earlier = options.upgrade_from.as_deref().map(|path| outside(path, &folder)).transpose()?;
-    let is_tried = options.trial || earlier.is_some();
+    // A missing emulator is reported before the first long build.
+    let runners = targets.iter().map(|target| Runner::install(root, *target));
+    let runners = runners.collect::<Result<Vec<_>>>()?;
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
-    fs::create_dir_all(&folder)?;
-    let package = Package {
-        root: root.to_owned(),
-        folder,
-        binary: binary.canonicalize().with_context(|| binary.display().to_string())?,
-        version: version(&binary)?,
-        date: said(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root))?,
-        compression: if is_tried { "-z1" } else { "-z6" },
-    };
-    let archive = archive::build(&package)?;
-    let debian = debian::build(&package)?;
-    for name in write_checksums(&package.folder)? {
-        println!("{}", package.folder.join(name).display());
+    let compression = if options.has_trial() { Compression::Fast } else { Compression::Small };
+    let mut packages = Vec::new();
+    let mut artifacts = Vec::new();
+    for (target, runner) in targets.into_iter().zip(runners) {
+        let binary = match &options.binary {
+            Some(binary) => binary.clone(),
+            None => Toolchain::install(root, target, &options.profile)?.build()?,
+        };
+        let package = Package::new(root, &folder, target, &binary, &runner, compression)?;
+        if options.binary.is_none() && target.os == Os::Linux {
+            package.check_glibc()?;
+        }
+        artifacts.push(package.write(&runner)?);
+        packages.push(package);
     }
-    if is_tried {
-        let built = trial::Built { package: &package, archive: &archive, debian: &debian };
+    image::write_files(&packages)?;
+    for name in write_checksums(&folder)? {
+        println!("{}", folder.join(name).display());
+    }
+    if options.has_trial() {
+        let native = packages.iter().zip(&artifacts).find(|(package, _)| package.target == host);
+        let (package, artifacts) = native.expect("the targets of a trial include this machine");
+        let debian = artifacts.debian.as_deref().expect("a trial runs on Linux");
+        let built = trial::Built { package, archive: &artifacts.archive, debian };
         trial::run(&built, options.trial, earlier.as_deref())?;
     }
     Ok(())
@@ -101,43 +187,35 @@ fn write_checksums(folder: &Path) -> Result<Vec<OsString>> {
         names.push(entry?.file_name());
     }
     names.sort();
-    let sums = said(Command::new("sha256sum").args(&names).current_dir(folder))?;
+    let mut command = Command::new("sha256sum");
+    if cfg!(target_os = "macos") {
+        command = Command::new("shasum");
+        command.args(["--algorithm", "256"]);
+    }
+    let sums = stdout_of(command.args(&names).current_dir(folder))?;
     write(&folder.join(CHECKSUMS), format!("{sums}\n").as_bytes(), 0o644)?;
     names.push(CHECKSUMS.into());
     Ok(names)
 }
 
-/// The optimised binary that is distributed.
-fn build(root: &Path) -> Result<PathBuf> {
+/// Fails if the work tree differs from the commit that the packages are dated by.
+fn ensure_committed(root: &Path) -> Result<()> {
     let mut changed = Command::new("git");
     changed.args(["status", "--porcelain", "--untracked-files=no"]).current_dir(root);
-    let changed = said(&mut changed)?;
+    let changed = stdout_of(&mut changed)?;
     ensure!(
         changed.is_empty(),
         "the work tree has changes\nhint: commit them, or name a --binary\n{changed}"
     );
-    let mut cargo = Command::new("cargo");
-    cargo.args(["build", "--locked", "--release", "--bin", "ottla"]).current_dir(root);
-    cargo.env("OTTLA_PORTABLE", "1");
-    ensure!(cargo.status()?.success(), "the build failed");
-    Ok(tooling::target_folder(root).join("release/ottla"))
+    Ok(())
 }
 
 /// `0.1.0`, from the words that `ottla --version` prints.
-fn version(binary: &Path) -> Result<String> {
-    let text = said(Command::new(binary).arg("--version"))?;
+fn version(runner: &Runner, binary: &Path) -> Result<String> {
+    let text = capture(runner.command(binary).arg("--version"), "")?.success()?;
     let is_number = |word: &&str| word.starts_with(|first: char| first.is_ascii_digit());
     let version = text.split_whitespace().find(is_number);
     Ok(version.with_context(|| format!("no version in {text:?}"))?.to_owned())
-}
-
-/// Output of a command that must succeed.
-fn said(command: &mut Command) -> Result<String> {
-    let done = command.output().with_context(|| format!("cannot start {command:?}"))?;
-    if !done.status.success() {
-        bail!("{command:?} failed: {}", String::from_utf8_lossy(&done.stderr).trim());
-    }
-    Ok(String::from_utf8_lossy(&done.stdout).trim().to_owned())
 }
 
 /// Writes a file with this mode, and the folders above it.
@@ -155,15 +233,73 @@ fn copy(from: &Path, to: &Path, mode: u32) -> Result<()> {
 fn copy_all(from: &Path, to: &Path) -> Result<()> {
     for entry in fs::read_dir(from).with_context(|| from.display().to_string())? {
         let entry = entry?;
-        match entry.file_type()?.is_dir() {
-            true => copy_all(&entry.path(), &to.join(entry.file_name()))?,
-            false => copy(&entry.path(), &to.join(entry.file_name()), 0o644)?,
+        if entry.file_type()?.is_dir() {
+            copy_all(&entry.path(), &to.join(entry.file_name()))?;
+        } else {
+            copy(&entry.path(), &to.join(entry.file_name()), 0o644)?;
         }
     }
     Ok(())
 }
 
 impl Package {
+    /// Describes the packages of `binary`, which `runner` must be able to run.
+    pub fn new(
+        root: &Path,
+        folder: &Path,
+        target: Target,
+        binary: &Path,
+        runner: &Runner,
+        compression: Compression,
+    ) -> Result<Package> {
+        let binary = binary.canonicalize().with_context(|| binary.display().to_string())?;
+        Ok(Package {
+            root: root.to_owned(),
+            folder: folder.to_owned(),
+            target,
+            version: version(runner, &binary)?,
+            binary,
+            date: stdout_of(
+                Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root),
+            )?,
+            compression,
+        })
+    }
+
+    /// Returns the glibc version that a Linux binary requires, or an error if that is newer than the baseline.
+    pub fn check_glibc(&self) -> Result<GlibcVersion> {
+        let version = self.required_glibc()?;
+        glibc::check_baseline(version)?;
+        Ok(version)
+    }
+
+    /// Writes every kind of package that the target has.
+    pub fn write(&self, runner: &Runner) -> Result<Artifacts> {
+        fs::create_dir_all(&self.folder)?;
+        let archive = match self.target.os {
+            Os::Linux | Os::Macos => archive::build(self, runner)?,
+            Os::Windows => windows::build(self)?,
+        };
+        let debian =
+            (self.target.os == Os::Linux).then(|| debian::build(self, runner)).transpose()?;
+        Ok(Artifacts { archive, debian })
+    }
+
+    /// Returns the name of the one folder that an archive holds.
+    pub fn folder_name(&self) -> String {
+        format!("ottla-{}", self.version)
+    }
+
+    fn archive_name(&self) -> String {
+        let Target { os, architecture } = self.target;
+        let extension = if os == Os::Windows { "zip" } else { "tar.gz" };
+        format!("{}-{}-{architecture}.{extension}", self.folder_name(), os.name())
+    }
+
+    fn required_glibc(&self) -> Result<GlibcVersion> {
+        glibc::required(&fs::read(&self.binary)?)
+    }
+
     /// The configuration of a node: that of the tree, with the console switched on.
     fn settings(&self) -> Result<String> {
         let settings = fs::read_to_string(self.root.join("config/server.properties"))?;
@@ -183,7 +319,51 @@ impl Package {
     }
 
     /// Scripts for completion, by shell.
-    fn completion(&self, shell: &str) -> Result<Vec<u8>> {
-        Ok(said(Command::new(&self.binary).args(["completion", shell]))?.into_bytes())
+    fn completion(&self, runner: &Runner, shell: &str) -> Result<Vec<u8>> {
+        Ok(stdout_of(runner.command(&self.binary).args(["completion", shell]))?.into_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Package {
+        pub(super) fn example(folder: &Path, target: Target) -> Package {
+            Package {
+                root: tooling::root().to_owned(),
+                folder: folder.to_owned(),
+                target,
+                binary: folder.join(target.binary_name()),
+                version: "1.2.3".to_owned(),
+                date: "0".to_owned(),
+                compression: Compression::Fast,
+            }
+        }
+    }
+
+    fn options() -> Options {
+        let profile = "dist".to_owned();
+        Options { targets: Vec::new(), profile, binary: None, trial: false, upgrade_from: None }
+    }
+
+    #[test]
+    fn default_targets_depend_on_the_host_and_on_a_given_binary() {
+        let linux = Target::LINUX_X86_64;
+        assert_eq!(options().targets(linux).unwrap(), [Target::LINUX_ARM64, linux]);
+        assert_eq!(options().targets(Target::MACOS_ARM64).unwrap(), [Target::MACOS_ARM64]);
+        let given = Options { binary: Some("ottla".into()), trial: true, ..options() };
+        assert_eq!(given.targets(linux).unwrap(), [linux]);
+    }
+
+    #[test]
+    fn contradictory_options_are_rejected() {
+        let linux = Target::LINUX_X86_64;
+        let targets = vec![linux, Target::WINDOWS];
+        assert!(
+            Options { targets, binary: Some("ottla".into()), ..options() }.targets(linux).is_err()
+        );
+        let targets = vec![Target::LINUX_ARM64];
+        assert!(Options { targets, trial: true, ..options() }.targets(linux).is_err());
     }
 }

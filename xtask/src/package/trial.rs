@@ -14,7 +14,8 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use tooling::Outcome;
 
-use super::{CHECKSUMS, Package, said};
+use super::{CHECKSUMS, Package};
+use crate::commands::stdout_of;
 use machine::Machine;
 
 /// The results of `cargo xtask package`.
@@ -57,16 +58,16 @@ pub fn run(built: &Built<'_>, installs: bool, earlier: Option<&Path>) -> Result<
 
 fn of_checksums(built: &Built<'_>) -> Result<()> {
     let mut check = Command::new("sha256sum");
-    let checked = said(check.args(["--check", CHECKSUMS]).current_dir(&built.package.folder))?;
+    let checked = stdout_of(check.args(["--check", CHECKSUMS]).current_dir(&built.package.folder))?;
     let files = fs::read_dir(&built.package.folder)?.count();
     ensure!(checked.lines().count() + 1 == files, "not all files have one:\n{checked}");
     Ok(())
 }
 
 /// Unpacks the tar in a folder, and returns the folder that it holds.
-fn unpack(archive: &Path, folder: &Path) -> Result<PathBuf> {
+pub fn unpack(archive: &Path, folder: &Path) -> Result<PathBuf> {
     fs::create_dir_all(folder)?;
-    said(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(folder))?;
+    stdout_of(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(folder))?;
     let folder = fs::read_dir(folder)?.next().context("the tar is empty")??.path();
     let files = ["docs/README.md", "monitoring/grafana-dashboard.json", "completions/ottla.bash"];
     has_files(&folder, &files)?;
@@ -100,8 +101,8 @@ fn of_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
         let found = file.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         found.with_context(|| format!("the Containerfile has no {name}"))
     };
-    let (archive, place) = instruction("ADD")?.split_once(' ').context("ADD")?;
-    unpack(&folder.join(archive), &machine.inside(place))?;
+    let place = instruction(&format!("ADD {}", built.package.archive_name()))?;
+    unpack(built.archive, &machine.inside(place))?;
     let path = instruction("ENV")?.trim_start_matches("PATH=").trim_end_matches(":$PATH");
     machine.programs = machine.inside(path);
     let (user, group) = instruction("USER")?.split_once(':').context("USER")?;

@@ -8,7 +8,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::has_files;
 use super::machine::Machine;
-use crate::package::{CONSOLE, said};
+use crate::commands::stdout_of;
+use crate::package::CONSOLE;
 
 const SETTINGS: &str = "/etc/ottla/server.properties";
 const UNIT: &str = "usr/lib/systemd/system/ottla.service";
@@ -95,7 +96,7 @@ fn install(machine: &mut Machine, debian: &Path) -> Result<String> {
     dpkg.arg(format!("--log={}", root.join("dpkg.log").display()));
     dpkg.args(["--force-script-chrootless", "--force-depends", "--force-confold", "--install"]);
     machine.programs = machine.inside("/usr/bin");
-    said(dpkg.arg(debian))
+    stdout_of(dpkg.arg(debian))
 }
 
 /// Starts the command of the unit, as the package's own user.

@@ -4,15 +4,15 @@ use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tooling::{last_lines, spawn_logged};
 
-use crate::package::said;
+use crate::commands::{stdout_of, wait_until};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Machine {
     pub root: PathBuf,
@@ -85,7 +85,7 @@ impl Machine {
     pub fn stop(&mut self) -> Result<()> {
         let mut node = self.node.take().context("no node runs")?;
         kill_process(Pid::from_child(&node.child), Signal::TERM)?;
-        let status = until("the node ends", || Ok(node.child.try_wait()?))?;
+        let status = wait_until("the node to exit", || Ok(node.child.try_wait()?))?;
         ensure!(
             status.success(),
             "the node ended with {status}:\n{}",
@@ -96,8 +96,8 @@ impl Machine {
 
     /// Runs commands that succeed, and returns what they print.
     pub fn run(&self, script: &str) -> Result<String> {
-        let seconds = PATIENCE.as_secs().to_string();
-        said(self.command("timeout").args([&seconds, "sh", "-ec", &self.adapt(script)]))
+        let seconds = SCRIPT_TIMEOUT.as_secs().to_string();
+        stdout_of(self.command("timeout").args([&seconds, "sh", "-ec", &self.adapt(script)]))
     }
 
     fn command(&self, program: &str) -> Command {
@@ -152,7 +152,7 @@ impl Process {
 
     /// Waits until it has printed a text.
     fn prints(&mut self, text: &str) -> Result<()> {
-        let seen = until(text, || {
+        let seen = wait_until(text, || {
             let has_ended = self.child.try_wait()?.is_some();
             let is_there = fs::read_to_string(&self.output)?.contains(text);
             ensure!(is_there || !has_ended, "the process has ended");
@@ -167,16 +167,5 @@ impl Drop for Process {
         // Both fail only when the process has ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-fn until<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(seen) = look()? {
-            return Ok(seen);
-        }
-        ensure!(Instant::now() < deadline, "not seen in {PATIENCE:?}: {what}");
-        std::thread::sleep(Duration::from_millis(20));
     }
 }

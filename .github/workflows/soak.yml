@@ -1,0 +1,45 @@
+name: Soak
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+# Each run continues the history of the previous run.
+concurrency: soak
+
+jobs:
+  soak:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    container:
+      image: rust:1.95.0-bookworm
+      # The system tests create network namespaces, mount file systems and trace processes.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/linux-suites
+      # The history makes the soak begin with the suites that ran least recently.
+      - uses: actions/cache/restore@v4
+        with:
+          path: ~/.cache/ottla-conformance/soak-history.json
+          key: soak-history-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: soak-history-
+      # This also installs the servers and clients that the long suites need.
+      - run: .ci/run
+      - name: Soak
+        if: ${{ !cancelled() }}
+        run: |
+          cache="$HOME/.cache/ottla-conformance"
+          export PATH="$PATH:$cache/minio/bin" OTTLA_TEST_SERVERS="$cache/mysql/bin"
+          cargo xtask soak --minutes 180
+      - uses: actions/cache/save@v4
+        if: always()
+        with:
+          path: ~/.cache/ottla-conformance/soak-history.json
+          key: soak-history-${{ github.run_id }}-${{ github.run_attempt }}

@@ -1,0 +1,201 @@
+//! Cargo commands that compile for a target, with zig as the C compiler and linker.
+//!
+//! The standard library comes from rustup if the target is installed there. Otherwise cargo compiles it from
+//! conda-forge's copy of the pinned Rust release. The user's rustup installation is never changed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result, anyhow};
+use tooling::Clients;
+
+use super::{GLIBC_BASELINE, Os, Target};
+use crate::commands;
+use crate::install::{CondaEnvironment, path_with};
+
+/// The tools that compile for one target with one cargo profile.
+pub struct Toolchain {
+    root: PathBuf,
+    target: Target,
+    profile: String,
+    /// Folder with `cargo-zigbuild`. A Mac uses Apple's tools instead.
+    zig: Option<PathBuf>,
+    sysroot: PathBuf,
+    builds_std: bool,
+}
+
+impl Toolchain {
+    /// Installs the tools that are missing.
+    pub fn install(root: &Path, target: Target, profile: &str) -> Result<Toolchain> {
+        let triple = target.triple();
+        let mut sysroot = tooling::sysroot(root)?;
+        let builds_std = !sysroot.join("lib/rustlib").join(&triple).join("lib").is_dir();
+        if builds_std {
+            let version = rust_version(root)?;
+            let rust = CondaEnvironment {
+                name: "cross",
+                packages: &[&format!("rust={version}"), &format!("rust-src={version}")],
+                with_dependencies: false,
+                hint: &format!("run `rustup target add {triple}`"),
+            };
+            sysroot = rust.install()?;
+            if target.os == Os::Windows {
+                add_startup_objects(root, &sysroot.join("lib/rustlib").join(&triple).join("lib"))?;
+            }
+        }
+        let zig = if cfg!(target_os = "macos") { None } else { Some(install_zig(root)?) };
+        let profile = profile.to_owned();
+        Ok(Toolchain { root: root.to_owned(), target, profile, zig, sysroot, builds_std })
+    }
+
+    /// Builds the `ottla` binary and returns its path.
+    pub fn build(&self) -> Result<PathBuf> {
+        commands::run(&mut self.cargo(self.build_verb(), &["ottla-cli"])?)?;
+        Ok(self.binary())
+    }
+
+    /// Builds `packages`, which include `ottla-cli`, and returns the path of the binary.
+    ///
+    /// Clippy's driver is the compiler, so one compilation serves both the lints and the linker.
+    pub fn build_with_lints(&self, packages: &[&str]) -> Result<PathBuf> {
+        let mut command = self.cargo(self.build_verb(), packages)?;
+        tooling::add_lints(&mut command, &self.sysroot)?;
+        commands::run(&mut command)?;
+        Ok(self.binary())
+    }
+
+    /// Runs clippy on `packages` with warnings as errors. Nothing is linked.
+    pub fn lint(&self, packages: &[&str]) -> Result<()> {
+        let mut command = self.cargo("check", packages)?;
+        tooling::add_lints(&mut command, &self.sysroot)?;
+        commands::run(&mut command)
+    }
+
+    fn build_verb(&self) -> &'static str {
+        if self.zig.is_some() { "zigbuild" } else { "build" }
+    }
+
+    fn cargo(&self, verb: &str, packages: &[&str]) -> Result<Command> {
+        let mut folders = Vec::from_iter(self.zig.clone());
+        let mut triple = self.target.triple();
+        if self.target.os == Os::Linux {
+            triple = format!("{triple}.{GLIBC_BASELINE}");
+        }
+        let program = self.zig.as_ref().map_or("cargo".into(), |zig| zig.join("cargo-zigbuild"));
+        let mut command = Command::new(program);
+        command.args([verb, "--locked", "--target", &triple, "--profile", &self.profile]);
+        for package in packages {
+            command.args(["--package", package]);
+        }
+        if self.builds_std {
+            let bin = self.sysroot.join("bin");
+            command.arg("-Zbuild-std").env("RUSTC_BOOTSTRAP", "1");
+            // `cargo xtask` inherits variables that lead back to rustup's toolchain. That includes the library
+            // path, because rustc derives its sysroot from the place where it finds its own libraries.
+            command.env("CARGO", bin.join("cargo")).env("RUSTC", bin.join("rustc"));
+            command.env_remove("RUSTUP_TOOLCHAIN").env_remove("LD_LIBRARY_PATH");
+            folders.insert(0, bin);
+        }
+        command.env("PATH", path_with(folders)?).env("CARGO_TARGET_DIR", self.target_folder());
+        // The build script of ottla-cli then avoids linker options that need a recent glibc.
+        command.env("OTTLA_PORTABLE", "1");
+        // Debug information would multiply the time that packing a development build takes.
+        command.env("CARGO_PROFILE_DEV_DEBUG", "0").current_dir(&self.root);
+        Ok(command)
+    }
+
+    /// Returns a folder for each compiler. In a shared folder they would invalidate each other's build scripts.
+    fn target_folder(&self) -> PathBuf {
+        let name = if self.builds_std { "cross/build-std" } else { "cross/rustup" };
+        self.root.join(tooling::target_folder(&self.root)).join(name)
+    }
+
+    fn binary(&self) -> PathBuf {
+        let profile = match self.profile.as_str() {
+            "dev" | "test" => "debug",
+            "bench" => "release",
+            other => other,
+        };
+        self.target_folder()
+            .join(self.target.triple())
+            .join(profile)
+            .join(self.target.binary_name())
+    }
+}
+
+/// Writes the two objects that rustc links into every MinGW program, and that `-Zbuild-std` does not build.
+///
+/// They register unwind information on 32-bit x86 only, so empty objects are correct for x86-64.
+fn add_startup_objects(root: &Path, folder: &Path) -> Result<()> {
+    fs::create_dir_all(folder)?;
+    for object in ["rsbegin.o", "rsend.o"] {
+        if !folder.join(object).exists() {
+            fs::write(folder.join("empty.c"), "")?;
+            commands::run(
+                windows_cc(root)?.args(["-c", "empty.c", "-o", object]).current_dir(folder),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the command of a C compiler for Windows.
+pub(super) fn windows_cc(root: &Path) -> Result<Command> {
+    let mut command = Command::new(install_zig(root)?.join("python"));
+    command.args(["-m", "ziglang", "cc", "-target", "x86_64-windows-gnu", "-O2"]);
+    Ok(command)
+}
+
+/// Installs zig and cargo-zigbuild from PyPI, and returns the folder with their programs.
+fn install_zig(root: &Path) -> Result<PathBuf> {
+    let clients = Clients { root: root.to_owned(), cache: tooling::cache_folder()? };
+    let folder = clients.cache.join("zig");
+    clients
+        .python_environment(&folder, &root.join("packaging/requirements.txt"))
+        .map_err(|error| {
+            anyhow!("cannot install zig: {error:#}\nhint: it needs Python 3 with venv (Debian: python3-venv)")
+        })?;
+    Ok(folder.join("bin"))
+}
+
+/// Reads the pinned Rust release from `rust-toolchain.toml`.
+fn rust_version(root: &Path) -> Result<String> {
+    let text = fs::read_to_string(root.join("rust-toolchain.toml"))?;
+    let line = text.lines().find(|line| line.starts_with("channel"));
+    let version = line.and_then(|line| line.split('"').nth(1));
+    Ok(version.context("rust-toolchain.toml has no channel")?.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsStr;
+
+    use super::*;
+
+    #[test]
+    fn the_pinned_release_is_the_workspaces_rust_version() {
+        let version = rust_version(tooling::root()).unwrap();
+        assert!(version.starts_with(env!("CARGO_PKG_RUST_VERSION")), "{version}");
+    }
+
+    #[test]
+    fn a_build_of_the_standard_library_does_not_use_rustups_toolchain() {
+        let toolchain = Toolchain {
+            root: "/project".into(),
+            target: Target::LINUX_ARM64,
+            profile: "dev".to_owned(),
+            zig: Some("/zig".into()),
+            sysroot: "/conda".into(),
+            builds_std: true,
+        };
+        let command = toolchain.cargo("zigbuild", &["ottla-cli"]).unwrap();
+        let variable = |name: &str| command.get_envs().find(|(key, _)| *key == name).unwrap().1;
+        assert_eq!(variable("CARGO"), Some(OsStr::new("/conda/bin/cargo")));
+        assert_eq!(variable("RUSTUP_TOOLCHAIN"), None);
+        assert_eq!(variable("LD_LIBRARY_PATH"), None);
+        assert!(variable("PATH").unwrap().to_string_lossy().starts_with("/conda/bin:/zig:"));
+        assert!(command.get_args().any(|word| word == "aarch64-unknown-linux-gnu.2.28"));
+        assert!(toolchain.binary().ends_with("aarch64-unknown-linux-gnu/debug/ottla"));
+    }
+}

@@ -1,0 +1,44 @@
+//! `cargo xtask test-portable`: the checks that run on every operating system.
+//!
+//! The system tests need Linux. This command runs the unit tests of the libraries and the command-line tools, and
+//! verifies that the binary links and starts.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use tooling::{Outcome, cargo};
+
+const PACKAGES: [&str; 14] = [
+    "ottla-client",
+    "ottla-client-core",
+    "ottla-clock",
+    "ottla-command-line",
+    "ottla-connection",
+    "ottla-console-tools",
+    "ottla-consumer",
+    "ottla-producer",
+    "ottla-serializers",
+    "ottla-streams",
+    "ottla-streams-core",
+    "ottla-tls",
+    "ottla-tools",
+    "ottla-wire",
+];
+
+/// Runs both checks, and fails if either does.
+pub fn run(root: &Path) -> Result<()> {
+    let mut tests = cargo(root, &["test", "--locked", "--no-fail-fast", "--lib"]);
+    for package in PACKAGES {
+        tests.args(["--package", package]);
+    }
+    let binary = cargo(root, &["run", "--locked", "--package", "ottla-cli", "--", "--version"]);
+    let mut outcome = Outcome::default();
+    for mut command in [tests, binary] {
+        if command.status().context("cannot run cargo")?.success() {
+            outcome.passed += 1;
+        } else {
+            outcome.failed += 1;
+        }
+    }
+    outcome.close("checks failed")
+}
