@@ -30,14 +30,8 @@ jobs:
           path: ~/.cache/ottla-conformance/soak-history.json
           key: soak-history-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: soak-history-
-      # This also installs the servers and clients that the long suites need.
-      - run: .ci/run
-      - name: Soak
-        if: ${{ !cancelled() }}
-        run: |
-          cache="$HOME/.cache/ottla-conformance"
-          export PATH="$PATH:$cache/minio/bin" OTTLA_TEST_SERVERS="$cache/mysql/bin"
-          cargo xtask soak --minutes 180
+      # The script installs the servers that the suites need, and then runs `cargo xtask soak`.
+      - run: .ci/run soak --minutes 270
       - uses: actions/cache/save@v4
         if: always()
         with:
