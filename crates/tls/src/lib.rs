@@ -4,7 +4,7 @@
 //! works here: the same stores, the same names of protocols and ciphers, the same certificates.
 //!
 //! # Layout
-//! - [`server`], [`client`]: both ends, with the reload of their stores
+//! - `server`, `client`: both ends, with the reload of their stores
 //! - [`session`]: records after a server's handshake, encrypted in place; `opening`: that handshake
 //! - `settings`: protocols, ciphers and the demands on a peer
 //! - `stores`: reading key stores and trust stores, and noticing that they have changed
