@@ -35,17 +35,7 @@ pub fn add_to_client(settings: &mut BTreeMap<String, String>) {
 /// The path in a value of [`LOGIN_FILE`], which may be a URL. A second `=` says that no other file counts.
 fn path_of(value: &str) -> &str {
     let value = value.strip_prefix('=').unwrap_or(value).trim_matches(['"', '\'']);
-    let path = value.strip_prefix("file:").unwrap_or(value);
-    let path = path.strip_prefix("//").unwrap_or(path);
-    if cfg!(windows) { without_slash_before_drive(path) } else { path }
-}
-
-/// Turns `/C:/kafka`, the path of the URL `file:///C:/kafka`, into `C:/kafka`.
-fn without_slash_before_drive(path: &str) -> &str {
-    match path.as_bytes() {
-        [b'/', drive, b':', ..] if drive.is_ascii_alphabetic() => &path[1..],
-        _ => path,
-    }
+    ottla_java::file_url::path_of(value).unwrap_or(value)
 }
 
 /// Java's last option of a name counts.
@@ -82,13 +72,6 @@ mod tests {
             assert_eq!(find("a", options).as_deref(), Some(r"C:\My Files\a"), "{options}");
             assert_eq!(find("b", options).as_deref(), Some("1"), "{options}");
         }
-    }
-
-    #[test]
-    fn windows_paths_start_with_their_drive_letter() {
-        assert_eq!(without_slash_before_drive("/C:/kafka"), "C:/kafka");
-        assert_eq!(without_slash_before_drive(r"C:\kafka"), r"C:\kafka");
-        assert_eq!(without_slash_before_drive("/etc/kafka"), "/etc/kafka");
     }
 
     #[test]

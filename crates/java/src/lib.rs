@@ -9,6 +9,7 @@
 //! - [`calendar`]: days, months and years
 //! - [`date_pattern`]: patterns of `DateTimeFormatter` and `SimpleDateFormat`
 //! - [`duration`]: texts of `Duration`
+//! - [`file_url`]: the path in a `file:` URL
 //! - [`similar`]: the known name that a misspelt one most likely stands for
 
 #![warn(missing_docs)]
@@ -17,6 +18,7 @@ pub mod calendar;
 pub mod date_pattern;
 pub mod decimal;
 pub mod duration;
+pub mod file_url;
 pub mod heap;
 pub mod json;
 pub mod number;

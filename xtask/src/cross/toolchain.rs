@@ -35,7 +35,12 @@ impl Toolchain {
             let version = rust_version(root)?;
             let rust = CondaEnvironment {
                 name: "cross",
-                packages: &[&format!("rust={version}"), &format!("rust-src={version}")],
+                packages: &[
+                    &format!("rust={version}"),
+                    &format!("rust-src={version}"),
+                    // Build scripts and procedural macros need this machine's standard library.
+                    &format!("rust-std-{}={version}", Target::host()?.triple()),
+                ],
                 with_dependencies: false,
                 hint: &format!("run `rustup target add {triple}`"),
             };

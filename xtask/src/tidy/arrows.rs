@@ -270,7 +270,7 @@ fn dependencies(manifest: &str) -> Vec<&str> {
     for line in manifest.lines().map(str::trim) {
         if line.starts_with('[') {
             section = line;
-        } else if section == "[dependencies]" || section == "[build-dependencies]" {
+        } else if section.ends_with("dependencies]") && !section.ends_with("dev-dependencies]") {
             let name = line.split(['.', ' ', '=']).next().unwrap_or_default();
             found.extend(name.strip_prefix("ottla-"));
         }

@@ -149,9 +149,8 @@ fn token(
     }
     let source = match url {
         None => TokenSource::Unsecured(module),
-        Some(url) => match url.trim().strip_prefix("file:") {
-            // `file:/path` and `file:///path` are the same.
-            Some(path) => TokenSource::File(path.strip_prefix("//").unwrap_or(path).to_owned()),
+        Some(url) => match ottla_java::file_url::path_of(url.trim()) {
+            Some(path) => TokenSource::File(path.to_owned()),
             None => {
                 let credentials = ClientCredentials::new(&module, value_of)?;
                 TokenSource::Endpoint { url: url.trim().to_owned(), credentials }
