@@ -187,7 +187,10 @@ fn check_features(root: &Path, crates: &[Crate]) -> Result<()> {
         }
     }
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
-    Ok(())
+    // These tests expect an error that names the missing feature.
+    let mut tests =
+        cargo(root, &["test", "--locked", "--no-default-features", "--test", "features"]);
+    commands::run(tests.args(["--package", "ottla-client", "--package", "ottla-registry-client"]))
 }
 
 impl Crate {

@@ -28,9 +28,11 @@ mod connect_topics;
 mod connect_worker;
 #[cfg(unix)]
 mod dev;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod documentation_tests;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod launcher_tests;
 #[cfg(unix)]
 mod mirror_maker;

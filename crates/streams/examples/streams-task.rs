@@ -9,7 +9,7 @@
 
 extern crate ottla_streams_core as ottla_streams;
 
-#[path = "../../crates/streams/examples/instance/topologies.rs"]
+#[path = "instance/topologies.rs"]
 mod topologies;
 
 use std::collections::BTreeMap;
