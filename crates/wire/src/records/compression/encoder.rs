@@ -7,6 +7,8 @@ use flate2::write::GzEncoder;
 use super::{Compression, CompressionError, CompressionType, gzip, lz4, snappy, zstd};
 
 /// A compressed stream that is being appended to a buffer.
+// Without zstd, gzip is the only large variant. The layout stays the same for every set of features.
+#[cfg_attr(not(feature = "zstd"), allow(clippy::large_enum_variant))]
 pub(in crate::records) enum Encoder {
     None(Vec<u8>),
     Gzip(GzEncoder<Vec<u8>>),
