@@ -89,7 +89,7 @@ async fn live(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i64 {
 #[tokio::test(start_paused = true)]
 async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once() {
     let seeds = ottla_sim::seeds(20);
-    let rounds = seeds.end - seeds.start;
+    let rounds = i64::try_from(seeds.end - seeds.start).expect("a number of rounds");
     let mut all = 0;
     for seed in seeds {
         let _seed = ottla_sim::Seed(seed);
