@@ -28,11 +28,11 @@ mod connect_topics;
 mod connect_worker;
 #[cfg(unix)]
 mod dev;
-#[cfg(test)]
 #[cfg(unix)]
+#[cfg(test)]
 mod documentation_tests;
-#[cfg(test)]
 #[cfg(unix)]
+#[cfg(test)]
 mod launcher_tests;
 #[cfg(unix)]
 mod mirror_maker;

@@ -34,7 +34,7 @@ const fn verb(name: &'static str, about: &'static str, run: fn(&[String]) -> Exi
 
 /// The parts of `ottla --help` that depend on the operating system.
 pub(crate) struct PlatformHelp {
-    /// What `ottla` does without a verb.
+    /// The description of `ottla` without a verb.
     pub(crate) without_verb: &'static str,
     /// Text that follows the heading of the server commands.
     pub(crate) servers_note: &'static str,

@@ -1,4 +1,4 @@
-//! What the server commands say on Windows. A node renames directories whose files are open, which Windows refuses, so
+//! Explains how to run the server commands on Windows, which is in WSL 2.
 //! the servers run in the Windows Subsystem for Linux (WSL 2).
 
 use std::process::ExitCode;

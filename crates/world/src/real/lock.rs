@@ -66,8 +66,8 @@ fn id_of(metadata: &fs::Metadata) -> FileId {
 }
 
 // Only Linux shows a process its own record locks, and keeps them apart from `flock`.
-#[cfg(test)]
 #[cfg(target_os = "linux")]
+#[cfg(test)]
 mod tests {
     use super::*;
 
