@@ -60,9 +60,19 @@ impl Network for Tcp {
 
     fn resolve<'a>(&'a self, address: &'a str) -> Resolving<'a> {
         Box::pin(async move {
-            Ok(lookup_host(address).await?.map(|resolved| resolved.to_string()).collect())
+            let mut addresses: Vec<SocketAddr> = lookup_host(address).await?.collect();
+            if cfg!(windows) {
+                try_ipv6_loopback_last(&mut addresses);
+            }
+            Ok(addresses.iter().map(SocketAddr::to_string).collect())
         })
     }
+}
+
+/// Windows resolves `localhost` to `::1` first and takes about two seconds to report a refused connection, while a
+/// broker on `localhost` usually listens on `127.0.0.1` alone.
+fn try_ipv6_loopback_last(addresses: &mut [SocketAddr]) {
+    addresses.sort_by_key(|address| address.is_ipv6() && address.ip().is_loopback());
 }
 
 /// Opens connections to one peer and remembers which of its addresses are still to be tried.
@@ -169,6 +179,14 @@ fn socket(address: SocketAddr, options: &ConnectionOptions) -> io::Result<TcpSoc
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_ipv6_loopback_address_moves_to_the_end() {
+        let parse = |address: &str| address.parse::<SocketAddr>().expect("an address");
+        let mut addresses = ["[::1]:1", "[2001:db8::1]:1", "127.0.0.1:1"].map(parse);
+        try_ipv6_loopback_last(&mut addresses);
+        assert_eq!(addresses, ["[2001:db8::1]:1", "127.0.0.1:1", "[::1]:1"].map(parse));
+    }
 
     #[tokio::test]
     async fn sockets_have_keepalive() {

@@ -43,6 +43,14 @@ pub(super) struct FetchOutcome {
     response: Result<FetchResponse, Error>,
 }
 
+/// An error that a poll met after it had collected records. The next poll returns it.
+struct DeferredError {
+    partition: TopicPartition,
+    /// Version of the position at which the error occurred.
+    version: u64,
+    error: Error,
+}
+
 pub(super) struct Fetcher {
     cluster: Cluster,
     events: mpsc::Sender<Event>,
@@ -50,6 +58,7 @@ pub(super) struct Fetcher {
     /// Brokers that have not answered the last request yet.
     in_flight: HashSet<i32>,
     waiting: VecDeque<Fetched>,
+    deferred_error: Option<DeferredError>,
     options: ReadOptions,
     /// Records that were returned since the last step, for the metrics.
     taken: u64,
@@ -68,6 +77,7 @@ impl Fetcher {
             sessions: HashMap::new(),
             in_flight: HashSet::new(),
             waiting: VecDeque::new(),
+            deferred_error: None,
             options: ReadOptions {
                 check_crcs: config.check_crcs,
                 committed_only,
@@ -185,6 +195,14 @@ impl Fetcher {
         positions: &mut Positions,
         records_max: usize,
     ) -> Result<Vec<ConsumerRecord>, Error> {
+        // After a seek, a revocation or a pause, the application no longer waits for that record.
+        if let Some(deferred) = self.deferred_error.take()
+            && let Some(state) = positions.get(&deferred.partition)
+            && state.version == deferred.version
+            && !state.paused
+        {
+            return Err(deferred.error);
+        }
         let mut records = Vec::new();
         let mut paused = VecDeque::new();
         let mut budget = PollBudget::new(records_max);
@@ -206,11 +224,17 @@ impl Fetcher {
                         self.waiting.push_front(fetched);
                     }
                 }
-                // Records before the unreadable one are returned first; the next poll meets the error again.
-                Err(_) if !records.is_empty() => {
+                // Records before the unreadable one are returned first. The error is kept, because another fetch could
+                // place this partition after a busy one again.
+                Err(error) if !records.is_empty() => {
                     if let Some(position) = after_last_of(&fetched.partition, &records) {
                         positions.advance(&fetched.partition, position);
                     }
+                    self.deferred_error = Some(DeferredError {
+                        partition: fetched.partition,
+                        version: fetched.version,
+                        error,
+                    });
                     break;
                 }
                 Err(error) => return Err(error),

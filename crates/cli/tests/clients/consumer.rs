@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ottla_client::TopicPartition;
 use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
+use ottla_client::{Error, TopicPartition};
 
 use crate::node::Node;
 
@@ -165,4 +165,27 @@ async fn offsets_are_committed_by_hand_without_membership() {
     let mut next = Consumer::new(config).expect("valid");
     next.assign(std::slice::from_ref(&key)).await.expect("possible");
     assert_eq!(values(&read(&mut next, 3).await), [2, 3, 4]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unreadable_record_is_reported_while_another_partition_has_records() {
+    let node = Node::start_with(&["compression.type=gzip"]);
+    node.create("t", 2).await;
+    node.write("t", 0, 0..5).await;
+    node.write("t", 1, 4_000_000_000..4_000_000_001).await;
+    let keys = [TopicPartition::new("t", 0), TopicPartition::new("t", 1)];
+    let mut consumer = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
+    // Only records with a value of one digit fit.
+    consumer.limit_decompressed_record_bytes(12);
+    consumer.assign(&keys).await.expect("possible");
+    for key in &keys {
+        consumer.seek(key, 0).expect("assigned");
+    }
+    assert_eq!(values(&read(&mut consumer, 5).await), [0, 1, 2, 3, 4]);
+    // This poll has no time for another fetch, in which partition 0 could come first again.
+    let error = consumer.poll(Duration::ZERO).await.expect_err("the record is too large");
+    assert!(
+        matches!(&error, Error::Unreadable { partition, offset: 0, .. } if *partition == keys[1]),
+        "{error}"
+    );
 }

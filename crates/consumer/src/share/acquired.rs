@@ -2,7 +2,8 @@
 //!
 //! Brokers send whole batches and never read them, so each acquired offset is sorted here: a record, a gap (compacted
 //! away, or a control record), part of a corrupt batch (rejected, as by Kafka's client), or beyond the batches that came
-//! (released: nothing is given up unseen).
+//! (released: nothing is given up unseen). A valid batch whose codec this build lacks is released too, because another
+//! member may be able to read it.
 //!
 //! The batches stay compressed until a poll takes their records, and each poll decodes only as much as its budget allows.
 
@@ -12,7 +13,7 @@ use std::fmt;
 use bytes::Bytes;
 use ottla_client_core::{Error, TopicPartition};
 use ottla_wire::messages::share_fetch_response::AcquiredRecords;
-use ottla_wire::records::{Batch, BatchError, Batches, RecordReader};
+use ottla_wire::records::{Batch, BatchError, Batches, Compression, RecordReader};
 
 use super::acknowledgements::Decision;
 use super::record::{AcknowledgeType, ShareRecord};
@@ -27,12 +28,23 @@ pub(super) struct Decoded {
     pub(super) decisions: Vec<Decision>,
     /// The first batch that could not be read.
     pub(super) unreadable: Option<Error>,
+    /// A valid batch whose codec is disabled in this build.
+    pub(super) unsupported: Option<Error>,
+}
+
+/// The result of opening a batch that is not corrupt.
+enum Contents {
+    Records(RecordReader),
+    NothingAcquired,
+    Unsupported(Error),
 }
 
 /// The batches of one partition in a response, and their acquired offsets.
 pub(super) struct Decoder {
     partition: TopicPartition,
     check_crcs: bool,
+    /// Returns the reason why this build cannot read a codec. Tests replace it.
+    unsupported_reason: fn(Compression) -> Option<&'static str>,
     batches: Batches,
     /// The batch in which the last poll stopped.
     current: Option<(Batch, RecordReader)>,
@@ -66,6 +78,7 @@ impl Decoder {
         Self {
             partition,
             check_crcs,
+            unsupported_reason: Compression::unsupported_reason,
             batches: Batches::new(bytes),
             current: None,
             corrupt: None,
@@ -116,13 +129,17 @@ impl Decoder {
             self.decide_through(before, None);
         }
         match self.open(&batch) {
-            Ok(reader) => {
+            Ok(contents) => {
                 if let Some((_, detail)) = self.corrupt.take() {
                     self.fail_through(before, AcknowledgeType::Reject, detail);
                 }
-                match reader {
-                    Some(reader) => self.current = Some((batch, reader)),
-                    None => self.decide_through(batch.last_offset(), None),
+                match contents {
+                    Contents::Records(reader) => self.current = Some((batch, reader)),
+                    Contents::NothingAcquired => self.decide_through(batch.last_offset(), None),
+                    Contents::Unsupported(error) => {
+                        self.decoded.unsupported = Some(error);
+                        self.decide_through(i64::MAX, Some(AcknowledgeType::Release));
+                    }
                 }
             }
             Err(detail) => self.corrupt = Some((batch.last_offset(), detail)),
@@ -130,16 +147,24 @@ impl Decoder {
     }
 
     /// Checks a batch, and returns its reader if it may have acquired records.
-    fn open(&self, batch: &Batch) -> Result<Option<RecordReader>, String> {
+    fn open(&self, batch: &Batch) -> Result<Contents, String> {
         if self.check_crcs {
             batch.check_crc().map_err(|error| error.to_string())?;
         }
-        let Some(next) = self.left.front() else { return Ok(None) };
+        let Some(next) = self.left.front() else { return Ok(Contents::NothingAcquired) };
         if next.first_offset > batch.last_offset() || batch.is_control() {
-            return Ok(None);
+            return Ok(Contents::NothingAcquired);
+        }
+        let codec = batch.attributes.compression().map_err(|error| error.to_string())?;
+        if let Some(reason) = (self.unsupported_reason)(Compression::of(codec)) {
+            return Ok(Contents::Unsupported(Error::Unreadable {
+                partition: self.partition.clone(),
+                offset: next.first_offset,
+                detail: reason.to_owned(),
+            }));
         }
         let reader = batch.reader().map_err(|error| error.to_string())?;
-        Ok(Some(reader.starting_at(next.first_offset)))
+        Ok(Contents::Records(reader.starting_at(next.first_offset)))
     }
 
     /// Reads the records of a batch. The batch becomes the current one if the budget is spent first.
@@ -251,6 +276,9 @@ mod tests {
         if let Some(Error::Unreadable { offset, .. }) = decoded.unreadable {
             words.push(format!("unreadable:{offset}"));
         }
+        if let Some(Error::Unreadable { offset, .. }) = decoded.unsupported {
+            words.push(format!("unsupported:{offset}"));
+        }
         words.join(" ")
     }
 
@@ -280,6 +308,14 @@ mod tests {
         assert_eq!(decoded(&parts, &[(0, 3, 1)]), "0/1 3/1 Reject:1-2 unreadable:1");
         assert_eq!(decoded(&parts, &[(0, 0, 1), (3, 3, 1)]), "0/1 3/1");
         assert_eq!(decoded(&parts[..2], &[(0, 2, 1)]), "0/1 Reject:1-2 unreadable:1");
+    }
+
+    #[test]
+    fn batch_with_a_disabled_codec_is_released_and_not_rejected() {
+        let parts = [batch(0, 1, -1), compressed(&[10; 3]), batch(3, 1, -1)];
+        let mut decoder = decoder(&parts, &[(0, 3, 1)]);
+        decoder.unsupported_reason = |codec| (codec != Compression::NONE).then_some("disabled");
+        assert_eq!(poll(&mut decoder), "0/1 Release:1-3 unsupported:1");
     }
 
     #[test]

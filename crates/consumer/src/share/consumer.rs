@@ -248,7 +248,7 @@ impl ShareConsumer {
                 Heartbeats::new(Arc::clone(&self.shared), Arc::clone(&self.membership));
             AbortOnDrop::new(heartbeats.run())
         });
-        let error = self.shared.error.lock().take();
+        let mut error = self.shared.error.lock().take();
         let kind = self.is_implicit().then_some(AcknowledgeType::Accept);
         let member = self.membership.state.lock();
         let mut sessions = self.shared.sessions.lock();
@@ -278,6 +278,9 @@ impl ShareConsumer {
                     Cause::Unassigned,
                 ));
             }
+        }
+        if records.is_empty() && error.is_none() {
+            error = sessions.unsupported().cloned();
         }
         if records.is_empty() && error.is_none() {
             requests = sessions.fetches(self.leaders.find(&self.shared, &member), Instant::now());

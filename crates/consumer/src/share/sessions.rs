@@ -70,6 +70,7 @@ pub(super) struct Sessions {
     acquire_mode: AcquireMode,
     wait_max: Duration,
     backoff: Duration,
+    unsupported: Option<Error>,
 }
 
 #[derive(Debug, Default)]
@@ -105,7 +106,14 @@ impl Sessions {
             acquire_mode: config.acquire_mode,
             wait_max: config.fetch_wait_max,
             backoff: config.client.retry_backoff,
+            unsupported: None,
         }
+    }
+
+    /// The error for a codec that this build lacks. After it the consumer must not fetch again: each fetch would count
+    /// as a delivery, until the broker archives the records.
+    pub(super) fn unsupported(&self) -> Option<&Error> {
+        self.unsupported.as_ref()
     }
 
     /// Queues acknowledgements for the broker that their records came from.
@@ -155,7 +163,10 @@ impl Sessions {
             Records::Fetched(decoder) => decoder,
             Records::Renewed(records) => return (records, None),
         };
-        let Decoded { records, decisions, unreadable } = decoder.take(budget);
+        let Decoded { records, decisions, unreadable, unsupported } = decoder.take(budget);
+        if self.unsupported.is_none() {
+            self.unsupported = unsupported;
+        }
         if !decisions.is_empty() {
             let origin = origin.clone();
             self.queue(Acknowledgements {
