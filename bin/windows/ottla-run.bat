@@ -1,6 +1,6 @@
 @echo off
-rem Runs the first binary that exists: OTTLA_BINARY, the one beside this file or in bin, or the newer of Cargo's release
-rem and debug builds.
+rem Runs the first binary that exists: OTTLA_BINARY, the one beside this file or in bin, Cargo's release build, or its
+rem debug build.
 rem Arguments and paths stay outside parenthesized blocks, which a closing parenthesis in them would end.
 setlocal EnableExtensions DisableDelayedExpansion
 rem Tools behave as Apache's do, for scripts that depend on it.
@@ -17,18 +17,13 @@ if exist "%binary%" goto run
 for %%D in ("%~dp0..\..") do set "root=%%~fD"
 set "target=%root%\target"
 if defined CARGO_TARGET_DIR for %%D in ("%CARGO_TARGET_DIR%") do set "target=%%~fD"
-set "release=%target%\release\ottla.exe"
+set "binary=%target%\release\ottla.exe"
+if exist "%binary%" goto run
+set "binary=%root%\target\release\ottla.exe"
+if exist "%binary%" goto run
 set "binary=%target%\debug\ottla.exe"
-if not exist "%release%" goto debug
-if not exist "%binary%" goto release
-rem The file times of cmd.exe depend on the locale and have no seconds. With /L, xcopy copies nothing, and with /D it
-rem lists the debug build only if that is newer.
-"%SystemRoot%\System32\xcopy.exe" /D /L /Y "%binary%" "%release%" <nul | "%SystemRoot%\System32\find.exe" "ottla.exe" >nul
-if not errorlevel 1 goto run
-:release
-set "binary=%release%"
-goto run
-:debug
+if exist "%binary%" goto run
+set "binary=%root%\target\debug\ottla.exe"
 if exist "%binary%" goto run
 echo error: the ottla binary is not built 1>&2
 echo   hint: run `cargo build` in "%root%" 1>&2

@@ -23,7 +23,7 @@ fn main() {
 /// Describes the profile. Cargo does not pass on its name, but each one optimizes this crate at a different level.
 fn build_description() -> &'static str {
     match env::var("OPT_LEVEL").as_deref() {
-        Ok("0") => "development; `cargo run --release` builds a fully optimized node",
+        Ok("0") => "development; `cargo run --release` builds an optimized node",
         Ok("3") => "dist",
         _ => "release",
     }

@@ -6,9 +6,6 @@ use std::process::{Command, Output};
 
 use tempfile::TempDir;
 
-const OLDER: &str = "202001010000";
-const NEWER: &str = "202001020000";
-
 /// A directory with the launcher and no binary.
 fn checkout() -> TempDir {
     let root = tempfile::tempdir().unwrap();
@@ -19,11 +16,11 @@ fn checkout() -> TempDir {
 
 /// Creates `DIRECTORY/ottla`, which prints the directory. A shell writes it, because executing a file fails while a
 /// process that another test forked holds it open for writing.
-fn build(root: &Path, directory: &str, modified: &str) {
+fn build(root: &Path, directory: &str) {
     let script = r#"mkdir -p "$1" && cd "$1" && printf '#!/bin/sh\nprintf %s\n' "$1" > ottla &&
-        chmod +x ottla && touch -t "$2" ottla"#;
+        chmod +x ottla"#;
     let mut command = Command::new("sh");
-    command.current_dir(root).args(["-c", script, "sh", directory, modified]);
+    command.current_dir(root).args(["-c", script, "sh", directory]);
     assert!(command.status().unwrap().success());
 }
 
@@ -43,27 +40,28 @@ fn chosen(root: &Path, variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn the_newer_build_runs() {
+fn a_release_build_takes_precedence_over_a_debug_build() {
     let checkout = checkout();
     let root = checkout.path();
-    build(root, "target/debug", OLDER);
+    let elsewhere = [("CARGO_TARGET_DIR", "elsewhere")];
+    build(root, "target/debug");
     assert_eq!(chosen(root, &[]), "target/debug");
-    build(root, "target/release", NEWER);
+    build(root, "elsewhere/debug");
+    assert_eq!(chosen(root, &elsewhere), "elsewhere/debug");
+    build(root, "target/release");
     assert_eq!(chosen(root, &[]), "target/release");
-    build(root, "target/release", OLDER);
-    build(root, "target/debug", NEWER);
-    assert_eq!(chosen(root, &[]), "target/debug");
-    build(root, "elsewhere/release", OLDER);
-    assert_eq!(chosen(root, &[("CARGO_TARGET_DIR", "elsewhere")]), "elsewhere/release");
+    assert_eq!(chosen(root, &elsewhere), "target/release");
+    build(root, "elsewhere/release");
+    assert_eq!(chosen(root, &elsewhere), "elsewhere/release");
 }
 
 #[test]
 fn a_named_or_packaged_binary_takes_precedence_over_builds() {
     let checkout = checkout();
     let root = checkout.path();
-    build(root, "target/debug", NEWER);
-    build(root, "bin", OLDER);
-    build(root, "named", OLDER);
+    build(root, "target/debug");
+    build(root, "bin");
+    build(root, "named");
     assert_eq!(chosen(root, &[]), "bin");
     assert_eq!(chosen(root, &[("OTTLA_BINARY", "named/ottla")]), "named");
 }

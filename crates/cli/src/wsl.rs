@@ -1,4 +1,4 @@
-//! Explains how to run the server commands on Windows, which is in WSL 2.
+//! Explains the server commands on Windows. A node renames directories whose files are open, which Windows refuses, so
 //! the servers run in the Windows Subsystem for Linux (WSL 2).
 
 use std::process::ExitCode;

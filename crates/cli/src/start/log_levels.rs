@@ -208,7 +208,8 @@ mod tests {
             let path = entry.expect("a crate").path();
             let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
             let manifest = std::fs::read_to_string(path.join("Cargo.toml")).expect("a manifest");
-            let logs = manifest.lines().any(|line| line.starts_with("tracing."));
+            let logs =
+                manifest.lines().any(|line| line.split(['.', ' ']).next() == Some("tracing"));
             if logs && !OTHERS.contains(&name) {
                 logging.push(if name == "cli" {
                     "ottla".into()
