@@ -23,6 +23,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade lane builds an earlier release.
+          fetch-depth: 0
       - uses: ./.github/actions/linux-suites
       # The history makes the soak begin with the suites that ran least recently.
       - uses: actions/cache/restore@v4
@@ -37,3 +39,8 @@ jobs:
         with:
           path: ~/.cache/ottla-conformance/soak-history.json
           key: soak-history-${{ github.run_id }}-${{ github.run_attempt }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: soak-logs
+          path: target/conformance/soak-*.log

@@ -17,6 +17,7 @@ use tooling::{Entry, Report, cargo, linted};
 
 use self::binaries::{Binary, Results};
 use self::skips::AllowedSkips;
+pub use self::skips::MARKER as SKIP_MARKER;
 
 const FORMAT: [&str; 3] = ["fmt", "--all", "--check"];
 

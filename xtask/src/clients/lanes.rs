@@ -48,7 +48,7 @@ pub fn short() -> Vec<Lane> {
         Lane::new("exchange", 3.5, &["conformance", "exchange", "--part", "short"]),
         Lane::new("differ", 5.0, &["differ", "--short"]),
         Lane::new("nginx", 1.0, &["nginx"]),
-        Lane::xtask("packages", 2.0, &["package", "--trial"]),
+        Lane::xtask("packages", 2.0, &["package", "--trial", "--folder", "package-trial"]),
         drill("java", "2"),
     ]
 }
@@ -65,11 +65,17 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
         Lane::new("iceberg", 3.5, &["conformance", "iceberg"]),
         Lane::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
         Lane::xtask("life", 4.5, &["life", "--minutes", "3"]),
+        Lane::xtask("life-upgrade", 20.0, &["life", "--minutes", "3", "--upgrade"]),
+        Lane::new("mixed-cluster", 5.0, &["conformance", "cluster"]),
         Lane::new("streams", 5.0, &["streams", "--records", "20000"]),
         Lane::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
         Lane::new("notes", 0.5, &["pipeline", "--notes"]),
         Lane::xtask("clouds", 4.0, &["clouds"]),
     ];
+    for part in ["controller", "quorum", "voters"] {
+        let name = format!("mixed-cluster-{part}");
+        lanes.push(Lane::new(&name, 5.0, &["conformance", "cluster", "--only", part]));
+    }
     lanes.extend(system_tests());
     lanes.extend(simulations());
     for program in ["java", "confluent-kafka", "aiokafka", "ottla"] {

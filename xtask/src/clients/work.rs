@@ -8,9 +8,10 @@ use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{Entry, Report, closing_line, linted, log_folder};
+use tooling::{Entry, Report, closing_line, linted, log_folder, target_folder};
 
 use super::lane::{Lane, Program};
+use crate::test::SKIP_MARKER;
 
 /// Lines of a failed lane's log that are shown; the whole log stays in its file.
 const SHOWN_LINES_MAX: usize = 400;
@@ -60,10 +61,18 @@ pub fn run(root: &Path, programs: &Programs, lane: &Lane, path: &Path) -> Result
     let log = File::create(path).with_context(|| path.display().to_string())?;
     let mut command = match lane.program {
         Program::Judges => Command::new(&programs.judges),
-        Program::Xtask => Command::new(std::env::current_exe()?),
+        // The build of the tests has replaced the running program's file, so `current_exe` no longer names a file.
+        Program::Xtask => Command::new(target_folder(root).join("debug/xtask")),
         Program::Cargo => linted(root, &[])?,
     };
     command.args(&lane.arguments).envs(lane.environment.iter().cloned());
+    if lane.program == Program::Cargo {
+        // Without this option, the harness hides the line that a skipped test prints.
+        if !lane.arguments.iter().any(|argument| argument == "--") {
+            command.arg("--");
+        }
+        command.arg("--show-output");
+    }
     command.env("OTTLA_BINARY", &programs.ottla).env("CI", "true").current_dir(root);
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let status = command.status().with_context(|| format!("cannot start {command:?}"))?;
@@ -74,6 +83,12 @@ pub fn run(root: &Path, programs: &Programs, lane: &Lane, path: &Path) -> Result
         Program::Judges | Program::Xtask => closing.next_back().unwrap_or_default(),
         Program::Cargo => closing.fold((0, 0), |sum, (good, bad)| (sum.0 + good, sum.1 + bad)),
     };
+    if lane.program == Program::Cargo {
+        for line in text.lines().filter(|line| line.starts_with(SKIP_MARKER)) {
+            println!("not ok {}: {line}\n  hint: .ci/run installs the servers", lane.name);
+            failed += 1;
+        }
+    }
     // A lane that ran nothing or died has failed, whatever it counted.
     if failed == 0 && (!status.success() || passed == 0) {
         failed = 1;

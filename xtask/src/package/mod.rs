@@ -34,6 +34,9 @@ const DOCUMENTS: [&str; 6] =
 /// Line of the configuration that packages switch on.
 const CONSOLE: &str = "ottla.console.listener=localhost:9021";
 
+/// The cargo profile of released packages.
+const DIST_PROFILE: &str = "dist";
+
 /// File with the checksums of all others.
 const CHECKSUMS: &str = "SHA256SUMS";
 
@@ -44,11 +47,14 @@ pub struct Options {
     #[arg(long = "target", value_name = "TRIPLE")]
     targets: Vec<Target>,
     /// Build with this cargo profile
-    #[arg(long, value_name = "NAME", default_value = "dist", conflicts_with = "binary")]
+    #[arg(long, value_name = "NAME", default_value = DIST_PROFILE, conflicts_with = "binary")]
     profile: String,
     /// Package this binary instead of building one
     #[arg(long, value_name = "PATH", env = "OTTLA_BINARY")]
     binary: Option<PathBuf>,
+    /// Write to this folder below `target`, and delete its earlier contents
+    #[arg(long, value_name = "NAME", default_value = "package", value_parser = ["package", "package-trial"], hide = true)]
+    folder: String,
     /// Install each package in a scratch root, and run the README's first commands there (as root)
     #[arg(long)]
     trial: bool,
@@ -132,7 +138,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     if options.binary.is_none() {
         ensure_committed(root)?;
     }
-    let folder = root.join("target/package");
+    let folder = root.join("target").join(&options.folder);
     let earlier = options.upgrade_from.as_deref().map(|path| outside(path, &folder)).transpose()?;
     // A missing emulator is reported before the first long build.
     let runners = targets.iter().map(|target| Runner::install(root, *target));
@@ -151,6 +157,9 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         let package = Package::new(root, &folder, target, &binary, &runner, compression)?;
         if options.binary.is_none() && target.os == Os::Linux {
             package.check_glibc()?;
+            if options.profile == DIST_PROFILE {
+                package.check_symbols()?;
+            }
         }
         artifacts.push(package.write(&runner)?);
         packages.push(package);
@@ -271,6 +280,16 @@ impl Package {
         let version = self.required_glibc()?;
         glibc::check_baseline(version)?;
         Ok(version)
+    }
+
+    /// Fails if a Linux binary has lost the symbol table that profilers need.
+    fn check_symbols(&self) -> Result<()> {
+        ensure!(
+            memchr::memmem::find(&fs::read(&self.binary)?, b"\0.symtab\0").is_some(),
+            "{} has no symbols\nhint: set `strip = \"none\"` in the profile",
+            self.binary.display()
+        );
+        Ok(())
     }
 
     /// Writes every kind of package that the target has.

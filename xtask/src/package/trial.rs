@@ -97,11 +97,15 @@ fn of_archive(mut machine: Machine, built: &Built<'_>) -> Result<()> {
 fn of_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     let folder = &built.package.folder;
     let file = machine.adapt(&fs::read_to_string(folder.join("Containerfile"))?);
+    let file = file.replace("$(uname -m)", &stdout_of(Command::new("uname").arg("-m"))?);
     let instruction = |name: &str| {
         let found = file.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         found.with_context(|| format!("the Containerfile has no {name}"))
     };
-    let place = instruction(&format!("ADD {}", built.package.archive_name()))?;
+    let place = instruction(&format!(
+        "RUN tar --extract --file /tmp/{} --directory",
+        built.package.archive_name()
+    ))?;
     unpack(built.archive, &machine.inside(place))?;
     let path = instruction("ENV")?.trim_start_matches("PATH=").trim_end_matches(":$PATH");
     machine.programs = machine.inside(path);

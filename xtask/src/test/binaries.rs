@@ -17,9 +17,6 @@ const JOBS: usize = 2;
 /// Names of targets that take longest; they start first, so that nothing is left running alone.
 const LONG: [&str; 2] = ["system", "clients"];
 
-/// Minimum number of test threads of the [`LONG`] targets, whose tests mostly wait for other processes.
-const LONG_THREADS_MIN: usize = 4;
-
 /// One compiled test, as `cargo test` would run it.
 #[derive(Debug, PartialEq)]
 pub struct Binary {
@@ -118,10 +115,6 @@ pub fn run(binaries: Vec<Binary>) -> Result<Results> {
 fn run_one(binary: &Binary) -> Result<(String, Results)> {
     let mut command = Command::new(&binary.path);
     command.current_dir(&binary.folder).env("CARGO_MANIFEST_DIR", &binary.folder);
-    if LONG.contains(&binary.name.as_str()) && std::env::var_os("RUST_TEST_THREADS").is_none() {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.arg(format!("--test-threads={}", cores.max(LONG_THREADS_MIN)));
-    }
     let package = binary.folder.file_name().unwrap_or_default().to_string_lossy();
     run_command(command, &format!("{package}/{}", binary.name))
 }

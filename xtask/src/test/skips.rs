@@ -12,7 +12,8 @@ use anyhow::{Context as _, Result};
 /// The file that lists the tests that CI may skip.
 pub const LIST: &str = "tests/skipped-in-ci.txt";
 
-const MARKER: &str = "skipped: ";
+/// The start of the line that a skipped test prints.
+pub const MARKER: &str = "skipped: ";
 
 /// The line before the output of the tests that passed, and again before their names.
 const SUCCESSES: &str = "\nsuccesses:\n";

@@ -11,6 +11,8 @@ use anyhow::{Context as _, Result};
 
 use super::workspace::{Workspace, normalize};
 
+const EXAMPLES: &str = "/examples/";
+
 /// A file or a folder that a source file names.
 #[derive(Debug)]
 pub struct Reference {
@@ -66,6 +68,11 @@ fn relative_paths(line: &str) -> impl Iterator<Item = &str> {
         let literal = match literal.split_once('{') {
             Some((prefix, _)) => prefix.rsplit_once('/')?.0,
             None => literal.strip_suffix("/mod.rs").unwrap_or(literal),
+        };
+        // An example that is included as a module brings along the modules in its folder.
+        let literal = match literal.find(EXAMPLES) {
+            Some(start) if is_module => &literal[..start + EXAMPLES.len()],
+            _ => literal,
         };
         let has_name = literal.contains(char::is_alphanumeric);
         (has_name && (is_module || literal.starts_with("../"))).then_some(literal)

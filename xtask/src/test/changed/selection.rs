@@ -10,12 +10,12 @@ use super::workspace::{Kind, Workspace};
 const BUILD_FILES: [&str; 5] =
     ["Cargo.toml", "Cargo.lock", "rust-toolchain.toml", "clippy.toml", ".cargo"];
 
-/// The target whose tests check every file of the work tree.
+/// The package whose tests check every file of the work tree.
 const TIDY: &str = "xtask";
 
 /// Paths outside the packages, with the names of the targets that read them by a computed path. [`Reference`]s cover
 /// the readers that spell the path out. An empty list means that there are no other readers.
-pub const READERS: [(&str, &[&str]); 22] = [
+pub const READERS: [(&str, &[&str]); 21] = [
     ("docs", &["system", "ottla-judges", "ottla-bench"]),
     ("README.md", &["system"]),
     ("ARCHITECTURE.md", &["system"]),
@@ -25,9 +25,8 @@ pub const READERS: [(&str, &[&str]); 22] = [
     ("LICENSE", &["system"]),
     ("bin", &["system"]),
     ("config", &["system"]),
-    ("examples", &["system"]),
     ("packaging", &["system"]),
-    ("bench", &["ottla-bench", "bench"]),
+    ("bench", &["system", "ottla-bench", "bench"]),
     ("tests/conformance", &["tooling", "ottla-judges", "judges"]),
     ("tests/skipped-in-ci.txt", &[]),
     ("fuzz", &[]),
@@ -65,7 +64,7 @@ pub fn select(
             return Selection::Everything { file: file.clone() };
         }
     }
-    let tidy = workspace.targets_where(|target| target.name == TIDY);
+    let tidy = workspace.targets_where(|target| target.package == TIDY);
     selector.add(&tidy, "checks every file");
     Selection::Targets(selector.reasons)
 }
