@@ -363,7 +363,14 @@ mod tests {
 
     fn options() -> Options {
         let profile = "dist".to_owned();
-        Options { targets: Vec::new(), profile, binary: None, trial: false, upgrade_from: None }
+        Options {
+            targets: Vec::new(),
+            profile,
+            binary: None,
+            folder: "package".to_owned(),
+            trial: false,
+            upgrade_from: None,
+        }
     }
 
     #[test]

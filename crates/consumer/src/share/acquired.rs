@@ -33,6 +33,7 @@ pub(super) struct Decoded {
 }
 
 /// The result of opening a batch that is not corrupt.
+#[expect(clippy::large_enum_variant, reason = "it is matched at once and never stored")]
 enum Contents {
     Records(RecordReader),
     NothingAcquired,
