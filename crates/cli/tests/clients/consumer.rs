@@ -172,7 +172,7 @@ async fn unreadable_record_is_reported_while_another_partition_has_records() {
     let node = Node::start_with(&["compression.type=gzip"]);
     node.create("t", 2).await;
     node.write("t", 0, 0..5).await;
-    node.write("t", 1, 4_000_000_000..4_000_000_001).await;
+    node.write("t", 1, 1_000_000_000..1_000_000_001).await;
     let keys = [TopicPartition::new("t", 0), TopicPartition::new("t", 1)];
     let mut consumer = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
     // Only records with a value of one digit fit.
