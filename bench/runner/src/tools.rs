@@ -172,8 +172,8 @@ impl Tools {
 /// Builds programs of ours, given by package, kind and name, and returns the folder that they are in. A smoke run says
 /// nothing about speed, and takes the development build.
 fn build(root: &Path, is_smoke: bool, wanted: &[(&str, &str, &str)]) -> Result<PathBuf> {
-    let mut cargo = Command::new("cargo");
-    cargo.arg("build").arg(if is_smoke { "--workspace" } else { "--release" }).current_dir(root);
+    let mut cargo = tooling::cargo(root, &["build"]);
+    cargo.arg(if is_smoke { "--workspace" } else { "--release" });
     for (package, kind, name) in wanted {
         if !is_smoke {
             cargo.args(["--package", package]);

@@ -1,8 +1,6 @@
 //! Key stores and trust stores in files: reading them, and noticing that they have changed.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::time::SystemTime;
 use std::{fs, io};
 
@@ -91,7 +89,9 @@ fn state(path: &Path) -> Option<State> {
 
 #[cfg(unix)]
 fn warn_of_readers(path: &Path) {
+    use std::collections::BTreeSet;
     use std::os::unix::fs::PermissionsExt;
+    use std::sync::Mutex;
     const READABLE_BY_ALL: u32 = 0o004;
     /// Several listeners may have one store, and it is read again and again.
     static TOLD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());

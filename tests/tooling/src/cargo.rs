@@ -47,6 +47,14 @@ pub fn log_folder(root: &Path) -> PathBuf {
 pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("cargo");
     command.args(arguments).current_dir(root);
+    // `cargo xtask` inherits these variables from cargo, and ring's build script watches them. With them, ring and
+    // everything that depends on it would be compiled again after each cargo command typed in a shell.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
     command
 }
 
@@ -75,4 +83,16 @@ pub fn sysroot(root: &Path) -> Result<PathBuf> {
     let output = command.args(["--print", "sysroot"]).current_dir(root).output();
     let sysroot = String::from_utf8(output.context("cannot run rustc")?.stdout)?;
     Ok(PathBuf::from(sysroot.trim()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cargo_does_not_inherit_the_variables_of_the_calling_package() {
+        assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some(), "the test runner sets it");
+        let command = cargo(root(), &[]);
+        assert!(command.get_envs().any(|entry| entry == ("CARGO_MANIFEST_DIR".as_ref(), None)));
+    }
 }

@@ -14,6 +14,12 @@ use super::{GLIBC_BASELINE, Os, Target};
 use crate::commands;
 use crate::install::{CondaEnvironment, path_with};
 
+/// With MinGW, clippy reports `missing_const_for_thread_local` even for initializers that are `const` already.
+const WINDOWS_LINTS: [&str; 2] = ["-Dwarnings", "-Aclippy::missing_const_for_thread_local"];
+
+/// Separates the arguments in `CLIPPY_ARGS`.
+const CLIPPY_SEPARATOR: &str = "__CLIPPY_HACKERY__";
+
 /// The tools that compile for one target with one cargo profile.
 pub struct Toolchain {
     root: PathBuf,
@@ -66,6 +72,9 @@ impl Toolchain {
     pub fn build_with_lints(&self, packages: &[&str]) -> Result<PathBuf> {
         let mut command = self.cargo(self.build_verb(), packages)?;
         tooling::add_lints(&mut command, &self.sysroot)?;
+        if self.target.os == Os::Windows {
+            command.env("CLIPPY_ARGS", WINDOWS_LINTS.join(CLIPPY_SEPARATOR));
+        }
         commands::run(&mut command)?;
         Ok(self.binary())
     }
@@ -89,7 +98,15 @@ impl Toolchain {
         }
         let program = self.zig.as_ref().map_or("cargo".into(), |zig| zig.join("cargo-zigbuild"));
         let mut command = Command::new(program);
-        command.args([verb, "--locked", "--target", &triple, "--profile", &self.profile]);
+        command.args([
+            verb,
+            "--locked",
+            "--keep-going",
+            "--target",
+            &triple,
+            "--profile",
+            &self.profile,
+        ]);
         for package in packages {
             command.args(["--package", package]);
         }
