@@ -41,7 +41,7 @@ struct Row {
 }
 
 impl Table {
-    /// Runs the steps of one target, which end at the first error. An error between steps gets a row of its own.
+    /// Runs the steps of one target, which end at the first error. An error between steps gets a separate row.
     pub fn check_target(&mut self, target: Target, steps: impl FnOnce(&mut Table) -> Result<()>) {
         self.triple = target.triple();
         let failed_before = self.outcome().failed;
