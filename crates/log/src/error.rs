@@ -3,13 +3,9 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use ottla_wire::records::{BatchError, RecordError};
-use ottla_world::disk::is_without_room;
+use ottla_world::disk::{describe_error, is_out_of_descriptors, is_without_room};
 
 use crate::append::Refusal;
-
-/// Too many open files, of this process or of the system.
-const EMFILE: i32 = 24;
-const ENFILE: i32 = 23;
 
 /// Result of an operation that fails only by a fault.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -18,15 +14,15 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The disk refused.
-    #[error("cannot {operation} {}", path.display())]
+    /// A file operation failed. The message includes the cause, so that no log line omits it.
+    #[error("cannot {operation} {}: {}", path.display(), describe_error(cause))]
     Io {
         /// Operation that failed, as a verb.
         operation: &'static str,
         /// File or directory.
         path: PathBuf,
-        /// Error of the system.
-        source: io::Error,
+        /// Error of the operating system.
+        cause: io::Error,
     },
     /// The content of a file is invalid.
     #[error("{} is corrupt: {detail}", path.display())]
@@ -88,12 +84,11 @@ impl Error {
     /// True for errors of a broken disk, which make the whole log directory unreliable. A full disk and too few
     /// descriptors will pass, and a damaged file concerns one log alone.
     pub fn blames_disk(&self) -> bool {
-        let Error::Io { source, .. } = self else { return false };
-        let out_of_descriptors = [EMFILE, ENFILE].map(Some).contains(&source.raw_os_error());
-        !out_of_descriptors
-            && !is_without_room(source)
+        let Error::Io { cause, .. } = self else { return false };
+        !is_out_of_descriptors(cause)
+            && !is_without_room(cause)
             && !matches!(
-                source.kind(),
+                cause.kind(),
                 ErrorKind::OutOfMemory
                     | ErrorKind::Interrupted
                     | ErrorKind::InvalidInput
@@ -108,8 +103,8 @@ impl Error {
     /// True when the disk, or a quota on it, is full: `ENOSPC`, `EDQUOT`.
     pub fn is_out_of_room(&self) -> bool {
         match self {
-            Error::Io { source, .. } => {
-                matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+            Error::Io { cause, .. } => {
+                matches!(cause.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
             }
             Error::OutOfRoom { .. } => true,
             _ => false,
@@ -125,9 +120,9 @@ impl Error {
     /// True when a file or directory is missing or of the wrong kind: one file of a log, or the log directory
     /// itself.
     pub fn blames_name(&self) -> bool {
-        let Error::Io { source, .. } = self else { return false };
+        let Error::Io { cause, .. } = self else { return false };
         matches!(
-            source.kind(),
+            cause.kind(),
             ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::IsADirectory
         )
     }
@@ -151,7 +146,7 @@ impl Error {
         operation: &'static str,
         path: &'a Path,
     ) -> impl FnOnce(io::Error) -> Error + 'a {
-        move |source| Error::Io { operation, path: path.to_owned(), source }
+        move |cause| Error::Io { operation, path: path.to_owned(), cause }
     }
 
     pub(crate) fn corrupt(path: &Path, detail: impl Into<String>) -> Error {
@@ -173,8 +168,8 @@ impl Error {
 impl From<ottla_journal::Error> for Error {
     fn from(error: ottla_journal::Error) -> Error {
         match error {
-            ottla_journal::Error::Io { operation, path, source } => {
-                Error::Io { operation, path, source }
+            ottla_journal::Error::Io { operation, path, cause } => {
+                Error::Io { operation, path, cause }
             }
             ottla_journal::Error::Offline { path } => Error::Offline { path },
         }
@@ -218,7 +213,7 @@ mod tests {
 
     #[test]
     fn broken_disk_errors_are_distinguished() {
-        let error = |source| Error::Io { operation: "write", path: PathBuf::from("/d"), source };
+        let error = |cause| Error::Io { operation: "write", path: PathBuf::from("/d"), cause };
         for (code, blames_disk) in [
             (5, true),    // EIO
             (30, true),   // EROFS
@@ -230,16 +225,24 @@ mod tests {
             (28, false),  // ENOSPC
             (122, false), // EDQUOT
             (27, false),  // EFBIG
-            (EMFILE, false),
-            (ENFILE, false),
-            (2, false),  // ENOENT
-            (20, false), // ENOTDIR
-            (21, false), // EISDIR
+            (24, false),  // EMFILE
+            (23, false),  // ENFILE
+            (2, false),   // ENOENT
+            (20, false),  // ENOTDIR
+            (21, false),  // EISDIR
         ] {
             let error = error(io::Error::from_raw_os_error(code));
             assert_eq!(error.blames_disk(), blames_disk, "{code}");
             assert_eq!(error.blames_name(), [2, 20, 21].contains(&code), "{code}");
         }
         assert!(!Error::corrupt(Path::new("/d"), "wrong").blames_disk());
+    }
+
+    #[test]
+    fn message_includes_the_cause_once() {
+        let error = |code| Error::io("open", Path::new("/d"))(io::Error::from_raw_os_error(code));
+        assert_eq!(error(13).to_string(), "cannot open /d: Permission denied (os error 13)");
+        assert!(error(24).to_string().ends_with("hint: raise the limit on open files (ulimit -n)"));
+        assert!(std::error::Error::source(&error(13)).is_none());
     }
 }

@@ -84,7 +84,7 @@ impl MetaProperties {
 }
 
 fn fault<'a>(operation: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> Error + 'a {
-    move |source| Error::Io { operation, path: path.to_owned(), source }
+    move |cause| Error::Io { operation, path: path.to_owned(), cause }
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! The background jobs on local logs, as the job monitor lists them. Their subjects are partitions, unless noted otherwise.
 
-use std::error::Error;
-
 use std::time::Duration;
 
 use ottla_supervision::{Job, JobKind, JobMonitor};
@@ -110,10 +108,4 @@ impl LogJobs {
             job.succeeded(partition);
         }
     }
-}
-
-/// The text of an error, followed by the texts of its causes.
-pub(crate) fn with_causes(error: &dyn Error) -> String {
-    let chain = std::iter::successors(Some(error), |error| (*error).source());
-    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

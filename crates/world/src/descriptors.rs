@@ -10,9 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use crate::File;
+use crate::disk::is_out_of_descriptors;
 
-/// `EMFILE` and `ENFILE`: this process, or the whole system, has no descriptor left.
-const SHORT_OF_DESCRIPTORS: [i32; 2] = [24, 23];
 /// Share of the files that is closed when the system runs out of descriptors before the limit.
 const GIVEN_BACK_SHARE: usize = 4;
 
@@ -76,7 +75,7 @@ impl Descriptors {
         loop {
             match open() {
                 Ok(file) => return Ok(self.admit(file)),
-                Err(error) if is_short(&error) && self.give_back() > 0 => {}
+                Err(error) if is_out_of_descriptors(&error) && self.give_back() > 0 => {}
                 Err(error) => return Err(error),
             }
         }
@@ -134,10 +133,6 @@ fn take_oldest(open: &mut BTreeMap<Turn, Arc<OpenFile>>, count: usize) -> Vec<Ar
         }
     }
     taken
-}
-
-fn is_short(error: &io::Error) -> bool {
-    error.raw_os_error().is_some_and(|code| SHORT_OF_DESCRIPTORS.contains(&code))
 }
 
 #[cfg(test)]

@@ -141,6 +141,22 @@ pub fn is_without_room(error: &io::Error) -> bool {
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
+/// True for `EMFILE` and `ENFILE`: this process, or the whole system, has no file descriptor left.
+pub fn is_out_of_descriptors(error: &io::Error) -> bool {
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
+    matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
+}
+
+/// Returns the text of an error, with a hint if a limit of the operating system caused it.
+pub fn describe_error(error: &io::Error) -> String {
+    if is_out_of_descriptors(error) {
+        format!("{error}; hint: raise the limit on open files (ulimit -n)")
+    } else {
+        error.to_string()
+    }
+}
+
 /// Room in a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {

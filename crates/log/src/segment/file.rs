@@ -97,7 +97,7 @@ impl LazyFile {
             return open.file().set_len(0).map_err(self.name.fault("empty"));
         }
         match self.open_as(OpenMode::CreateNew) {
-            Err(Error::Io { source, .. }) if source.kind() == ErrorKind::AlreadyExists => {
+            Err(Error::Io { cause, .. }) if cause.kind() == ErrorKind::AlreadyExists => {
                 self.is_written.store(true, Ordering::Relaxed);
                 self.open_as(OpenMode::Truncate).map(drop)
             }

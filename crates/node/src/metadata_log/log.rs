@@ -70,13 +70,7 @@ pub enum LogError {
 impl LogError {
     /// Classifies a failed write: worth another attempt, or not.
     fn of(error: &ottla_log::Error) -> Self {
-        let mut detail = error.to_string();
-        let mut next = std::error::Error::source(error);
-        while let Some(source) = next {
-            detail.push_str(": ");
-            detail.push_str(&source.to_string());
-            next = source.source();
-        }
+        let detail = error.to_string();
         if error.blames_disk() { Self::Broken(detail) } else { Self::Write(detail) }
     }
 }

@@ -10,7 +10,7 @@ use ottla_log::{Compaction, CompactionNeed, Error, TopicPartition};
 use ottla_supervision::Job;
 use parking_lot::Mutex;
 
-use crate::jobs::{CLEANER, with_causes};
+use crate::jobs::CLEANER;
 use crate::partition::CleaningTurn;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
@@ -181,7 +181,7 @@ impl Schedule {
         let (topic, index) = (partition.topic(), partition.index());
         tracing::warn!(%topic, partition = index, %error, "no room to compact a log, will retry");
         let retry_ms = now_ms.saturating_add(ROOM_RETRY_MS);
-        self.job.failed(partition.name(), with_causes(error));
+        self.job.failed(partition.name(), error);
         self.state.lock().deferred.insert(log_id(partition), retry_ms);
     }
 
@@ -190,7 +190,7 @@ impl Schedule {
     pub(super) fn give_up(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
         let (topic, index) = (partition.topic(), partition.index());
         tracing::warn!(%topic, partition = index, error, "log not compacted until a log.cleaner setting changes or the node restarts");
-        self.job.failed(partition.name(), with_causes(error));
+        self.job.failed(partition.name(), error);
         self.state.lock().uncleanable.insert(log_id(partition));
     }
 

@@ -16,7 +16,6 @@ use ottla_log::Log;
 use ottla_world::Clock;
 
 use super::Partition;
-use crate::jobs::with_causes;
 
 /// The interval at which logs that were written fast are checked.
 const TRIM_INTERVAL: Duration = Duration::from_millis(250);
@@ -156,7 +155,7 @@ impl Partition {
                 self.waiters.committed(high_watermark.unwrap_or(i64::MAX));
             }
             Err(error) => {
-                self.jobs.flush.failed(self.name(), with_causes(&error));
+                self.jobs.flush.failed(self.name(), &error);
                 self.failed(&error);
             }
         }

@@ -40,10 +40,10 @@ pub(crate) enum Copied {
 /// The reason why a copy does not grow. Faults of the disk are reported.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CopyFailure {
-    #[error("the log can't be read")]
-    Read(#[source] Error),
-    #[error("the copy can't be written")]
-    Write(#[source] Error),
+    #[error("the log cannot be read: {0}")]
+    Read(Error),
+    #[error("the copy cannot be written: {0}")]
+    Write(Error),
     #[error("the copy refuses a batch of the log: {0}")]
     Refused(String),
 }

@@ -11,7 +11,6 @@ use ottla_wire::Uuid;
 use ottla_world::Random;
 
 use super::ReplicaManager;
-use crate::jobs::with_causes;
 use crate::partition::Partition;
 
 /// A log from disk that the metadata has not claimed.
@@ -57,7 +56,7 @@ impl ReplicaManager {
             }
             Err(error) => {
                 tracing::error!(%partition, %error, "cannot delete a log");
-                self.jobs.deletion.failed(&partition, with_causes(&error));
+                self.jobs.deletion.failed(&partition, &error);
             }
         }
     }
@@ -139,7 +138,7 @@ impl ReplicaManager {
             ),
             Err(error) => {
                 tracing::error!(%partition, %error, "cannot set a log aside");
-                self.jobs.deletion.failed(&partition, with_causes(&error));
+                self.jobs.deletion.failed(&partition, &error);
             }
         }
     }

@@ -7,7 +7,6 @@ use ottla_log::{LogConfig, TopicPartition};
 use ottla_wire::Uuid;
 
 use super::ReplicaManager;
-use crate::jobs::with_causes;
 
 /// A log that cannot be used.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +59,7 @@ impl ReplicaManager {
         if !self.states.is_offline(directory) {
             if let Err(error) = self.rename_failed(directory, name, is_deleted) {
                 tracing::error!(partition = %name, %error, "cannot rename a log that could not be opened");
-                self.jobs.deletion.failed(name, with_causes(&error));
+                self.jobs.deletion.failed(name, &error);
                 self.states.report(directory, &error);
                 return false;
             }

@@ -20,7 +20,6 @@ use ottla_metadata::MetadataImage;
 use parking_lot::{Condvar, Mutex};
 
 use super::{LoadError, ReplicaManager};
-use crate::jobs::with_causes;
 
 /// The bytes to read beyond which a log waits until all others are open.
 const QUICK_BYTES_MAX: u64 = 1024 * 1024;
@@ -281,10 +280,9 @@ impl ReplicaManager {
         match outcome {
             Ok(log) => self.take_in(directory, log),
             Err(error) => {
-                let source = &error as &dyn std::error::Error;
-                tracing::error!(partition = %name, error = source, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
+                tracing::error!(partition = %name, %error, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
                 self.states.report(directory, &error);
-                self.jobs.opening.failed(name, with_causes(&error));
+                self.jobs.opening.failed(name, &error);
                 self.add_failed(directory, name);
                 folder.unopened.lock().failed.insert(name.clone());
             }

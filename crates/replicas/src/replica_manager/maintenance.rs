@@ -5,7 +5,6 @@ use parking_lot::MutexGuard;
 
 use super::deletion::Deleted;
 use super::{OpenDirectory, ReplicaManager};
-use crate::jobs::with_causes;
 
 /// The pause before the removal of a deleted log is tried again.
 const REMOVAL_RETRY_MS: i64 = 60_000;
@@ -65,7 +64,7 @@ impl ReplicaManager {
                 Some(Err(error)) => {
                     tracing::error!(%topic, partition = index, %error, "retention failed");
                     partition.report(&error);
-                    failures.push((partition.name(), with_causes(&error)));
+                    failures.push((partition.name(), error.to_string()));
                 }
                 Some(Ok(_)) | None => {}
             }
@@ -94,7 +93,7 @@ impl ReplicaManager {
             if let Some(Err(error)) = outcome {
                 let (topic, index) = (partition.topic(), partition.index());
                 tracing::error!(%topic, partition = index, %error, "cannot remove deleted files, will retry");
-                self.jobs.deletion.failed(partition.name(), with_causes(&error));
+                self.jobs.deletion.failed(partition.name(), &error);
                 partition.report(&error);
             } else {
                 self.jobs.deletion.succeeded(partition.name());
@@ -108,7 +107,7 @@ impl ReplicaManager {
                 continue;
             };
             tracing::error!(%error, "cannot remove the files of a deleted log");
-            self.jobs.deletion.failed(path.display(), with_causes(&error));
+            self.jobs.deletion.failed(path.display(), &error);
             self.states.report(directory, &error);
             if !self.states.is_offline(directory) {
                 self.remove_at(now_ms.saturating_add(REMOVAL_RETRY_MS), directory, path);
@@ -254,7 +253,7 @@ impl ReplicaManager {
             return true;
         };
         tracing::error!(%path, %error, "cannot write a checkpoint");
-        self.jobs.checkpoint.failed(subject, with_causes(&error));
+        self.jobs.checkpoint.failed(subject, &error);
         self.states.report(directory, &error);
         false
     }

@@ -17,7 +17,6 @@ use ottla_wire::Uuid;
 use super::creation::{AT_ONCE, Creating};
 use super::deletion::Unclaimed;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
-use crate::jobs::with_causes;
 use crate::partition::{Assignment, Identity, Partition, Services, StoreKeys, TopicSettings};
 
 /// The metadata that partitions are brought in line with.
@@ -300,7 +299,7 @@ impl ReplicaManager {
                     if is_first {
                         tracing::error!(partition = %name, %error, "cannot create a log, will retry");
                     }
-                    self.jobs.creation.failed(name, with_causes(&error));
+                    self.jobs.creation.failed(name, &error);
                     self.states.report(directory, &error);
                 }
             }

@@ -191,8 +191,8 @@ mod tests {
     }
 
     fn error(path: &str, code: i32) -> Error {
-        let source = io::Error::from_raw_os_error(code);
-        Error::Io { operation: "write", path: PathBuf::from(path), source }
+        let cause = io::Error::from_raw_os_error(code);
+        Error::Io { operation: "write", path: PathBuf::from(path), cause }
     }
 
     #[test]

@@ -16,7 +16,6 @@ use ottla_world::Clock;
 use parking_lot::Mutex;
 
 use crate::cleaner::Throttle;
-use crate::jobs::with_causes;
 use crate::partition::{CleaningTurn, Copied, CopyFailure, Partition, Promoted};
 use crate::replica_manager::ReplicaManager;
 
@@ -102,7 +101,7 @@ impl Shared {
                 let error = &failure as &dyn std::error::Error;
                 tracing::error!(%topic, partition = index, error, "cannot move a log: it stays in its directory");
                 if !turn.is_over() {
-                    self.partitions.jobs.moves.failed(partition.name(), with_causes(error));
+                    self.partitions.jobs.moves.failed(partition.name(), error);
                 }
             }
         }

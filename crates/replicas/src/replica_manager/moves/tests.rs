@@ -183,7 +183,7 @@ async fn impossible_moves_get_kafkas_error_codes() {
     let error = ottla_log::Error::Io {
         operation: "write",
         path: "/b/x".into(),
-        source: std::io::Error::from_raw_os_error(5),
+        cause: std::io::Error::from_raw_os_error(5),
     };
     fixture.partitions().states.report(1, &error);
     assert_eq!(ask(&fixture, "/b"), Err(ErrorCode::KafkaStorageError));

@@ -18,8 +18,8 @@ fn fixture(directories: &[&str]) -> Fixture {
 }
 
 fn broken() -> Error {
-    let source = io::Error::from_raw_os_error(5);
-    Error::Io { operation: "write", path: "/b/t-0/0.log".into(), source }
+    let cause = io::Error::from_raw_os_error(5);
+    Error::Io { operation: "write", path: "/b/t-0/0.log".into(), cause }
 }
 
 fn directories(fixture: &Fixture, topic: &str, count: i32) -> Vec<usize> {
