@@ -2,7 +2,7 @@
 
 use crate::peer::{PATIENCE, Peer};
 use crate::template::{Codec, PRODUCE_VERSION, Shape, batch, now_ns};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -47,6 +47,9 @@ pub struct Create {
     /// A configuration of the topic, key=value
     #[arg(long)]
     config: Vec<String>,
+    /// Create this many topics, named TOPIC-1, TOPIC-2 and so on
+    #[arg(long)]
+    count: Option<u32>,
 }
 
 /// Options of `delete`.
@@ -98,7 +101,7 @@ pub fn first_ack(options: &FirstAck) -> Result<Value> {
 fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) -> Result<bool> {
     let mut peer = Peer::connect(&options.bootstrap)?;
     if !*created {
-        *created = create_topic(&mut peer, &options.topic, (1, 1), Vec::new())?;
+        *created = create_topics(&mut peer, std::slice::from_ref(&options.topic), (1, 1), &[])?;
         if !*created {
             return Ok(false);
         }
@@ -113,30 +116,32 @@ fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) ->
     Ok(false)
 }
 
-fn create_topic(
+/// Returns true if all topics exist afterwards.
+fn create_topics(
     peer: &mut Peer,
-    topic: &str,
+    names: &[String],
     (partitions, replicas): (i32, i16),
-    configs: Vec<CreatableTopicConfig>,
+    configs: &[CreatableTopicConfig],
 ) -> Result<bool> {
+    let topics = names.iter().map(|name| CreatableTopic {
+        name: name.clone(),
+        num_partitions: partitions,
+        replication_factor: replicas,
+        configs: configs.to_vec(),
+        ..CreatableTopic::default()
+    });
     let request = CreateTopicsRequest {
-        topics: vec![CreatableTopic {
-            name: topic.to_owned(),
-            num_partitions: partitions,
-            replication_factor: replicas,
-            configs,
-            ..CreatableTopic::default()
-        }],
+        topics: topics.collect(),
         timeout_ms: 60_000,
         ..CreateTopicsRequest::default()
     };
     let response = peer.call(&request, CREATE_VERSION)?;
-    let answer = response.topics.first().context("an answer for the topic")?;
+    ensure!(response.topics.len() == names.len(), "the response does not list every topic");
     let wanted = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
-    Ok(wanted.contains(&answer.error_code))
+    Ok(response.topics.iter().all(|topic| wanted.contains(&topic.error_code)))
 }
 
-/// Creates a topic; says how long that took.
+/// Creates topics, and reports how long that took.
 pub fn create(options: &Create) -> Result<Value> {
     let mut peer = Peer::connect(&options.bootstrap)?;
     let mut configs = Vec::new();
@@ -148,9 +153,13 @@ pub fn create(options: &Create) -> Result<Value> {
             ..CreatableTopicConfig::default()
         });
     }
+    let names = match options.count {
+        Some(count) => (1..=count).map(|number| format!("{}-{number}", options.topic)).collect(),
+        None => vec![options.topic.clone()],
+    };
     let begun = Instant::now();
     let size = (options.partitions, options.replicas);
-    if !create_topic(&mut peer, &options.topic, size, configs)? {
+    if !create_topics(&mut peer, &names, size, &configs)? {
         bail!("{} was not created", options.topic);
     }
     Ok(json!({ "seconds": begun.elapsed().as_secs_f64() }))

@@ -7,10 +7,12 @@
 mod clients;
 mod cluster;
 mod connect;
+mod console;
 mod coordinators;
 mod durable;
 mod fetch;
 mod groups;
+mod http;
 mod many;
 mod produce;
 mod queues;
@@ -61,7 +63,7 @@ struct Options {
     /// One short pair of each on a development build, to see that it works; nothing is recorded
     #[arg(long)]
     smoke: bool,
-    /// Measure this binary instead of building one
+    /// Measure this binary instead of building one; nothing is recorded
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
     /// Take no measurement, only write the table anew
@@ -129,6 +131,8 @@ enum Workload {
     X2,
     /// Schema registry with 10,000 schemas: start, lookups, memory
     R1,
+    /// The web console's list of 5,000 topics
+    W1,
     /// The client library beside librdkafka and Kafka's Java client
     L1,
     /// Old records from an object store beside local disk; needs minio
@@ -206,6 +210,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::X1 => streams::applications(&mut suite)?,
             Workload::X2 => sql::queries(&mut suite)?,
             Workload::R1 => registry::ten_thousand(&mut suite)?,
+            Workload::W1 => console::topic_list(&mut suite)?,
             Workload::L1 => clients::libraries(&mut suite)?,
             Workload::O1 => store::old_records(&mut suite)?,
             Workload::O2 => store::diskless(&mut suite)?,

@@ -2,23 +2,19 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
+use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 
+use super::http::{Connection, median_us};
 use super::server::{Duo, Process, Side, now_ns};
 use super::suite::Suite;
 use tooling::free_port;
 
 const SCHEMAS: u64 = 10_000;
 const LOOKUPS: u64 = 5_000;
-const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(1);
 
 /// R1.
 pub fn ten_thousand(suite: &mut Suite) -> Result<()> {
@@ -39,26 +35,18 @@ pub fn ten_thousand(suite: &mut Suite) -> Result<()> {
         let mut command = Command::new(&binary);
         command.arg("registry").arg(&file);
         let registry = Process::spawn(&mut command, &folder, &address)?;
-        let deadline = Instant::now() + PATIENCE;
-        let mut connection = loop {
-            match Connection::open(&address) {
-                Ok(connection) => break connection,
-                Err(_) => ensure!(Instant::now() < deadline, "the registry did not start"),
-            }
-            registry.resident_mb()?;
-            thread::sleep(LOOK_AGAIN);
-        };
+        let mut connection = Connection::wait_for(&registry)?;
         // The last schema of the topic is there, so that all are.
-        connection.ask("GET", &format!("/schemas/ids/{SCHEMAS}"), "")?;
+        connection.send("GET", &format!("/schemas/ids/{SCHEMAS}"), "")?;
         let ready_ms = (now_ns() - registry.started_ns) as f64 / 1e6;
         let by_id = median_us(LOOKUPS, |number| {
             let id = number * 7 % SCHEMAS + 1;
-            connection.ask("GET", &format!("/schemas/ids/{id}"), "")
+            connection.send("GET", &format!("/schemas/ids/{id}"), "").map(drop)
         })?;
         let by_text = median_us(LOOKUPS, |number| {
             let id = number * 7 % SCHEMAS + 1;
             let body = format!("{{\"schema\":{}}}", serde_json::Value::from(schema(id)));
-            connection.ask("POST", &format!("/subjects/subject-{id}"), &body)
+            connection.send("POST", &format!("/subjects/subject-{id}"), &body).map(drop)
         })?;
         let memory = registry.resident_mb()?;
         registry.stop()?;
@@ -115,58 +103,4 @@ fn fill(binary: &Path, bootstrap: &str) -> Result<()> {
     producer.stdin.take().context("piped")?.write_all(lines.as_bytes())?;
     ensure!(producer.wait()?.success(), "the schemas were not written");
     Ok(())
-}
-
-/// Median time of a request, in microseconds.
-fn median_us(count: u64, mut ask: impl FnMut(u64) -> Result<()>) -> Result<f64> {
-    let mut times = Vec::new();
-    for number in 0..count {
-        let begun = Instant::now();
-        ask(number)?;
-        times.push(begun.elapsed().as_secs_f64() * 1e6);
-    }
-    times.sort_by(f64::total_cmp);
-    times.get(times.len() / 2).copied().context("no request")
-}
-
-/// A connection that stays open.
-struct Connection {
-    address: String,
-    stream: BufReader<TcpStream>,
-}
-
-impl Connection {
-    fn open(address: &str) -> Result<Connection> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        Ok(Connection { address: address.to_owned(), stream: BufReader::new(stream) })
-    }
-
-    /// Sends a request, and reads its answer, which has to be a good one.
-    fn ask(&mut self, method: &str, path: &str, body: &str) -> Result<()> {
-        let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\r\n{body}",
-            self.address,
-            body.len()
-        );
-        self.stream.get_mut().write_all(request.as_bytes())?;
-        let (mut status, mut length) = (String::new(), 0);
-        self.stream.read_line(&mut status)?;
-        loop {
-            let mut line = String::new();
-            self.stream.read_line(&mut line)?;
-            if line.trim().is_empty() {
-                break;
-            }
-            if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-                length = value.trim().parse()?;
-            }
-        }
-        let mut answer = vec![0; length];
-        self.stream.read_exact(&mut answer)?;
-        let shown = String::from_utf8_lossy(&answer);
-        ensure!(status.contains(" 200 "), "{method} {path}: {} {shown}", status.trim());
-        Ok(())
-    }
 }

@@ -19,6 +19,8 @@ pub struct Suite {
     pub warm: Option<Rc<Duo>>,
     pub tools: Tools,
     pub is_smoke: bool,
+    /// Only runs of the release build are recorded, because the tables describe that build.
+    is_recorded: bool,
     pairs: usize,
     /// Text in the names of the cases that are measured.
     wanted: String,
@@ -36,7 +38,18 @@ impl Suite {
         let pairs = if is_smoke { 1 } else { options.pairs };
         let wanted = options.case.clone().unwrap_or_default();
         let workload = Workload::S1;
-        Ok(Suite { warm: None, tools, is_smoke, pairs, wanted, root, workload, results })
+        let is_recorded = !is_smoke && options.binary.is_none();
+        Ok(Suite {
+            warm: None,
+            tools,
+            is_smoke,
+            is_recorded,
+            pairs,
+            wanted,
+            root,
+            workload,
+            results,
+        })
     }
 
     pub fn begin(&mut self, workload: Workload) {
@@ -95,9 +108,9 @@ impl Suite {
         Ok(())
     }
 
-    /// Records what the workload has measured, so that no later one can lose it; a smoke run's is not kept.
+    /// Records what the workload has measured, so that the failure of a later workload cannot lose it.
     pub fn keep(&mut self) -> Result<()> {
-        if self.is_smoke {
+        if !self.is_recorded {
             return Ok(());
         }
         self.results.record(&self.root)?;

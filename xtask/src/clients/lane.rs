@@ -16,8 +16,6 @@ pub struct Lane {
     /// Environment variables. A later entry replaces an earlier entry of the same name.
     pub environment: Vec<(&'static str, String)>,
     pub seed_input: SeedInput,
-    /// The lane ends with a limit on response time. It starts last, so that the other lanes have ended by then.
-    pub starts_last: bool,
 }
 
 /// The program that a lane runs.
@@ -49,7 +47,6 @@ impl Lane {
             arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
             environment: Vec::new(),
             seed_input: SeedInput::Variable,
-            starts_last: false,
         }
     }
 

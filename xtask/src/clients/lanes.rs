@@ -42,7 +42,7 @@ pub fn short() -> Vec<Lane> {
         suite("registry-js", 0.5),
         suite("registry-go", 1.0),
         suite("manual", 0.5),
-        Lane { starts_last: true, ..suite("console", 3.0) },
+        suite("console", 3.0),
         Lane::new("kafka-tools", 4.0, &["conformance", "kafka-tools", "--part", "short"]),
         Lane::new("groups", 3.0, &["conformance", "groups", "--part", "short"]),
         Lane::new("exchange", 3.5, &["conformance", "exchange", "--part", "short"]),

@@ -32,7 +32,6 @@ pub fn side_by_side(
     report: &mut Report,
 ) -> Result<()> {
     lanes.sort_by(|one, other| other.minutes.total_cmp(&one.minutes));
-    lanes.sort_by_key(|lane| lane.starts_last);
     let waiting = Mutex::new(VecDeque::from(lanes));
     let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
     std::thread::scope(|scope| {
