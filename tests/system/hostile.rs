@@ -18,7 +18,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, Compression, CompressionTy
 use crate::harness::client::{Client, batch, fetch_request, framed, now_ms, produce_request};
 use crate::harness::node::{Node, Setup};
 use crate::harness::random::Random;
-use crate::harness::wait::until_true;
+use crate::harness::wait::{PATIENCE, until_true};
 
 const MEGABYTE: u64 = 1 << 20;
 
@@ -375,7 +375,7 @@ fn one_thing_named_without_end() {
     victim.ends_well();
 }
 
-/// A request with any number of names keeps no other client waiting.
+/// The CPU time of a request does not grow with the square of the number of its names.
 #[test]
 fn as_many_names_as_fit() {
     let mut victim = Victim::new(Setup::new());
@@ -403,9 +403,14 @@ fn as_many_names_as_fit() {
         (ApiKey::JoinGroup, 0, join),
     ] {
         let mut client = Client::to(victim.address());
+        // Other tests share the cores, so the limit that matters is the one on CPU time.
+        client.stream.set_read_timeout(Some(5 * PATIENCE)).expect("an open connection");
+        let before = victim.node.cpu_time();
         client.stream.write_all(&frame(api, version, &body)).expect("sent");
         let answer = client.receive_frame().expect("an answer in time");
         assert_eq!(&answer[..4], [0, 0, 0, 7], "{api}");
+        let used = victim.node.cpu_time().saturating_sub(before);
+        assert!(used < PATIENCE, "{api} took {used:?} of CPU time");
         victim.still_serves();
     }
     victim.ends_well();

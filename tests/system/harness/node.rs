@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -245,6 +246,17 @@ impl Node {
     /// The most memory that the process ever held, in bytes.
     pub fn memory_peak(&self) -> u64 {
         self.status_kilobytes("VmHWM") * 1024
+    }
+
+    /// The user and system time of the process. Unlike elapsed time, it does not grow with the machine's load.
+    pub fn cpu_time(&self) -> Duration {
+        const CLOCK_TICK: Duration = Duration::from_millis(10);
+        let path = format!("/proc/{}/stat", self.child.id());
+        let stat = fs::read_to_string(path).expect("the process runs");
+        // The command's name is field 2 and may contain spaces. `utime` and `stime` are fields 14 and 15.
+        let (_, fields) = stat.rsplit_once(')').expect("the command's name");
+        let times = fields.split_whitespace().skip(11).take(2);
+        times.map(|ticks| CLOCK_TICK * ticks.parse::<u32>().expect("a number of ticks")).sum()
     }
 
     /// Descriptors that it holds.
