@@ -11,8 +11,8 @@ use tooling::closing_line;
 
 use super::skips::{self, Skip};
 
-/// Binaries side by side.
-const JOBS: usize = 2;
+/// Binaries that run at the same time: the two long ones, and a third that uses the CPU while they wait.
+const JOBS: usize = 3;
 
 /// Names of targets that take longest; they start first, so that nothing is left running alone.
 const LONG: [&str; 2] = ["system", "clients"];
