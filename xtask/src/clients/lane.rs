@@ -9,7 +9,7 @@ const CLIENT_SEED_COUNT: u64 = 4000;
 #[derive(Clone, Debug)]
 pub struct Lane {
     pub name: String,
-    /// Expected duration on two cores, beside two other lanes.
+    /// Expected duration on two cores, beside other lanes.
     pub minutes: f64,
     pub program: Program,
     pub arguments: Vec<String>,

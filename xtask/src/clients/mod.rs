@@ -30,7 +30,7 @@ pub struct Options {
     #[arg(long)]
     list: bool,
     /// Lanes side by side
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=16))]
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=16))]
     jobs: u8,
     /// Run the lanes with this seed instead of their fixed seeds
     #[arg(long, env = "OTTLA_TEST_SEED")]
