@@ -2,13 +2,16 @@
 //!
 //! `OTTLA_TEST_SEGMENTS=100000` makes so many segments; without, there are 20,000.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use ottla_wire::Records;
+use ottla_wire::messages::fetch_request::FetchPartition;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::harness::client::Client;
+use crate::harness::client::{Client, batch, fetch_request, produce_request};
 use crate::harness::node::{Node, Setup};
 use crate::harness::wait::until_true;
 
@@ -69,6 +72,45 @@ fn more_partitions_than_descriptors() {
         assert_eq!(client.read_all(topic), [topic.as_str()]);
     }
     node.stop();
+}
+
+/// A response holds its files open until it is sent. That must leave descriptors for other logs.
+#[test]
+fn fetch_of_more_partitions_than_descriptors() {
+    const PARTITIONS: i32 = 200;
+    let setup = Setup::new().shell("ulimit -n 128");
+    let node = setup.start();
+    let mut client = Client::to(node.address);
+    client.create_topic("wide", PARTITIONS, &[]);
+    for index in 0..PARTITIONS {
+        let mut request = produce_request("wide", batch(&[b"value"]));
+        request.topic_data[0].partition_data[0].index = index;
+        until_true("the record is written", || {
+            let response = client.call(&request, 12).expect("a response");
+            response.responses[0].partition_responses[0].error_code == 0
+        });
+    }
+
+    let mut request = fetch_request("wide", 0, 0);
+    let template = request.topics[0].partitions[0].clone();
+    let mut unread: BTreeSet<i32> = (0..PARTITIONS).collect();
+    while !unread.is_empty() {
+        let partitions =
+            unread.iter().map(|&partition| FetchPartition { partition, ..template.clone() });
+        request.topics[0].partitions = partitions.collect();
+        let response = client.call(&request, 12).expect("a response");
+        let unread_before = unread.len();
+        for partition in &response.responses[0].partitions {
+            assert_eq!(partition.error_code, 0, "partition {}", partition.partition_index);
+            let records = partition.records.as_ref().and_then(Records::bytes);
+            if records.is_some_and(|records| !records.is_empty()) {
+                unread.remove(&partition.partition_index);
+            }
+        }
+        assert!(unread.len() < unread_before, "a fetch returned no records");
+    }
+    let ended = node.stop();
+    assert!(!ended.output.contains("Too many open files"), "{}", ended.output);
 }
 
 fn segments_a_topic() -> usize {

@@ -1,11 +1,12 @@
 //! Limit of open files: those used least recently are closed for others.
 //!
 //! Shared by the logs of a broker. A closed file is opened again on demand; one that is being read, sent or
-//! synced stays open until that is done.
+//! synced stays open until that is done. Such a file still counts toward the limit, so that wide fetches cannot use up
+//! the descriptors that appends need.
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
@@ -26,6 +27,10 @@ pub struct Descriptors {
     openings: AtomicU64,
     /// By the use that was known when the file was placed here, which may not be its last.
     open: Mutex<BTreeMap<Turn, Arc<OpenFile>>>,
+    /// Files that were evicted while they were in use.
+    pinned: Mutex<Vec<Weak<dyn File>>>,
+    /// The length of `pinned`, which lets the usual case skip the lock.
+    pinned_count: AtomicUsize,
 }
 
 /// A file that has a descriptor.
@@ -59,12 +64,45 @@ impl Descriptors {
             most: most.max(1),
             openings: AtomicU64::new(0),
             open: Mutex::new(BTreeMap::new()),
+            pinned: Mutex::new(Vec::new()),
+            pinned_count: AtomicUsize::new(0),
         }
     }
 
     /// Number of open files, without those that are closed and still being read.
     pub fn open_files(&self) -> usize {
         self.open.lock().len()
+    }
+
+    /// True when files that cannot be closed take up half of the limit. Reads that can wait should not open more.
+    pub fn is_congested(&self) -> bool {
+        let limit = self.most.div_ceil(2);
+        self.pinned_count.load(Ordering::Relaxed) >= limit && self.count_pinned() >= limit
+    }
+
+    /// Returns the number of evicted files that are still in use.
+    fn count_pinned(&self) -> usize {
+        if self.pinned_count.load(Ordering::Relaxed) == 0 {
+            return 0;
+        }
+        let mut pinned = self.pinned.lock();
+        pinned.retain(|file| file.strong_count() > 0);
+        self.pinned_count.store(pinned.len(), Ordering::Relaxed);
+        pinned.len()
+    }
+
+    /// Closes evicted files, and keeps track of those that stay open because they are in use.
+    fn evict(&self, files: Vec<Arc<OpenFile>>) {
+        for open_file in files {
+            let file = Arc::downgrade(&open_file.file);
+            // Closing may wait for the disk, so no lock is held.
+            drop(open_file);
+            if file.strong_count() > 0 {
+                let mut pinned = self.pinned.lock();
+                pinned.push(file);
+                self.pinned_count.store(pinned.len(), Ordering::Relaxed);
+            }
+        }
     }
 
     /// Opens a file, closing others when there are too many.
@@ -85,13 +123,14 @@ impl Descriptors {
         let number = self.openings.fetch_add(1, Ordering::Relaxed);
         let (used, placed) = (AtomicU64::new(number), AtomicU64::new(number));
         let admitted = Arc::new(OpenFile { file, number, used, placed });
+        // A quarter of the limit always remains, so that a slow reader cannot make every append reopen its files.
+        let capacity = self.most.saturating_sub(self.count_pinned()).max(self.most.div_ceil(4));
         let mut open = self.open.lock();
         open.insert((number, number), Arc::clone(&admitted));
-        let excess = open.len().saturating_sub(self.most);
-        let closed = take_oldest(&mut open, excess);
+        let excess = open.len().saturating_sub(capacity);
+        let evicted = take_oldest(&mut open, excess);
         drop(open);
-        // Closing may wait for the disk: not under the lock.
-        drop(closed);
+        self.evict(evicted);
         admitted
     }
 
@@ -112,9 +151,11 @@ impl Descriptors {
     fn give_back(&self) -> usize {
         let mut open = self.open.lock();
         let count = open.len().div_ceil(GIVEN_BACK_SHARE);
-        let closed = take_oldest(&mut open, count);
+        let evicted = take_oldest(&mut open, count);
         drop(open);
-        closed.len()
+        let count = evicted.len();
+        self.evict(evicted);
+        count
     }
 }
 
@@ -178,6 +219,29 @@ mod tests {
         assert_eq!(descriptors.open_files(), 1);
         file.set_len(7).unwrap();
         assert_eq!(file.len().unwrap(), 7);
+    }
+
+    #[test]
+    fn files_in_use_count_toward_the_limit() {
+        let disk = MemoryDisk::new(1);
+        let descriptors = Descriptors::new(16);
+        let open = |number: usize| descriptors.open(opener(&disk, &number.to_string())).unwrap();
+        let mut in_use = Vec::new();
+        while !descriptors.is_congested() {
+            in_use.push(Arc::clone(open(in_use.len()).file()));
+            assert!(in_use.len() <= 20, "readers are never told to wait");
+        }
+        for number in 100..200 {
+            open(number);
+        }
+        assert_eq!(descriptors.open_files(), 4);
+
+        drop(in_use);
+        assert!(!descriptors.is_congested());
+        for number in 100..200 {
+            open(number);
+        }
+        assert_eq!(descriptors.open_files(), 16);
     }
 
     #[test]

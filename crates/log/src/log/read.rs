@@ -194,6 +194,10 @@ impl Log {
         if start >= bound {
             return Ok((FileSlice::EMPTY, first));
         }
+        // A fetch that already has records gets the rest next time, as if its response were full.
+        if !options.min_one_batch && self.home.descriptors.is_congested() {
+            return Ok((FileSlice::EMPTY, first));
+        }
         for (base_offset, segment) in self.segments.range(first..) {
             let Some(place) = self.find_in(segment, start)? else { continue };
             // A part of the first batch would be of no use.
