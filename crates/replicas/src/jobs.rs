@@ -53,8 +53,8 @@ const MOVE: JobKind = JobKind {
 
 const FLUSH: JobKind = JobKind {
     name: "log-flush",
-    summary: "Logs cannot be flushed to disk",
-    hint: "These replicas accept no writes. If the disk is full, free some space. Otherwise check the disk and restart \
+    summary: "Logs cannot be written or flushed to disk",
+    hint: "These replicas accept no writes. If the disk is full, free some space. Otherwise fix the cause and restart \
            the broker.",
     grace: JobKind::GRACE,
 };

@@ -154,6 +154,12 @@ impl Job {
         failure.error = error;
     }
 
+    /// True if the last attempt for this subject failed.
+    pub fn has_failed(&self, subject: impl Display) -> bool {
+        let failures = self.monitor.0.failures.lock();
+        failures.get(&self.id).is_some_and(|subjects| subjects.contains_key(&subject.to_string()))
+    }
+
     /// Records a successful attempt. The subject is not formatted unless this job has failures.
     pub fn succeeded(&self, subject: impl Display) {
         let mut failures = self.monitor.0.failures.lock();

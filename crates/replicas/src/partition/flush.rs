@@ -155,7 +155,9 @@ impl Partition {
                 self.waiters.committed(high_watermark.unwrap_or(i64::MAX));
             }
             Err(error) => {
-                self.jobs.flush.failed(self.name(), &error);
+                if error.is_out_of_room() {
+                    self.jobs.flush.failed(self.name(), &error);
+                }
                 self.failed(&error);
             }
         }

@@ -284,6 +284,12 @@ impl Partition {
         if !error.is_out_of_room() {
             let Identity { topic, index, .. } = &self.identity;
             tracing::error!(%topic, partition = index, %error, "the partition goes offline: its log cannot be written");
+            // An offline log refuses every later operation. The status keeps the error that took it offline.
+            if !self.jobs.flush.has_failed(self.name())
+                || !matches!(error, ottla_log::Error::Offline { .. })
+            {
+                self.jobs.flush.failed(self.name(), error);
+            }
             self.report(error);
         }
         self.waiters.changed();

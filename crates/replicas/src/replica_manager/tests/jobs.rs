@@ -53,6 +53,20 @@ async fn failed_flush_is_listed_until_its_topic_is_deleted() {
 }
 
 #[tokio::test]
+async fn failed_append_is_listed_with_its_original_cause() {
+    let mut fixture = Fixture::new();
+    fixture.create("a", 1, &[]);
+    let partition = fixture.partition("a", 0);
+    fixture.disk.set_faults(Faults { write_error_one_in: 1, ..Faults::default() });
+    assert!(partition.append(batch(&["x"]), append(1)).is_err());
+    assert_eq!(failing(&fixture), ["log-flush: a-0"]);
+
+    partition.flush(START_MS);
+    let jobs = fixture.partitions().jobs().failing();
+    assert!(jobs[0].last_error.starts_with("cannot "), "{}", jobs[0].last_error);
+}
+
+#[tokio::test]
 async fn failed_retention_and_removal_are_listed() {
     let mut fixture = Fixture::new();
     // One segment, because a roll would queue a flush that fails as well.
