@@ -511,6 +511,30 @@ fn long_expressions_are_computed_and_longer_ones_refused() {
     }
 }
 
+#[test]
+fn deeply_nested_collections_do_not_overflow_the_stack() {
+    let input = [("clicks", &b"p"[..], r#"{"user_id":900}"#, 5)];
+    for (open, close) in [("ARRAY[", "]"), ("MAP('k' := ", ")"), ("STRUCT(f := ", ")")] {
+        // The operators leave the nested value with different amounts of stack.
+        for (depth, operators) in [(160, 0), (40, 500), (40, 540), (100, 800)] {
+            let nested = format!("{}user_id{}", open.repeat(depth), close.repeat(depth));
+            let column = format!("ARRAY_LENGTH(ARRAY[{nested}]){}", "+1".repeat(operators));
+            let statement = format!("CREATE STREAM s AS SELECT page, {column} AS x FROM clicks;");
+            let row = results(&statement, &input).join("\n");
+            assert!(row.contains(&format!(r#"{{"X":{}}}"#, operators + 1)), "{open}: {row}");
+        }
+    }
+}
+
+#[test]
+fn operator_limit_applies_to_each_expression_separately() {
+    let input = [("clicks", &b"p"[..], r#"{"user_id":900}"#, 5)];
+    let sum = format!("user_id{}", "+1".repeat(600));
+    let statement =
+        format!("CREATE STREAM s AS SELECT {sum} AS k, page FROM clicks PARTITION BY {sum};");
+    assert_eq!(results(&statement, &input).len(), 1);
+}
+
 /// A registry whose schemas have a rule that nobody runs.
 struct Protected(MemorySchemas);
 

@@ -11,6 +11,7 @@ use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::functions::signature::{widens, wider};
 use crate::parser::syntax::Expr;
+use crate::stack::with_room;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
@@ -91,7 +92,7 @@ impl Compiler<'_> {
         inner: &Expr,
         (outer, item): (&SqlType, &Expr),
     ) -> Result<Option<SqlType>> {
-        self.widened(common, inner).or_else(|error| {
+        with_room(|| self.widened(common, inner)).or_else(|error| {
             if !error.message.starts_with("operator does not exist") {
                 return Err(error);
             }
@@ -102,6 +103,10 @@ impl Compiler<'_> {
 
     /// Item as a value of a type. Constants inside arrays, maps and structs are converted where they stand.
     pub(super) fn coerced(&mut self, item: &Expr, kind: &SqlType) -> Result<Typed> {
+        with_room(|| self.coerced_parts(item, kind))
+    }
+
+    fn coerced_parts(&mut self, item: &Expr, kind: &SqlType) -> Result<Typed> {
         let parts = match (item, kind) {
             (Expr::Array(items), SqlType::Array(element)) => {
                 let items =

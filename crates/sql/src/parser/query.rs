@@ -207,7 +207,7 @@ impl Parser<'_> {
             if self.takes_symbol(")") {
                 return Ok(Vec::new());
             }
-            let items = self.list(Self::value_expression);
+            let items = self.list(Self::key_expression);
             if items.is_ok()
                 && self.takes_symbol(")")
                 && !self.is_symbol(0, ",")
@@ -217,11 +217,17 @@ impl Parser<'_> {
             }
             self.at = start;
         }
-        let items = self.list(Self::value_expression)?;
+        let items = self.list(Self::key_expression)?;
         if self.is_word(0, "AND") || self.is_word(0, "OR") {
             return Err(self.unexpected());
         }
         Ok(items)
+    }
+
+    /// Parses one of those expressions. The operators of earlier expressions do not count toward its limit.
+    fn key_expression(&mut self) -> Result<Expr> {
+        self.height = 0;
+        self.value_expression()
     }
 
     fn ends_clause(&self) -> bool {
