@@ -3,13 +3,12 @@
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::{
-    CommittedOffset, FeatureUpdate, FeatureUpgrade, IsolationLevel, OffsetAndMetadata,
-    TransactionDescription,
+    FeatureUpdate, FeatureUpgrade, IsolationLevel, OffsetAndMetadata, TransactionDescription,
+    TransactionsFilter,
 };
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 use ottla_client::{
-    ApiError, Error, ErrorCode, GroupMetadata, Producer, ProducerConfig, ProducerRecord,
-    TopicPartition,
+    Error, ErrorCode, GroupMetadata, Producer, ProducerConfig, ProducerRecord, TopicPartition,
 };
 
 use crate::consumer::{POLL, read, values};
@@ -47,8 +46,24 @@ async fn send(producer: &Producer, topic: &str, values: std::ops::Range<u32>) {
     }
 }
 
-/// Values in `topic`, as many as there are.
+/// Waits until every ended transaction has its markers. As in Kafka, EndTxn returns before they are written.
+async fn wait_for_markers(node: &Node) {
+    let states = vec!["PrepareCommit".to_owned(), "PrepareAbort".to_owned()];
+    let filter = TransactionsFilter { states, ..TransactionsFilter::default() };
+    let admin = node.admin();
+    let started = Instant::now();
+    loop {
+        let pending = admin.list_transactions(&filter).await.expect("answered");
+        if pending.iter().all(|(_, transactions)| transactions.is_empty()) {
+            return;
+        }
+        assert!(started.elapsed() < POLL, "markers were not written: {pending:?}");
+    }
+}
+
+/// Returns all values in `topic`, sorted.
 async fn stored(node: &Node, topic: &str, isolation: IsolationLevel) -> Vec<u32> {
+    wait_for_markers(node).await;
     let config = ConsumerConfig {
         offset_reset: OffsetReset::Earliest,
         isolation,
@@ -149,11 +164,10 @@ async fn offsets_are_committed_with_the_transaction() {
                 true => producer.commit_transaction().await.expect("committed"),
                 false => producer.abort_transaction().await.expect("aborted"),
             }
-            let found = node.admin().list_group_offsets(&group, None).await.expect("answered");
-            let offset_of = |found: &Result<Option<CommittedOffset>, ApiError>| {
-                found.as_ref().ok()?.as_ref().map(|found| found.offset)
-            };
-            let found: Vec<Option<i64>> = found.iter().map(|(_, found)| offset_of(found)).collect();
+            // Unlike the admin client, the consumer waits for pending transactional offsets (KIP-447).
+            let found = consumer.committed(std::slice::from_ref(&key)).await.expect("answered");
+            let found: Vec<Option<i64>> =
+                found.into_iter().map(|(_, committed)| Some(committed?.offset)).collect();
             let expected = if is_committed { offset } else { 2 };
             assert_eq!(found, [Some(expected)], "transaction.version {version}");
         }
@@ -206,7 +220,7 @@ async fn timed_out(node: &Node, id: &str) -> Producer {
     send(&producer, "t", 0..2).await;
     producer.flush().await;
     let since = Instant::now();
-    while !description(node, id).await.state.ends_with("Abort") {
+    while description(node, id).await.state != "CompleteAbort" {
         assert!(since.elapsed() < POLL, "never aborted");
     }
     producer
