@@ -1,4 +1,4 @@
-//! The controller as a machine: routes requests, applies records.
+//! The controller state machine, which routes requests and applies records.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::partitions::raise_epochs::RAISE_EPOCHS_VERSION;
 use crate::partitions::take_over::TAKE_OVER_VERSION;
 use crate::request::{Request, RequestBody, Response, Settings};
 
-/// The most records of one request.
+/// Maximum number of records that one request may produce.
 pub(crate) const RECORDS_PER_REQUEST_MAX: usize = 10_000;
 
 /// A change of soft state.
@@ -29,7 +29,7 @@ pub enum Touch {
     BalanceDue(LookDue),
     /// Due time of the next unclean leader election.
     UncleanElectionDue(LookDue),
-    /// The next step of the elections after a broker has come back, while there is one.
+    /// The next election step after a broker is unfenced, or `None` when no steps remain.
     MissingLeadersDue(Option<LookDue>),
     /// Due time of the next no-op record.
     NoOpDue(Millis),
@@ -45,12 +45,12 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    /// A response that waits until its records are committed.
+    /// Creates an outcome whose response is sent once its records are committed.
     pub fn new(records: Vec<MetadataRecord>, response: impl Into<ResponseBody>) -> Self {
         Self { records, touches: Vec::new(), response: response.into() }
     }
 
-    /// A response without records.
+    /// Creates an outcome without records.
     pub fn answer(response: impl Into<ResponseBody>) -> Self {
         Self::new(Vec::new(), response)
     }
@@ -61,7 +61,7 @@ impl Outcome {
     }
 }
 
-/// The active controller, or one that replays to become it.
+/// The state of a controller that is active or is replaying the log to become active.
 #[derive(Debug)]
 pub struct Controller {
     pub(crate) settings: Settings,
@@ -77,7 +77,7 @@ pub struct Controller {
     pub(crate) missing_leaders_due: Option<LookDue>,
     pub(crate) no_op_due: Option<Millis>,
     pub(crate) tokens_due: Option<Millis>,
-    /// How far the wall clock is ahead of the time that requests come with.
+    /// How far the wall clock is ahead of the monotonic time passed with requests.
     wall_clock_lead: Millis,
     /// The image from before an open metadata transaction.
     before_transaction: Option<MetadataImage>,
@@ -85,13 +85,13 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// A controller over an empty log.
+    /// Creates a controller for an empty log.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self::from_image(settings, MetadataImage::empty())
     }
 
-    /// A controller over a log that a snapshot was loaded from.
+    /// Creates a controller from an existing image, such as a loaded snapshot.
     #[must_use]
     pub fn from_image(settings: Settings, image: MetadataImage) -> Self {
         Self {
@@ -112,35 +112,36 @@ impl Controller {
         }
     }
 
-    /// The metadata as of the last record. Its provenance is not kept up: the log's reader has it.
+    /// Returns the metadata as of the last record. Its provenance is not updated; the log reader
+    /// tracks that.
     #[must_use]
     pub fn image(&self) -> &MetadataImage {
         &self.image
     }
 
-    /// The error of the first record that did not fit. The log is damaged then, or comes from a newer
-    /// version: the node must not lead.
+    /// Returns the error for the first record that could not be applied. In that case the log is
+    /// corrupt or from a newer version, and the node must not lead.
     #[must_use]
     pub fn fault(&self) -> Option<&ApplyError> {
         self.fault.as_ref()
     }
 
-    /// The metadata.version in force; the newest one before the log has any.
+    /// Returns the current `metadata.version`, or the latest version if the log has none yet.
     pub(crate) fn metadata_version(&self) -> MetadataVersion {
         self.image.metadata_version().unwrap_or(MetadataVersion::LATEST)
     }
 
-    /// The time on the wall clock, which records have.
+    /// Converts monotonic time to the wall-clock time used in records.
     pub(crate) fn wall_time(&self, now: Millis) -> Millis {
         now + self.wall_clock_lead
     }
 
-    /// True while a metadata transaction is open.
+    /// Returns true while a metadata transaction is open.
     pub(crate) fn is_in_transaction(&self) -> bool {
         self.before_transaction.is_some()
     }
 
-    /// The image from before the open metadata transaction, if one is open.
+    /// Returns the image from before the open metadata transaction, if any.
     pub(crate) fn image_before_transaction(&self) -> Option<&MetadataImage> {
         self.before_transaction.as_ref()
     }
@@ -196,7 +197,7 @@ impl Controller {
         })
     }
 
-    /// Applies one record to image and index.
+    /// Applies one record to the image and the index.
     fn take(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), ApplyError> {
         use MetadataRecord as R;
         match record {

@@ -13,15 +13,16 @@ impl Draw {
         Self { lanes: seed }
     }
 
-    /// A number below `bound`, which must not be zero.
+    /// Returns a number below `bound`, which must not be zero.
     pub fn below(&mut self, bound: usize) -> usize {
         let bound = bound as u128;
         // The high half of the product: uniform enough, and never out of range.
         ((u128::from(self.next(0)) * bound) >> 64) as usize
     }
 
-    /// A version 4 id. Kafka draws again while the text has a dash: command lines would take it for an
-    /// option, and editors for the end of a word.
+    /// Generates a version 4 UUID. As in Kafka, an ID whose string form has a dash is discarded,
+    /// because command lines can mistake the dash for an option and editors treat it as a word
+    /// boundary.
     pub fn id(&mut self) -> Uuid {
         loop {
             let bits = (u128::from(self.next(0)) << 64) | u128::from(self.next(1));

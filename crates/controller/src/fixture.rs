@@ -24,7 +24,7 @@ use crate::controller::Controller;
 use crate::index::Index;
 use crate::request::{Request, Response, Settings};
 
-/// A broker as its registration writes it.
+/// Builds the registration record for a broker.
 pub(crate) fn broker_record(id: i32, rack: Option<&str>, fenced: bool) -> MetadataRecord {
     let features = SUPPORTED_FEATURES.iter().map(|(name, range)| BrokerFeature {
         name: (*name).to_owned(),
@@ -51,18 +51,18 @@ pub(crate) fn broker_record(id: i32, rack: Option<&str>, fenced: bool) -> Metada
     })
 }
 
-/// A controller with a log of its own, and a clock that a test sets.
+/// A controller with its own log and a manual clock.
 pub(crate) struct Lab {
     pub controller: Controller,
     pub now: Millis,
     pub offset: Offset,
-    /// Features of registering brokers beside Kafka's.
+    /// Features that registering brokers advertise in addition to Kafka's.
     pub marks: Vec<(&'static str, VersionRange)>,
     seed: u64,
 }
 
 impl Lab {
-    /// An active controller over a fresh log.
+    /// Creates an active controller on a new log.
     pub fn new() -> Self {
         Self::begun_with(Settings::new("cluster", 1, ServerConfig::default()))
     }
@@ -74,14 +74,14 @@ impl Lab {
         lab
     }
 
-    /// A controller with unfenced brokers.
+    /// Creates a controller with unfenced brokers.
     pub fn with_brokers(brokers: &[i32]) -> Self {
         let mut lab = Self::new();
         lab.add_brokers(brokers);
         lab
     }
 
-    /// The same, in a cluster that does not track eligible leader replicas.
+    /// Creates a controller with unfenced brokers and eligible leader replicas disabled.
     pub fn without_elr(brokers: &[i32]) -> Self {
         let mut settings = Settings::new("cluster", 1, ServerConfig::default());
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
@@ -90,7 +90,7 @@ impl Lab {
         lab
     }
 
-    /// A controller with unfenced brokers, all of which have an object store.
+    /// Creates a controller with unfenced brokers that all have object storage.
     pub fn with_store(brokers: &[i32], has_elr: bool) -> Self {
         let file =
             format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///a\ndefault.replication.factor=2");
@@ -110,7 +110,7 @@ impl Lab {
         }
     }
 
-    /// Decides, applies, answers.
+    /// Processes a request, applies its records, and returns them with the response.
     pub fn run(&mut self, request: Request) -> (Vec<MetadataRecord>, Response) {
         let mut decision = self.controller.decide(Token(1), request, self.now);
         let answer = decision.answers.pop().expect("every request is answered at once");
@@ -138,7 +138,7 @@ impl Lab {
         decision.records
     }
 
-    /// A request of the protocol in its newest version.
+    /// Runs a protocol request with the given version.
     pub fn call(
         &mut self,
         body: impl Into<WireRequest>,

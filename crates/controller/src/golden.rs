@@ -1,4 +1,4 @@
-//! A metadata log that Apache Kafka 4.3.1 wrote, replayed.
+//! Replays a metadata log written by Apache Kafka 4.3.1.
 
 use bytes::Bytes;
 use ottla_machine::Machine;
@@ -9,7 +9,7 @@ use ottla_wire::records::Batches;
 use crate::controller::Controller;
 use crate::request::Settings;
 
-/// Offset, record and the version that it was written in, by batch.
+/// Returns the offset, decoded record, version and bytes of each record, grouped by batch.
 fn kafkas_log() -> Vec<Vec<(i64, MetadataRecord, i16, Bytes)>> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/golden/metadata/kafka-4.3.1.log");
     let bytes = Bytes::from(std::fs::read(path).expect("the golden file is part of the project"));
@@ -60,7 +60,8 @@ fn kafkas_log_is_replayed_without_loss() {
     assert_eq!((image.controllers.len(), image.configs.iter().count()), (1, 5));
     let topic = image.topics.by_name("ok.1").expect("it was created");
     for (index, partition) in &topic.partitions {
-        // The last broker left by a controlled shutdown: no leader, and the broker is eligible.
+        // The last broker did a controlled shutdown, so there is no leader and the broker is in the
+        // ELR.
         assert_eq!((partition.leader, partition.leader_epoch), (NO_LEADER, 1), "{index}");
         assert_eq!((&partition.isr, &partition.elr), (&vec![], &vec![1]), "{index}");
     }

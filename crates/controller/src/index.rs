@@ -1,6 +1,6 @@
-//! Partitions and topics by properties that would be slow to look for in the image.
+//! Secondary indexes for partition and topic lookups that would be slow on the image.
 //!
-//! Updated with every record; rebuilt from an image after a load.
+//! They are updated with every record and rebuilt from the image after loading.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -12,12 +12,12 @@ use ottla_wire::Uuid;
 /// A partition by topic id and index.
 pub(crate) type PartitionKey = (Uuid, i32);
 
-/// Partitions by broker, directory and state, and topics by their names in metrics.
+/// Partitions by broker, directory and state, and topics by normalized name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Index {
-    /// By broker in the in-sync set. Partitions without a leader stand under `NO_LEADER` in `led`.
+    /// Partitions by ISR member. Leaderless partitions are listed under `NO_LEADER` in `led`.
     in_sync: BTreeMap<i32, BTreeSet<PartitionKey>>,
-    /// Partitions without a leader, by the only broker in their in-sync set. They are not in `in_sync`.
+    /// Leaderless partitions with a single ISR member, by that broker. They are not in `in_sync`.
     waiting_for: BTreeMap<i32, BTreeSet<PartitionKey>>,
     eligible: BTreeMap<i32, BTreeSet<PartitionKey>>,
     led: BTreeMap<i32, BTreeSet<PartitionKey>>,
@@ -25,7 +25,7 @@ pub(crate) struct Index {
     /// Partitions whose leader is not the preferred one.
     imbalanced: BTreeSet<PartitionKey>,
     pub reassigning: BTreeSet<PartitionKey>,
-    /// Topics with `.` or `_` in their names, by the name with every `.` made a `_`.
+    /// Topics with `.` or `_` in their names, keyed by the name with every `.` replaced by `_`.
     collisions: BTreeMap<String, BTreeSet<Arc<str>>>,
 }
 
@@ -61,7 +61,7 @@ impl Index {
         }
     }
 
-    /// Notes that a partition changed from one state to another.
+    /// Updates the indexes for a partition that changed from `old` to `new`.
     pub fn partition(
         &mut self,
         key: PartitionKey,
@@ -111,53 +111,53 @@ impl Index {
         if is_waiting { &mut self.waiting_for } else { &mut self.in_sync }
     }
 
-    /// Partitions that have the broker in their in-sync set.
+    /// Returns the partitions whose ISR includes the broker.
     pub fn in_sync(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
         self.served_in_sync(broker).chain(self.waiting_for(broker))
     }
 
-    /// Partitions among them that do not wait for this broker.
+    /// Like `in_sync`, but excludes leaderless partitions that are waiting for this broker.
     pub fn served_in_sync(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
         members(&self.in_sync, broker)
     }
 
-    /// Partitions without a leader that have this broker alone in their in-sync set.
+    /// Returns the leaderless partitions whose only ISR member is this broker.
     pub fn waiting_for(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
         members(&self.waiting_for, broker)
     }
 
-    /// Partitions whose leader is not the preferred one, from the one after `after` on.
+    /// Returns the partitions not led by their preferred replica, resuming past `after`.
     pub fn imbalanced(&self, after: Option<PartitionKey>) -> impl Iterator<Item = PartitionKey> {
         following(&self.imbalanced, after)
     }
 
-    /// Partitions without a leader, from the one after `after` on.
+    /// Returns the leaderless partitions, resuming past `after`.
     pub fn leaderless(&self, after: Option<PartitionKey>) -> impl Iterator<Item = PartitionKey> {
         self.led.get(&NO_LEADER).into_iter().flat_map(move |set| following(set, after))
     }
 
-    /// Partitions that have the broker among their eligible leader replicas.
+    /// Returns the partitions whose eligible leader replicas include the broker.
     pub fn eligible(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
         members(&self.eligible, broker)
     }
 
-    /// Partitions that the broker leads; those without a leader for `NO_LEADER`.
+    /// Returns the partitions that the broker leads, or the leaderless partitions for `NO_LEADER`.
     pub fn led_by(&self, broker: i32) -> impl Iterator<Item = PartitionKey> {
         members(&self.led, broker)
     }
 
-    /// Partitions with a replica in the directory.
+    /// Returns the partitions with a replica in the directory.
     pub fn in_directory(&self, directory: Uuid) -> impl Iterator<Item = PartitionKey> {
         members(&self.in_directory, directory)
     }
 
-    /// A topic whose name would collide with this one in metric names.
+    /// Returns a topic that would collide with `name` in metric names.
     pub fn collides_with(&self, name: &str) -> Option<&Arc<str>> {
         self.collisions.get(&collision_name(name)?)?.first()
     }
 }
 
-/// The name with every `.` made a `_`, when it has either.
+/// Replaces every `.` with `_`. Returns `None` if the name contains neither character.
 fn collision_name(name: &str) -> Option<String> {
     name.contains(['.', '_']).then(|| name.replace('.', "_"))
 }

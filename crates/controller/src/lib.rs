@@ -1,18 +1,20 @@
-//! Pure. The active controller's decisions on topics, partitions, brokers and configurations.
+//! The active controller's logic for topics, partitions, brokers and configuration. Performs no
+//! I/O.
 //!
-//! A [`Controller`] is a [`ottla_machine::Machine`] over the metadata log. It answers the protocol's own
-//! requests; its hard state is the metadata image, its soft state the brokers' sessions.
+//! A [`Controller`] is an [`ottla_machine::Machine`] over the metadata log that handles Kafka
+//! protocol requests directly. Its durable state is the metadata image, and its soft state is the
+//! broker sessions.
 //!
 //! # Layout
-//! - [`controller`]: the machine: routes requests, applies records
+//! - [`controller`]: the state machine, which routes requests and applies records
 //! - [`request`]: requests, responses and settings
-//! - `topics`: create, delete, add partitions, name rules, placement
-//! - `partitions`: leaders and in-sync replicas, elections, reassignments, directories, take-over of diskless ones
-//! - `brokers`: registration, heartbeats, fencing
-//! - `configs`: setting values, and their validation
-//! - `access`: permissions, SCRAM credentials, client quotas, delegation tokens
-//! - `mutation_quota`: partitions that a client may create and delete
-//! - `quorum`: the first records of a log, features, producer ids, controllers
+//! - `topics`: topic creation and deletion, added partitions, name validation and replica placement
+//! - `partitions`: leaders and ISRs, elections, reassignments, directories and diskless failover
+//! - `brokers`: registration, heartbeats and fencing
+//! - `configs`: configuration changes and their validation
+//! - `access`: ACLs, SCRAM credentials, client quotas and delegation tokens
+//! - `mutation_quota`: quotas on creating and deleting partitions
+//! - `quorum`: bootstrap records, features, producer IDs and controller registration
 mod access;
 mod brokers;
 mod configs;

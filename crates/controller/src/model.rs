@@ -1,5 +1,5 @@
-//! Random requests, valid and invalid, from seeds: every record fits, and index and image agree (the fixture
-//! asserts both after every step).
+//! Runs seeded random requests, both valid and invalid. After every step, the fixture asserts that
+//! all records apply and that the index matches the image.
 
 use ottla_metadata::NO_LEADER;
 use ottla_wire::messages::create_partitions_request::CreatePartitionsTopic;

@@ -1,4 +1,5 @@
-//! Partitions that a request creates and deletes, under the quota of its client (KIP-599).
+//! Charges the partitions that a request creates or deletes to the client's mutation quota
+//! (KIP-599).
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,7 +10,7 @@ use ottla_wire::ErrorCode;
 
 use crate::refusal::Refusal;
 
-/// The quota of one client, while one of its requests is decided. The default is none.
+/// The quota of the client that sent a request. The default is unlimited.
 #[derive(Clone, Default)]
 pub struct MutationQuota {
     client: Option<Client>,
@@ -30,7 +31,7 @@ impl fmt::Debug for MutationQuota {
 }
 
 impl MutationQuota {
-    /// The quota of a client among those of all clients.
+    /// Selects one client's quota from `quotas`.
     #[must_use]
     pub fn new(quotas: Arc<Mutex<MutationQuotas>>, user: &str, client_id: &str) -> Self {
         let (user, client_id) = (user.to_owned(), client_id.to_owned());
@@ -42,14 +43,16 @@ impl MutationQuota {
 #[derive(Debug)]
 pub(crate) struct Mutations {
     quota: MutationQuota,
-    /// Clients of older versions don't know the refusal: their requests are done, and delay the next one.
+    /// False for older clients, which do not understand the throttling error. Their requests
+    /// succeed, and the next request is delayed.
     is_strict: bool,
     now: Millis,
     delay_ms: i64,
 }
 
 impl Mutations {
-    /// Mutations of a request in `version` of an API that refuses them since `first_strict`.
+    /// Tracks a request of `version`, for an API that can reject over-quota requests since version
+    /// `first_strict`.
     pub fn new(quota: MutationQuota, first_strict: i16, version: i16, now: Millis) -> Self {
         Self { quota, is_strict: version >= first_strict, now, delay_ms: 0 }
     }
@@ -72,7 +75,7 @@ impl Mutations {
         })
     }
 
-    /// The delay for the client's next request, as responses have it.
+    /// Returns the throttle time to report in the response.
     pub fn throttle_time_ms(&self) -> i32 {
         i32::try_from(self.delay_ms).unwrap_or(i32::MAX)
     }
@@ -94,7 +97,7 @@ mod tests {
     use crate::fixture::Lab;
     use crate::request::Request;
 
-    /// Quotas of one partition a second for every user, who may save up eleven.
+    /// Returns a quota of one partition per second for every user, with a burst of eleven.
     fn one_a_second() -> Arc<Mutex<MutationQuotas>> {
         let key = QuotaKey::ControllerMutationRate;
         let entity = BTreeMap::from([("user".to_owned(), None)]);
@@ -104,7 +107,7 @@ mod tests {
         Arc::new(Mutex::new(quotas))
     }
 
-    /// The codes of the answer, its throttle time and the number of records.
+    /// Sends a request and returns its error codes, throttle time and number of records.
     fn ask(
         lab: &mut Lab,
         quotas: &Arc<Mutex<MutationQuotas>>,

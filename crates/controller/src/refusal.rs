@@ -1,8 +1,8 @@
-//! Refusals: an error code and its message.
+//! Protocol errors, each an error code with an optional message.
 
 use ottla_wire::ErrorCode;
 
-/// An error code with its message, `None` where Kafka sends none.
+/// An error code and its message, which is `None` where Kafka sends null.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub code: ErrorCode,
@@ -10,17 +10,17 @@ pub(crate) struct Refusal {
 }
 
 impl Refusal {
-    /// A code with words of its own.
+    /// Creates an error with a custom message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(message.into()) }
     }
 
-    /// A code with the protocol's words for it.
+    /// Creates an error with the code's default message.
     pub fn plain(code: ErrorCode) -> Self {
         Self::new(code, code.message())
     }
 
-    /// A code without words.
+    /// Creates an error without a message.
     pub fn silent(code: ErrorCode) -> Self {
         Self { code, message: None }
     }
@@ -29,14 +29,14 @@ impl Refusal {
         Self::new(ErrorCode::InvalidRequest, message)
     }
 
-    /// The request as a whole makes more records than one may.
+    /// Creates the error for a request that would produce too many records.
     pub fn too_many_records() -> Self {
         let message = "Unable to perform excessively large batch operation.";
         Self::new(ErrorCode::PolicyViolation, message)
     }
 }
 
-/// The code and message of a result, as responses carry them.
+/// Converts a result to the error code and message fields of a response.
 pub(crate) fn code_and_message(result: Result<(), Refusal>) -> (i16, Option<String>) {
     match result {
         Ok(()) => (ErrorCode::None.code(), None),

@@ -1,10 +1,10 @@
-//! Names that a request gives more than once. Looked up in sets: a request has a million names.
+//! Finds duplicate names in a request. Uses sets, because a request can contain a million names.
 
 use std::collections::BTreeSet;
 
-/// Names that came more than once.
+/// Names that occur more than once.
 pub(crate) struct Repeated<Name> {
-    /// In the order of their second mention.
+    /// Ordered by second occurrence.
     pub(crate) order: Vec<Name>,
     pub(crate) set: BTreeSet<Name>,
 }
@@ -20,7 +20,7 @@ pub(crate) fn repeated<Name: Clone + Ord>(names: impl Iterator<Item = Name>) -> 
     repeated
 }
 
-/// Each item at the first mention of its name, with `true` when the name is repeated.
+/// Yields the first item with each name, and whether that name is duplicated.
 pub(crate) fn once_each<Item, Name: Clone + Ord>(
     items: &[Item],
     name: impl Fn(&Item) -> Name,

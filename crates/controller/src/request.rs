@@ -8,36 +8,37 @@ use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseB
 
 use crate::mutation_quota::MutationQuota;
 
-/// A request, with the randomness that a pure controller can't draw.
+/// A request, together with the randomness that the deterministic controller cannot generate
+/// itself.
 #[derive(Clone, Debug)]
 pub struct Request {
     pub body: RequestBody,
     /// Random bits, for new ids and for placements.
     pub seed: [u64; 2],
-    /// The principal that asks: `User:ANONYMOUS` without authentication.
+    /// The requesting principal, which is `User:ANONYMOUS` without authentication.
     pub requester: Principal,
-    /// The requester's quota for partitions that are created and deleted.
+    /// The requester's quota for creating and deleting partitions.
     pub mutations: MutationQuota,
 }
 
 /// The body of a request.
 #[derive(Clone, Debug)]
 pub enum RequestBody {
-    /// Become active: an empty log gets its first records, every broker a fresh session.
-    /// The first request after a load.
+    /// Activates the controller: bootstraps an empty log and gives every broker a fresh session.
+    /// This is the first request after loading.
     Activate,
-    /// A request of the protocol, and the version in which it came.
+    /// A Kafka protocol request and its version.
     Call { body: WireRequest, version: i16 },
 }
 
 impl Request {
-    /// A request of the protocol.
+    /// Wraps a Kafka protocol request.
     #[must_use]
     pub fn call(body: impl Into<WireRequest>, version: i16, seed: [u64; 2]) -> Self {
         Self::new(RequestBody::Call { body: body.into(), version }, seed)
     }
 
-    /// The first request after a load.
+    /// Creates the activation request, which is the first request after loading.
     #[must_use]
     pub fn activate(seed: [u64; 2]) -> Self {
         Self::new(RequestBody::Activate, seed)
@@ -48,13 +49,13 @@ impl Request {
         Self { body, seed, requester: Principal::anonymous(), mutations }
     }
 
-    /// The same request from an authenticated client.
+    /// Sets the authenticated principal.
     #[must_use]
     pub fn requested_by(self, requester: Principal) -> Self {
         Self { requester, ..self }
     }
 
-    /// The same request under a quota for partitions.
+    /// Sets the mutation quota.
     #[must_use]
     pub fn under(self, mutations: MutationQuota) -> Self {
         Self { mutations, ..self }
@@ -66,14 +67,14 @@ impl Request {
 pub enum Response {
     /// The controller is active.
     Activated,
-    /// The response of the protocol.
+    /// A Kafka protocol response.
     Body(ResponseBody),
-    /// Another API than those of the controller.
+    /// The controller does not handle this API.
     NotDecidedHere(ApiKey),
 }
 
 impl Response {
-    /// The protocol's response, if this is one.
+    /// Returns the Kafka protocol response, if any.
     #[must_use]
     pub fn into_body(self) -> Option<ResponseBody> {
         match self {
@@ -83,21 +84,21 @@ impl Response {
     }
 }
 
-/// Settings that are fixed while a controller lives.
+/// Settings that are fixed for the lifetime of a controller.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub cluster_id: String,
     pub node_id: i32,
     /// The node's own configuration.
     pub server: ServerConfig,
-    /// Feature levels of an empty log.
+    /// Feature levels to write to an empty log.
     pub bootstrap_features: Vec<(String, i16)>,
-    /// Further records of an empty log, such as the SCRAM credentials that formatting has left.
+    /// Other records to write to an empty log, such as SCRAM credentials added at format time.
     pub bootstrap_records: Vec<MetadataRecord>,
 }
 
 impl Settings {
-    /// Settings for a cluster that begins with the newest feature levels.
+    /// Creates settings that bootstrap a cluster with the latest feature levels.
     #[must_use]
     pub fn new(cluster_id: &str, node_id: i32, server: ServerConfig) -> Self {
         let features = BOOTSTRAP_FEATURES.iter();

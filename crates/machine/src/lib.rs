@@ -1,12 +1,12 @@
-//! Pure. Decide, apply, wait: the loop that the controller and every coordinator run on.
+//! The decide-apply-wait loop shared by the controller and all coordinators.
 //!
-//! A [`Machine`] turns requests into records and answers; a [`Runner`] holds the answers until the records
-//! are committed. Nothing here does IO: a driver owns the runner, appends the records of each [`Step`], and
-//! reports how far the log is written and committed.
+//! A [`Machine`] turns requests into records and responses, and a [`Runner`] holds the responses
+//! until the records are committed. This crate performs no I/O. A driver owns the runner, appends
+//! the records of each [`Step`], and reports how far the log is written and committed.
 //!
 //! # Layout
-//! - [`machine`]: the trait: requests in, decisions out, state changed by records alone
-//! - [`runner`]: parks answers until the log has committed their records
+//! - [`machine`]: the state machine trait, whose durable state changes only through records
+//! - [`runner`]: parks responses until their records are committed
 pub mod machine;
 pub mod runner;
 

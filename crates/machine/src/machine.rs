@@ -1,53 +1,56 @@
-//! The trait of a replicated state machine: the controller, and each coordinator.
+//! The replicated state machine trait implemented by the controller and each coordinator.
 //!
-//! `decide` and `expire` read state and return a [`Decision`]; they change nothing. `apply` is the
-//! only place where hard state changes, on the leader and on replay alike; `touch` is for state that
-//! need not survive a restart. Time is an input. A request may be answered by a later decision.
+//! `decide` and `expire` read the state and return a [`Decision`] without modifying anything.
+//! Durable state changes only in `apply`, both on the leader and during replay. `touch` updates
+//! soft state, which need not survive a restart. Time is passed in as an argument. A request may
+//! get its response from a later decision.
 
 /// An offset in the machine's log.
 pub type Offset = i64;
 
 /// Milliseconds since the Unix epoch.
 ///
-/// Drivers count them on a monotonic clock from the wall time at which they loaded, so that a step of the
-/// wall clock neither expires a session nor prolongs it.
+/// Drivers use monotonic time, anchored to the wall-clock time at load, so that a wall-clock jump
+/// neither expires nor extends a session.
 pub type Millis = i64;
 
-/// Identifies a request, so that its answer finds the caller. Unique within a runner's life.
+/// Identifies a request so that its response can be routed to the caller. Unique for the lifetime
+/// of a runner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// The answer to the request that carried `token`.
+/// The response to the request identified by `token`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer<Response> {
     pub token: Token,
     pub response: Response,
 }
 
-/// Deterministic state over a log of records.
+/// A deterministic state machine backed by a log of records.
 pub trait Machine {
-    /// A client's or another component's request. A refusal is a response with an error code, never a panic.
+    /// A request from a client or another component. An invalid request yields an error response,
+    /// never a panic.
     type Request;
     type Response;
-    /// An entry of the log: a fact that `apply` understands by itself.
+    /// A self-contained log entry that `apply` can interpret without the original request.
     type Record;
     /// A change that need not survive a restart, such as an extended session or a waiting member.
     type Touch;
 
-    /// Decides `request`. Changes nothing.
+    /// Computes the decision for `request` without modifying the state.
     fn decide(&self, token: Token, request: Self::Request, now: Millis) -> Decision<Self>;
 
-    /// Decides every deadline that is due at `now`. Changes nothing.
+    /// Computes the decision for all deadlines due at `now` without modifying the state.
     fn expire(&self, now: Millis) -> Decision<Self>;
 
-    /// The earliest time at which `expire` has something to do.
+    /// Returns the earliest time at which `expire` has work to do.
     fn next_deadline(&self) -> Option<Millis>;
 
-    /// Applies one record of the log, the only way in which hard state changes.
+    /// Applies one log record. This is the only way that durable state changes.
     fn apply(&mut self, offset: Offset, record: &Self::Record);
 
-    /// Applies consecutive records, to the same effect as [`Machine::apply`] for each; overridden by machines
-    /// that can do it at less cost.
+    /// Applies consecutive records, with the same result as calling [`Machine::apply`] on each.
+    /// Implementations can override this with a faster version.
     fn apply_all<'a>(&mut self, records: impl Iterator<Item = (Offset, &'a Self::Record)>)
     where
         Self::Record: 'a,
@@ -58,8 +61,8 @@ pub trait Machine {
     /// Applies one change of soft state, after the records of the same decision.
     fn touch(&mut self, touch: Self::Touch);
 
-    /// Takes in how far the wall clock is ahead of the time that the machine is given. For machines that count their
-    /// deadlines on a monotonic clock and record wall time.
+    /// Sets how far the wall clock is ahead of the time passed to the machine. Used by machines
+    /// that track deadlines in monotonic time but store wall-clock time in records.
     fn set_wall_clock_lead(&mut self, _lead: Millis) {}
 }
 
@@ -75,33 +78,33 @@ pub struct Decision<M: Machine + ?Sized> {
 }
 
 impl<M: Machine + ?Sized> Decision<M> {
-    /// A decision without records, touches or answers.
+    /// Creates a decision with no records, touches or responses.
     #[must_use]
     pub fn nothing() -> Self {
         Self { records: Vec::new(), touches: Vec::new(), answers: Vec::new() }
     }
 
-    /// An answer that changes nothing.
+    /// Creates a decision that only responds.
     #[must_use]
     pub fn answer(token: Token, response: M::Response) -> Self {
         Self::nothing().and_answer(token, response)
     }
 
-    /// Adds an answer.
+    /// Adds a response.
     #[must_use]
     pub fn and_answer(mut self, token: Token, response: M::Response) -> Self {
         self.answers.push(Answer { token, response });
         self
     }
 
-    /// Appends another decision's records, touches and answers to this one's.
+    /// Appends another decision's records, touches and responses.
     pub fn extend(&mut self, other: Self) {
         self.records.extend(other.records);
         self.touches.extend(other.touches);
         self.answers.extend(other.answers);
     }
 
-    /// Returns true when there is nothing to append, touch or answer.
+    /// Returns true if the decision has no records, touches or responses.
     #[must_use]
     pub fn is_nothing(&self) -> bool {
         self.records.is_empty() && self.touches.is_empty() && self.answers.is_empty()

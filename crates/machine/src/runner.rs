@@ -1,9 +1,13 @@
-//! Runs one machine over one log.
+//! Runs one state machine over one log.
 //!
-//! The driver appends the records of every [`Step`], in order and each step's as a whole, then calls
-//! [`Runner::appended`]; it may gather several steps first. When the log's committed offset moves it
-//! calls [`Runner::committed`]. If an append fails, or leadership is lost, it drops the runner and loads
-//! a new one from the log: nothing is ever undone.
+//! The driver appends the records of every [`Step`] in order, each step atomically, and then calls
+//! [`Runner::appended`]. It may batch several steps. When the committed offset advances, it calls
+//! [`Runner::committed`].
+//!
+//! Records are applied before they are committed, so later decisions can build on them. This is
+//! safe because no response, even to a read, is released until all earlier records are committed.
+//! If an append fails or leadership is lost, the driver drops the runner and loads a new runner
+//! from the log, so nothing is ever rolled back.
 
 use std::collections::VecDeque;
 
@@ -14,42 +18,44 @@ use crate::machine::{Answer, Decision, Machine, Millis, Offset, Token};
 pub struct Step<M: Machine + ?Sized> {
     /// Records to append as one batch; already applied to the machine.
     pub records: Vec<M::Record>,
-    /// Answers to send at once: everything that they depend on is committed.
+    /// Responses to send immediately, because everything they depend on is committed.
     pub replies: Vec<Answer<M::Response>>,
 }
 
-/// Refusal of a request because `parked_max` answers wait for a commit already; the client may retry.
+/// The request was rejected because `parked_max` responses are already waiting for a commit. The
+/// client may retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Busy;
 
-/// Refusal of a request; the machine is unchanged.
+/// Why a request was rejected. The machine is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotTaken<E> {
     /// See [`Busy`].
     Busy,
-    /// The log would refuse the records, for this reason.
+    /// The log would reject the records for this reason.
     TurnedAway(E),
 }
 
-/// One machine, its parked answers, and how far its log is known to be written and committed.
+/// A state machine, its parked responses, and its log's written and committed offsets.
 #[derive(Debug)]
 pub struct Runner<M: Machine> {
     machine: M,
-    /// The log's end: where the next append will begin.
+    /// The log end offset, where the next append starts.
     written: Offset,
-    /// Everything below is committed.
+    /// All records before this offset are committed.
     committed: Offset,
     /// Number of records that were returned in steps and not yet reported as appended.
     unappended: usize,
-    /// Answers that may depend on those records.
+    /// Responses that may depend on the unappended records.
     unwritten: Vec<Answer<M::Response>>,
-    /// Answers in log order, each with the offset that must be committed before it may leave.
+    /// Responses in log order, each with the offset that must be committed before it is sent.
     parked: VecDeque<(Offset, Answer<M::Response>)>,
     parked_max: usize,
 }
 
 impl<M: Machine> Runner<M> {
-    /// A runner over an empty log. `parked_max` bounds the answers that wait for a commit.
+    /// Creates a runner for an empty log. `parked_max` limits the number of responses waiting for a
+    /// commit.
     #[must_use]
     pub fn new(machine: M, parked_max: usize) -> Self {
         Self {
@@ -90,17 +96,17 @@ impl<M: Machine> Runner<M> {
         self.committed = end;
     }
 
-    /// As [`Runner::loaded`], for a log that is committed below `committed` alone. The next leader may not have the rest,
-    /// so answers wait for it.
+    /// Like [`Runner::loaded`], for a log that is committed only up to `committed`. The next leader
+    /// may lack the remaining records, so responses wait until they are committed.
     pub fn loaded_uncommitted(&mut self, end: Offset, committed: Offset) {
         self.loaded(end);
         self.committed = committed.min(end);
     }
 
-    /// Decides one request.
+    /// Processes one request.
     ///
     /// # Errors
-    /// [`Busy`] when `parked_max` answers wait already.
+    /// Returns [`Busy`] if `parked_max` responses are already waiting.
     pub fn submit(
         &mut self,
         token: Token,
@@ -111,11 +117,11 @@ impl<M: Machine> Runner<M> {
         taken.map_err(|_| Busy)
     }
 
-    /// Decides one request, unless `admit` refuses the records that it leads to. Other requests that the
-    /// refused decision would have answered keep waiting.
+    /// Processes one request, unless `admit` rejects the resulting records. Any other requests that
+    /// the rejected decision would have completed keep waiting.
     ///
     /// # Errors
-    /// [`NotTaken`].
+    /// See [`NotTaken`].
     pub fn submit_if<E>(
         &mut self,
         token: Token,
@@ -131,8 +137,8 @@ impl<M: Machine> Runner<M> {
         Ok(self.take(decision))
     }
 
-    /// Drops the answers that wait for a commit up to `end`, and returns their tokens in log order. The records
-    /// stay in the log and may still be committed.
+    /// Drops the responses that are waiting for a commit up to `end`, and returns their tokens in
+    /// log order. The records stay in the log and may still be committed.
     pub fn abandon(&mut self, end: Offset) -> Vec<Token> {
         let mut abandoned = Vec::new();
         while self.parked.front().is_some_and(|(needed, _)| *needed <= end) {
@@ -146,13 +152,13 @@ impl<M: Machine> Runner<M> {
         self.machine.set_wall_clock_lead(lead);
     }
 
-    /// Decides every deadline that is due at `now`.
+    /// Processes all deadlines due at `now`.
     pub fn tick(&mut self, now: Millis) -> Step<M> {
         let decision = self.machine.expire(now);
         self.take(decision)
     }
 
-    /// Notes that all records returned so far are in the log, which now ends at `end`.
+    /// Reports that all records returned so far are in the log, which now ends at `end`.
     pub fn appended(&mut self, end: Offset) {
         assert!(self.unappended > 0, "an append follows a step with records");
         assert!(end >= self.next_offset(), "every returned record is appended");
@@ -161,13 +167,13 @@ impl<M: Machine> Runner<M> {
         self.parked.extend(self.unwritten.drain(..).map(|answer| (end, answer)));
     }
 
-    /// Notes that the log has grown to `end` by records that are not this machine's.
+    /// Reports that the log has grown to `end` with records that this machine did not produce.
     pub fn passed_over(&mut self, end: Offset) {
         assert!(self.unappended == 0 && end >= self.written, "the log grows at its end");
         self.written = end;
     }
 
-    /// Notes that the log is committed below `end`, and returns the answers that waited for it.
+    /// Reports that the log is committed up to `end`, and returns the responses that are now ready.
     pub fn committed(&mut self, end: Offset) -> Vec<Answer<M::Response>> {
         self.committed = self.committed.max(end.min(self.written));
         let mut replies = Vec::new();
@@ -177,13 +183,13 @@ impl<M: Machine> Runner<M> {
         replies
     }
 
-    /// The machine, for reading.
+    /// Returns the state machine.
     #[must_use]
     pub fn machine(&self) -> &M {
         &self.machine
     }
 
-    /// The earliest time at which [`Runner::tick`] has something to do.
+    /// Returns the earliest time at which [`Runner::tick`] has work to do.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         self.machine.next_deadline()
@@ -200,13 +206,13 @@ impl<M: Machine> Runner<M> {
             self.unwritten.extend(answers);
             return Step { records, replies: Vec::new() };
         }
-        // A read parks too: its answer may contain records that are not committed yet.
+        // Reads are parked too, because their responses may reflect uncommitted records.
         let written = self.written;
         self.parked.extend(answers.into_iter().map(|answer| (written, answer)));
         Step { records, replies: self.committed(self.committed) }
     }
 
-    /// The offset of the next record.
+    /// Returns the offset of the next record.
     fn next_offset(&self) -> Offset {
         let unappended = Offset::try_from(self.unappended);
         self.written + unappended.expect("the records are in memory, so an offset can count them")
@@ -217,7 +223,7 @@ impl<M: Machine> Runner<M> {
 mod tests {
     use super::*;
 
-    /// A counter; `Later` is answered by the next `Add`, or at its deadline.
+    /// A counter. `Later` completes at the next `Add` or at its deadline.
     #[derive(Default)]
     struct Counter {
         total: i64,
@@ -345,7 +351,7 @@ mod tests {
     fn replay_restores_the_state() {
         let mut runner = Runner::new(Counter::default(), 10);
         runner.replay(0, &5);
-        // A gap: a marker or a cleaned record took the offset.
+        // An offset gap, left by a transaction marker or a compacted record.
         runner.replay(3, &6);
         runner.loaded(5);
         let read = runner.submit(Token(1), Ask::Read, 0).expect("not busy");

@@ -1,8 +1,8 @@
-//! Watches the log directories while the node runs: takes the partitions of a failed one offline, and reports
-//! failures and the directories of replicas to the controller.
+//! Monitors the log directories at runtime. Takes the partitions of a failed directory offline, and
+//! reports failures and replica-to-directory assignments to the controller.
 //!
-//! The node stops when every directory has failed, or the one of the metadata log, or when a failure can't be
-//! reported to the controller within `log.dir.failure.timeout.ms`.
+//! The node shuts down if all directories fail, if the metadata directory fails, or if a failure
+//! cannot be reported to the controller within `log.dir.failure.timeout.ms`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::BrokerRegistration;
 
-/// Interval between attempts to report to the controller, and time for each of them.
+/// Interval between attempts to report to the controller, and the timeout for each attempt.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Parts of the node that the thread works with.
+/// Dependencies of the monitoring thread.
 pub(crate) struct DirectoryWatch {
     pub partitions: Arc<ReplicaManager>,
     pub registration: Arc<BrokerRegistration>,
@@ -38,17 +38,17 @@ struct Watching {
     stopper: NodeStopper,
 }
 
-/// A failed directory that is not reported to the controller yet.
+/// A directory failure that has not been reported to the controller yet.
 struct UnreportedFailure {
     directory: usize,
     due: Duration,
 }
 
 impl DirectoryWatch {
-    /// Starts the thread. It ends with [`ReplicaManager::stop_directory_news`].
+    /// Starts the thread, which runs until [`ReplicaManager::stop_directory_news`] is called.
     ///
     /// # Errors
-    /// No thread can be started.
+    /// The thread cannot be spawned.
     pub fn start(self, stopper: NodeStopper) -> Result<JoinHandle<()>, StartError> {
         let runtime = Handle::current();
         let news = self.partitions.directory_news();
@@ -99,7 +99,8 @@ impl Watching {
         }
     }
 
-    /// Takes the partitions offline. Returns false if the node can't go on without the directory.
+    /// Takes the directory's partitions offline. Returns false if the node cannot run without the
+    /// directory.
     fn failed(&self, directory: usize) -> bool {
         let partitions = self.watch.partitions.take_offline(directory);
         let path = self.watch.partitions.path(directory);
@@ -117,7 +118,8 @@ impl Watching {
         true
     }
 
-    /// Reports the state of the directories in a heartbeat. Returns true if the controller has taken it.
+    /// Reports the state of the directories in a heartbeat. Returns true if the controller accepted
+    /// it.
     fn heartbeat(&self, runtime: &Handle) -> bool {
         let reporting = async {
             tokio::time::timeout(REPORT_INTERVAL, self.watch.registration.heartbeat(false)).await
@@ -135,10 +137,12 @@ impl Watching {
         }
     }
 
-    /// Reports the directories of replicas. Returns true if the controller has taken all of them.
+    /// Reports replica-to-directory assignments. Returns true if the controller accepted all of
+    /// them.
     fn report_assignments(&self, runtime: &Handle) -> bool {
         while let Some(directories) = self.watch.partitions.next_assignments() {
-            // The time is limited, so that a failed directory is noticed while the controller does not answer.
+            // The timeout ensures that directory failures are noticed even while the controller is
+            // unresponsive.
             let reporting = async {
                 let assigning = self.watch.registration.assign_replicas(directories.clone());
                 tokio::time::timeout(REPORT_INTERVAL, assigning).await

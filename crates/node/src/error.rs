@@ -1,4 +1,4 @@
-//! The error of a failed start.
+//! Startup errors and shared hints.
 
 pub use ottla_http_server::StartError;
 
@@ -6,6 +6,7 @@ pub use ottla_http_server::StartError;
 pub(crate) const LIST_SOCKETS: &str =
     if cfg!(target_os = "linux") { "ss -tanp" } else { "lsof -nP -iTCP" };
 
-/// The remedy for a node that the authorizers of the others do not know.
+/// Hint for a node whose principal is not authorized on the other nodes.
 pub(crate) const NODE_WITHOUT_PERMISSION: &str =
-    "add this node's principal to super.users on every node; the log of the controllers names it";
+    "add this node's principal to super.users on every node; the controller logs show the \
+     principal";

@@ -1,4 +1,4 @@
-//! Failures that stop a running node, each with its remedy.
+//! Fatal errors that shut down a running node, each with a hint for the operator.
 
 use std::path::PathBuf;
 
@@ -19,50 +19,53 @@ pub enum FatalError {
     UnreportedDirectory(PathBuf),
     #[error(transparent)]
     MetadataLog(#[from] LogError),
-    /// The node would let clients read and write what the others protect.
+    /// Without an authorizer, this node would give clients access to data that the other nodes
+    /// protect.
     #[error("the cluster has ACLs now, and this node has no authorizer")]
     AclsWithoutAuthorizer,
-    /// The store has answered only after the start, and is another cluster's.
+    /// The bucket became reachable only after startup and turned out to belong to another cluster.
     #[error("{detail}")]
     ForeignStore { detail: String, hint: String },
 }
 
 impl FatalError {
-    /// The next thing to do.
+    /// Returns what the operator should do next.
     #[must_use]
     pub fn hint(&self) -> String {
         match self {
             Self::ForeignStore { hint, .. } => hint.clone(),
             Self::AclsWithoutAuthorizer => format!(
-                "add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes, and start again"
+                "add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes, and restart \
+                 the node"
             ),
             Self::MetadataLog(LogError::UnsupportedLevel(level)) => format!(
-                "run `kafka-features.sh --bootstrap-server HOST:PORT {}`, and start again",
+                "run `kafka-features.sh --bootstrap-server HOST:PORT {}`, and restart the node",
                 level.downgrade()
             ),
             Self::MetadataLog(LogError::Apply { .. }) => {
-                "another version has written this record: start the node with that version"
+                "a different version wrote this record: start the node with that version"
                     .to_owned()
             }
             Self::UnreportedDirectory(_) => {
-                "check the disk, and that this node reaches the active controller, then start again"
+                "check the disk and the connection to the active controller, then restart the \
+                 node"
                     .to_owned()
             }
             Self::AllDirectories | Self::MetadataDirectory(_) | Self::MetadataLog(_) => {
-                "check the disks under log.dirs and metadata.log.dir, then start again: nothing \
-                 acknowledged is lost"
+                "check the disks under log.dirs and metadata.log.dir, then restart the node: \
+                 nothing acknowledged is lost"
                     .to_owned()
             }
         }
     }
 }
 
-/// Stops the node. The first error is the one that a person is told.
+/// Shuts the node down. The first error is reported as the cause.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeStopper(mpsc::Sender<FatalError>);
 
 impl NodeStopper {
-    /// The stopper, and the end at which the error arrives.
+    /// Returns the stopper and the receiver for the error.
     pub(crate) fn new() -> (Self, mpsc::Receiver<FatalError>) {
         let (errors, error) = mpsc::channel(1);
         (Self(errors), error)

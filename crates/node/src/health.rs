@@ -15,15 +15,15 @@ use crate::network::NodeLimits;
 use crate::quorum::{QuorumHandle, metrics};
 use crate::table_progress::TableReports;
 
-/// The parts of the node that metrics and health come from.
+/// The components that supply metrics and health status.
 #[derive(Clone)]
 pub(crate) struct NodeHealth {
     pub node_id: i32,
     pub is_controller: bool,
     pub quorum: Arc<QuorumHandle>,
-    /// `None` on a node that is only a controller.
+    /// `None` on a controller-only node.
     pub broker: Option<Arc<Broker>>,
-    /// The permissions before the controller.
+    /// Authorizes requests to the controller.
     pub gate: Arc<Gate>,
     pub limits: NodeLimits,
     pub listeners: Vec<Arc<ListenerAuthentication>>,
@@ -85,17 +85,17 @@ impl NodeHealth {
             let labels = [("job_name", job.kind.name), ("error", job.last_error.as_str())];
             (labels, job.failing_for.as_secs())
         });
-        let help = "Time for which a background job has been failing, with its last error";
+        let help = "How long a background job has been failing, with its last error";
         metrics.gauges("ottla_background_job_failing_seconds", help, series)?;
 
         let series = Scope::ALL.map(|scope| ([("scope", scope.name())], scope.panics()));
-        metrics.counters("ottla_panics", "Panics that ended one task and not the node", series)
+        metrics.counters("ottla_panics", "Panics that terminated a task but not the node", series)
     }
 
-    /// Writes how many requests were refused; nothing without an authorizer.
+    /// Writes the number of denied requests, if an authorizer is configured.
     fn write_refusals(&self, metrics: &mut Families<'_>) -> fmt::Result {
         let Some(by_controller) = self.gate.refusals() else { return Ok(()) };
-        let help = "Requests, or parts of them, that the authorizer refused.";
+        let help = "Requests that the authorizer denied in whole or in part.";
         let by_broker = self.broker.as_ref().and_then(|broker| broker.refusals());
         let refusals = [("broker", by_broker), ("controller", Some(by_controller))];
         let refusals =

@@ -1,7 +1,9 @@
-//! Metrics and health over HTTP, on `ottla.http.listener`.
+//! Serves metrics and health checks over HTTP on `ottla.http.listener`.
 //!
-//! `/metrics`: Prometheus text. `/healthz`: the process answers. `/readyz`: the broker is
-//! registered and serves; 503 with the reason until then and while the node stops.
+//! - `/metrics`: metrics in the Prometheus text format.
+//! - `/healthz`: succeeds whenever the process is responsive.
+//! - `/readyz`: succeeds once the broker is registered and serving. Returns 503 with the reason
+//!   during startup and shutdown.
 
 use std::fmt;
 use std::future::Future;
@@ -18,22 +20,23 @@ use ottla_http_server::{Address, HttpListener, HttpServer, Https};
 
 use crate::error::{LIST_SOCKETS, StartError};
 
-/// Metrics as a future: gathering them asks the coordinators.
+/// A future that yields the metrics page. Collection is asynchronous because it queries the
+/// coordinators.
 pub type Metrics<'a> = Pin<Box<dyn Future<Output = String> + Send + 'a>>;
 
 /// Source of the data that the endpoints show.
 pub trait HealthSource: Send + Sync + 'static {
-    /// All metrics in the Prometheus text format.
+    /// Returns all metrics in the Prometheus text format.
     fn metrics(&self) -> Metrics<'_>;
 
     /// Succeeds when the node is ready to serve.
     ///
     /// # Errors
-    /// The reason why it is not, for a person.
+    /// Returns a human-readable reason why the node is not ready.
     fn ready(&self) -> Result<(), String>;
 }
 
-/// Longest wait for requests under way when the node stops.
+/// Maximum time to wait for in-flight requests at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running HTTP server.
@@ -41,10 +44,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct MetricsServer(HttpServer);
 
 impl MetricsServer {
-    /// Serves `[http://]host:port`, or `https://host:port` with the certificates that `ssl` looks up by the keys `ssl.…`.
+    /// Starts a server on `[http://]host:port` or `https://host:port`. For HTTPS, `ssl` looks up
+    /// the `ssl.*` settings.
     ///
     /// # Errors
-    /// The address can't be bound, or the certificates can't be read.
+    /// The address cannot be bound, or the certificates cannot be read.
     pub async fn start(
         listener: &str,
         ssl: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
@@ -53,7 +57,7 @@ impl MetricsServer {
         Ok(Self::serve(Self::bind(listener, ssl).await?, health))
     }
 
-    /// The first half of [`Self::start`]: all that can fail.
+    /// Binds the listener. This is the only part of [`Self::start`] that can fail.
     pub(crate) async fn bind(
         listener: &str,
         ssl: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
@@ -62,30 +66,30 @@ impl MetricsServer {
             StartError::new(format!("cannot listen on {listener} for HTTP"), detail)
         };
         let Some(address) = Address::parse(listener) else {
-            let hint = "ottla.http.listener begins with http:// or https://";
-            return Err(failed(&"another protocol is not served").hint(hint));
+            let hint = "ottla.http.listener must start with http:// or https://";
+            return Err(failed(&"unsupported protocol").hint(hint));
         };
         let https = address.is_secure.then(|| Https::load(ssl)).transpose().map_err(|error| {
-            failed(&error).hint("set ssl.keystore.location, and what belongs to it")
+            failed(&error).hint("set ssl.keystore.location and the related settings")
         })?;
         let hint = format!(
-            "set ottla.http.listener to a free host:port; `{LIST_SOCKETS}` shows those in use"
+            "set ottla.http.listener to a free host:port; `{LIST_SOCKETS}` shows the ports in use"
         );
         let bound = HttpListener::bind(&address, https.as_ref()).await;
         bound.map_err(|error| failed(&error).hint(hint))
     }
 
-    /// The second half: answers requests.
+    /// Starts serving requests on a bound listener.
     pub(crate) fn serve(bound: HttpListener, health: Arc<dyn HealthSource>) -> Self {
         Self(HttpServer::start(bound, move || routes(health)))
     }
 
-    /// Its address, such as `http://127.0.0.1:9464`.
+    /// Returns the server's URL, such as `http://127.0.0.1:9464`.
     pub fn url(&self) -> String {
         self.0.url()
     }
 
-    /// Stops after the requests under way are answered.
+    /// Shuts down after in-flight requests complete.
     pub async fn stop(self) {
         self.0.stop(STOP_TIMEOUT).await;
     }

@@ -1,4 +1,4 @@
-//! The topics of the cluster, for the services beside the broker in this process: they need no connection to see them.
+//! Lets services in the broker's process look up the cluster's topics without a connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,13 +21,13 @@ impl KnownTopics {
         Self { quorum }
     }
 
-    /// The newest metadata, with the topics' settings.
+    /// Returns the latest metadata, including topic configurations.
     #[must_use]
     pub fn image(&self) -> Arc<MetadataImage> {
         self.quorum.image()
     }
 
-    /// The first topic whose name has this beginning and this end.
+    /// Returns the first topic whose name has the given prefix and suffix.
     #[must_use]
     pub fn find(&self, start: &str, end: &str) -> Option<String> {
         let image = self.quorum.image();

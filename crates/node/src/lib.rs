@@ -1,21 +1,28 @@
-//! The process: configuration, listeners, the metadata log, shutdown.
+//! The server process: configuration, listeners, the metadata log, startup and shutdown.
 //!
 //! # Layout
-//! - [`node`]: starts the parts in order and stops them in reverse; `running_broker`, `running_controller`: its roles
-//! - [`storage`]: opens, checks and formats the log directories; `properties`: their `meta.properties`
+//! - [`node`]: starts the components in sequence and stops them in reverse order
+//! - `running_broker`, `running_controller`: the two roles of a node
+//! - [`storage`]: opens, validates and formats the log directories
+//! - `properties`: `meta.properties`
 //! - [`metadata_log`]: the metadata log on disk
-//! - [`quorum`]: this node as a voter or observer of the metadata log; [`controller`]: the controller in this process
-//! - [`membership`]: this node in its cluster: roles, registration, heartbeats, the channel to the active controller
-//! - `metadata_source`: metadata log and controller as the broker sees them; `relay`: publishes metadata on its own thread
-//! - [`network`]: listeners and connections; [`authentication`]: TLS and logins of listeners and of this node
-//! - `directories`: failed log directories, and reports about directories to the controller
-//! - `known_topics`: names of topics, for the services beside the broker
-//! - `remote_storage`: the place of the object store; tiered storage from its start to its stop
-//! - `table_progress`: the offsets of Iceberg tables, for retention, compaction and the metrics
-//! - `waits`, `starting_logs`: a start that takes long, or ends early
-//! - `scheduler`: periodic work: retention, flushes, checkpoints
-//! - [`http`]: metrics and health checks; `otlp`: metrics of clients, forwarded to a collector
-//! - [`error`]: the error of a failed start; `fatal_error`: failures that stop a running node
+//! - [`quorum`]: this node as a voter or observer of the metadata log
+//! - [`controller`]: the controller in this process
+//! - [`membership`]: roles, registration, heartbeats and the channel to the active controller
+//! - `metadata_source`: the broker's view of the metadata log and the controller
+//! - `relay`: publishes metadata on a dedicated thread
+//! - [`network`]: listeners and connections
+//! - [`authentication`]: TLS and SASL for listeners and for connections to other nodes
+//! - `directories`: handles log directory failures and reports directories to the controller
+//! - `known_topics`: topic lookup for other services in this process
+//! - `remote_storage`: object storage configuration and the lifecycle of tiered storage
+//! - `table_progress`: the offsets of Iceberg tables, for retention, compaction and metrics
+//! - `waits`, `starting_logs`: slow or aborted startup
+//! - `scheduler`: periodic retention, flushes and checkpoints
+//! - [`http`]: metrics and health checks
+//! - `otlp`: forwards client metrics to a collector
+//! - [`error`]: startup errors
+//! - `fatal_error`: errors that shut down a running node
 pub mod authentication;
 pub mod controller;
 mod directories;

@@ -1,4 +1,5 @@
-//! The metadata of the cluster, and the channel to the active controller, in this process or on another node.
+//! Provides the cluster metadata and the channel to the active controller, which may be in this
+//! process or on another node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,20 +25,20 @@ use crate::relay::relayed;
 use crate::remote_storage::ControllerDuties;
 use crate::storage::Storage;
 
-/// Interval at which a starting broker looks how far this node has read the metadata.
+/// How often a starting broker checks how far this node has replayed the metadata log.
 const READ_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Everything that the source is opened from.
+/// Inputs for opening the metadata source.
 pub(crate) struct SourceParts<'a> {
     pub node: NodeContext<'a>,
     pub storage: &'a Storage,
-    /// Addresses of this node's controller for other nodes.
+    /// The advertised endpoints of this node's controller.
     pub endpoints: &'a [Endpoint],
-    /// TLS and login of connections to other controllers.
+    /// TLS and SASL configuration for connections to other controllers.
     pub controller_security: &'a Security,
 }
 
-/// The permissions of clients, before the controller.
+/// Builds the gate that authorizes client requests to the controller.
 fn gate(quorum: &Arc<QuorumHandle>, config: &ServerConfig) -> Gate {
     let source = Arc::clone(quorum);
     let committed = move || {
@@ -50,12 +51,12 @@ fn gate(quorum: &Arc<QuorumHandle>, config: &ServerConfig) -> Gate {
 /// The source of the metadata.
 pub(crate) struct MetadataSource {
     pub quorum: Arc<QuorumHandle>,
-    /// Permission checks of clients' requests, before the controller in this process.
+    /// Authorizes client requests before they reach the controller in this process.
     pub gate: Arc<Gate>,
-    /// Set on a controller that has a store, before anything subscribes.
+    /// Set before the first subscription, on a controller that has object storage configured.
     pub duties: Option<ControllerDuties>,
     controller: Arc<dyn ControllerChannel>,
-    /// The controllers, as the configuration names them.
+    /// The configured list of controllers.
     controllers: String,
     is_by_itself: bool,
 }
@@ -120,24 +121,25 @@ impl MetadataSource {
         Ok(Self { quorum, gate, duties: None, controller, controllers, is_by_itself })
     }
 
-    /// The channel to the active controller.
+    /// Returns the channel to the active controller.
     pub(crate) fn channel(&self) -> Arc<dyn ControllerChannel> {
         Arc::clone(&self.controller)
     }
 
-    /// Calls `publish` with all metadata, then with every change. Returns after the first call.
+    /// Calls `publish` with the full image, then with every change. Returns after the first call.
     ///
     /// # Errors
-    /// No thread can be started.
+    /// The relay thread cannot be spawned.
     pub(crate) async fn subscribe(&self, publish: Publish) -> Result<(), StartError> {
-        // No other controller counts on this thread, so the broker has a change before its client has the answer.
+        // No other controller depends on the quorum thread, so publish inline. The broker then sees
+        // a change before the client gets its response.
         if self.is_by_itself {
             self.quorum.subscribe(self.noticing(publish)).await;
             return Ok(());
         }
         let (publish, first) = relayed(publish)?;
         self.quorum.subscribe(self.noticing(publish)).await;
-        // The source has ended when there is no first image.
+        // This fails only if the source shut down before publishing an image.
         let _ = first.await;
         Ok(())
     }
@@ -149,7 +151,8 @@ impl MetadataSource {
         }
     }
 
-    /// Waits until this node has the metadata up to an offset, or until the source has ended.
+    /// Waits until this node has replayed the metadata up to `offset`, or until the source shuts
+    /// down.
     pub(crate) async fn read_up_to(&self, offset: i64) {
         let state = self.quorum.state();
         while self.quorum.image().provenance.offset < offset && state.has_changed().is_ok() {
@@ -157,16 +160,16 @@ impl MetadataSource {
         }
     }
 
-    /// Ends the source's thread and closes the metadata log. Blocks until that is done.
+    /// Stops the quorum thread and closes the metadata log, blocking until both are done.
     pub(crate) fn stop(&self) {
         self.quorum.stop();
     }
 
-    /// Names the controllers that this node waits for until it has the metadata.
+    /// Describes the controllers that this node is waiting for in order to load the metadata.
     pub(crate) fn missing(&self) -> String {
         let state = self.quorum.state().borrow().clone();
         match (state.refusal, state.controller) {
-            (Some(code), _) => format!("the controllers, which refuse this node: {}", code.name()),
+            (Some(code), _) => format!("the controllers, which reject this node: {}", code.name()),
             (None, Some(active)) => {
                 format!("the metadata of controller {} at {}", active.id, active.address)
             }
@@ -178,7 +181,8 @@ impl MetadataSource {
         }
     }
 
-    /// Names the voters that this node also dials at addresses that only its metadata log has.
+    /// Lists the voter addresses that this node also tries, which are in its metadata log but not
+    /// in its configuration.
     fn other_addresses(&self) -> String {
         let voters = self.quorum.state().borrow().recorded_voters.clone();
         let is_configured =
@@ -192,10 +196,11 @@ impl MetadataSource {
         format!(" (the metadata log has voters at {})", others.join(","))
     }
 
-    /// The metadata, once this node has all that was committed.
+    /// Returns the metadata once this node has caught up with the committed log.
     ///
     /// # Errors
-    /// There is no active controller in time, or it belongs to another cluster.
+    /// No active controller is found before the timeout, or the controller belongs to another
+    /// cluster.
     pub(crate) async fn first_image(
         &self,
         wait_max: Duration,
@@ -209,26 +214,27 @@ impl MetadataSource {
             Ok(Ok(state)) => match &state.first_image {
                 Some(image) => Ok(Arc::clone(image)),
                 None => Err(failed("the controllers belong to another cluster").hint(
-                    "set controller.quorum.bootstrap.servers to the controllers of the cluster that \
-                     meta.properties names",
+                    "set controller.quorum.bootstrap.servers to the controllers of the cluster \
+                     in meta.properties",
                 )),
             },
-            Ok(Err(_)) => Err(failed("the thread for metadata has ended")
-                .hint("the log above has the reason")),
+            Ok(Err(_)) => Err(failed("the metadata thread has exited")
+                .hint("see the log above for the reason")),
             Err(_) => {
                 let state = self.quorum.state().borrow().clone();
                 let detail = match (state.refusal, state.controller) {
-                    (Some(code), _) => format!("the controllers refuse this node: {}", code.name()),
+                    (Some(code), _) => format!("the controllers reject this node: {}", code.name()),
                     (None, Some(active)) => {
-                        format!("controller {} at {} does not send it", active.id, active.address)
+                        format!("controller {} at {} did not send it", active.id, active.address)
                     }
                     (None, None) => format!("no active controller was found{}", self.other_addresses()),
                 };
                 Err(failed(&detail).hint(match state.refusal {
                     Some(ErrorCode::ClusterAuthorizationFailed) => NODE_WITHOUT_PERMISSION,
                     _ => {
-                        "check that a majority of the controllers runs, and that \
-                         controller.quorum.bootstrap.servers or controller.quorum.voters names them"
+                        "check that a majority of the controllers is running, and that \
+                         controller.quorum.bootstrap.servers or controller.quorum.voters lists \
+                         them"
                     }
                 }))
             }

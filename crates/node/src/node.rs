@@ -1,8 +1,10 @@
-//! A node: starts its parts in order, runs them, stops them in reverse.
+//! Starts the components of a node in sequence and stops them in reverse order.
 //!
-//! Storage, metadata log and the controller's listeners first, since the other controllers need this one to elect a
-//! leader; then the broker's partitions, then its listeners: clients are accepted once the broker can answer them. A
-//! shutdown ends listeners, coordinators, the metadata log, and partitions (with Kafka's clean-shutdown marker).
+//! Storage, the metadata log and the controller listeners start first, because the other
+//! controllers may need this node to elect a leader. The broker's partitions follow, and then its
+//! listeners, so clients are accepted only once the broker can serve them. Shutdown stops the
+//! listeners, the coordinators, the metadata log and the partitions, and writes Kafka's clean
+//! shutdown marker.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -38,10 +40,10 @@ use crate::storage::Storage;
 use crate::table_progress::{TableProgress, TableReports};
 use crate::waits::announced;
 
-/// Time for the metadata log to close, in which another controller may take over.
+/// Timeout for closing the metadata log, including the handover to another controller.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The same while no controller is active.
+/// Timeout for closing the metadata log when no controller is active.
 const ABANDON_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -57,7 +59,7 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// The disk, clock and randomness of this machine.
+    /// Returns an environment with the real disk, clock and random number generator.
     #[must_use]
     pub fn real(log_levels: Arc<dyn LogLevels>) -> Self {
         let clock = Arc::new(SystemClock::default());
@@ -71,7 +73,7 @@ impl Environment {
     }
 }
 
-/// The node that a part is started for.
+/// Context passed to each component at startup.
 #[derive(Clone, Copy)]
 pub(crate) struct NodeContext<'a> {
     pub config: &'a ServerConfig,
@@ -82,16 +84,16 @@ pub(crate) struct NodeContext<'a> {
 
 /// A running node: a broker, a controller, or both.
 pub struct Node {
-    /// Its listeners, and what they advertise where that differs; for a person.
+    /// Human-readable listener addresses, including the advertised address if it differs.
     pub listening: Vec<String>,
     pub directories: Vec<PathBuf>,
     pub cluster_id: String,
     pub node_id: i32,
-    /// False on a node that is only a controller.
+    /// False on a controller-only node.
     pub serves_clients: bool,
-    /// True if clients reach the first listener without TLS and login.
+    /// True if the first broker listener uses neither TLS nor SASL.
     pub is_open: bool,
-    /// Address of the metrics with its protocol, if they are served.
+    /// URL of the metrics server, if it is enabled.
     pub http: Option<String>,
     broker: Option<RunningBroker>,
     controller: Option<RunningController>,
@@ -107,12 +109,13 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node. Runs on a tokio runtime, whose tasks then serve.
+    /// Starts a node on the current tokio runtime.
     ///
-    /// Its futures are boxed: so their code is compiled here, and optimised as this crate is.
+    /// The future is boxed so that its code is compiled in this crate, at this crate's optimization
+    /// level.
     ///
     /// # Errors
-    /// The failed step, its cause, and a hint.
+    /// Returns the step that failed, its cause, and a hint.
     pub fn start(
         config: ServerConfig,
         environment: Environment,
@@ -121,11 +124,12 @@ impl Node {
         Box::pin(async { started.await.map(|node| node.expect("nothing stops this start")) })
     }
 
-    /// As [`Node::start`], for as long as `stopped` does not resolve. A start may take long: it waits for the controllers,
-    /// and for logs that are recovered. `None`: it was stopped, and everything is closed again.
+    /// Like [`Node::start`], but aborts when `stopped` resolves. Startup can be slow, because it
+    /// waits for the controllers and for log recovery. Returns `None` if startup was aborted, after
+    /// closing everything.
     ///
     /// # Errors
-    /// As there.
+    /// The same as for `start`.
     pub fn start_until<'a>(
         config: ServerConfig,
         environment: Environment,
@@ -149,7 +153,7 @@ impl Node {
         let endpoints = Endpoints::from_config(&config)?;
         let membership = Membership::of(&config, node_id, &endpoints)?;
         let mut tiering = if membership.is_broker { Tiering::of(&config)? } else { None };
-        // A port that is in use is an error before anything is written.
+        // Bind first, so that a port conflict is reported before anything is written.
         let (controller_bound, broker_bound): (Vec<_>, Vec<_>) =
             bind(&config, &endpoints)?.into_iter().partition(|bound| bound.is_controller);
         let http_bound = bind_http(&config).await?;
@@ -283,20 +287,20 @@ impl Node {
         }
     }
 
-    /// The topics of the cluster, as this node knows them.
+    /// Returns this node's view of the cluster's topics.
     #[must_use]
     pub fn topics(&self) -> KnownTopics {
         KnownTopics::new(Arc::clone(&self.metadata.quorum))
     }
 
-    /// The monitor to which the services beside the broker report their background jobs.
+    /// Returns the monitor to which other services in this process report their background jobs.
     #[must_use]
     pub fn jobs(&self) -> JobMonitor {
         self.jobs.clone()
     }
 
-    /// Wraps a store that was opened from this node's settings, so that its requests fail unless the bucket is this
-    /// cluster's.
+    /// Wraps an object store opened from this node's settings, so that its requests fail unless the
+    /// bucket belongs to this cluster.
     #[must_use]
     pub fn guard_store(&self, store: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
         match &self.bucket {
@@ -305,7 +309,8 @@ impl Node {
         }
     }
 
-    /// Stops in order: finishes accepted requests, flushes, writes the clean-shutdown marker.
+    /// Shuts down cleanly: completes accepted requests, flushes the logs, and writes the clean
+    /// shutdown marker.
     pub fn stop(self) -> Boxed<'static, ()> {
         Box::pin(self.end())
     }
@@ -333,7 +338,7 @@ impl Node {
         if let Err(error) = closing.await {
             tracing::error!(%error, "closing the logs panicked");
         }
-        // The other controllers need this one's answers until the end.
+        // The other controllers need responses from this controller until the very end.
         if let Some(controller) = self.controller {
             controller.stop().await;
         }
@@ -343,12 +348,12 @@ impl Node {
     }
 }
 
-/// Ends what runs before the broker does.
+/// Stops the components that start before the broker.
 async fn abandon(metadata: MetadataSource, controller: Option<RunningController>) {
     if let Some(controller) = &controller {
         controller.stop_registering();
     }
-    // Without an active controller no other one could take over, and there is nothing to wait for.
+    // Without an active controller there is no handover to wait for.
     let is_active = metadata.quorum.state().borrow().controller.is_some();
     let closing = tokio::task::spawn_blocking(move || metadata.stop());
     let wait_max = if is_active { CLOSE_TIMEOUT } else { ABANDON_TIMEOUT };
@@ -366,7 +371,8 @@ fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<Bound>, Star
     };
     let broker = endpoints.broker.iter().map(|endpoint| (endpoint, false));
     let controller = endpoints.controller.iter().map(|endpoint| (endpoint, true));
-    // A listener on 0.0.0.0 takes its port for IPv6 too, unless another listener has it already. So it is bound last.
+    // A listener on 0.0.0.0 also claims its port for IPv6 unless another listener already has, so
+    // bind it last.
     let mut in_bind_order: Vec<_> = broker.chain(controller).enumerate().collect();
     in_bind_order.sort_by_key(|(_, (endpoint, _))| endpoint.host == "0.0.0.0");
     let mut bound = BTreeMap::new();
@@ -376,13 +382,14 @@ fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<Bound>, Star
     Ok(bound.into_values().collect())
 }
 
-/// The size of a socket's buffer, if the configuration gives it. Kafka's default is not set: the system begins
-/// near it and adapts the buffer to the connection, which it does not do once a size is set.
+/// Returns a socket buffer size if it is set explicitly. Kafka's default is not applied: the
+/// operating system starts at a similar size and auto-tunes the buffer, which setting a size would
+/// disable.
 fn buffer_bytes(config: &ServerConfig, key: &str) -> Option<usize> {
     config.is_given(key).then(|| config.whole(key)).and_then(|bytes| usize::try_from(bytes).ok())
 }
 
-/// The advertised endpoints, with the bound port where the configured one is 0.
+/// Returns the advertised endpoints, replacing port 0 with the bound port.
 fn advertised(endpoints: &[Endpoint], bound: &[Bound]) -> Vec<Endpoint> {
     let mut advertised = endpoints.to_vec();
     for endpoint in advertised.iter_mut().filter(|endpoint| endpoint.port == 0) {
@@ -393,7 +400,7 @@ fn advertised(endpoints: &[Endpoint], bound: &[Bound]) -> Vec<Endpoint> {
     advertised
 }
 
-/// Describes every listener for a person: its address, and what it advertises where that differs.
+/// Formats each listener's address, plus its advertised address if that differs.
 fn listening<'a>(advertised: &[Endpoint], bound: impl Iterator<Item = &'a Bound>) -> Vec<String> {
     let line = |bound: &Bound| {
         let mut own = bound.endpoint.clone();
@@ -426,13 +433,14 @@ async fn bind_http(config: &ServerConfig) -> Result<Option<HttpListener>, StartE
         let named = values.filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value)));
         named.filter(|(key, _)| key.starts_with("ssl."))
     };
-    // Those of the listener go before.
+    // Listener-specific settings take precedence.
     let all = named("").chain(named("listener.name.http."));
     let ssl = tls_settings(all.map(|(key, value)| (key.to_owned(), value.clone())).collect());
     MetricsServer::bind(listener, ssl).await.map(Some)
 }
 
-/// A duration of at most a year; negative values mean no limit.
+/// Converts milliseconds to a duration, capped at one year. A negative value means no limit and
+/// yields the cap.
 pub(crate) fn millis(value: i64) -> Duration {
     let most = Duration::from_secs(365 * 24 * 60 * 60);
     u64::try_from(value).map_or(most, |value| Duration::from_millis(value).min(most))

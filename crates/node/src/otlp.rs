@@ -1,7 +1,8 @@
-//! Forwards the metrics that clients push to an OpenTelemetry collector, by OTLP over HTTP.
+//! Forwards client metrics to an OpenTelemetry collector using OTLP over HTTP.
 //!
-//! One task takes pushes from the broker's queue and sends one request at a time. While the collector is away that queue
-//! fills, and drops what has no room; no request of a client waits for any of it.
+//! A single task drains the broker's queue of pushes and sends one request at a time. While the
+//! collector is unavailable, the queue fills up and then drops metrics. Client requests never wait
+//! for the export.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,17 +26,17 @@ const EXPORT: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// Size up to which pushes share a request.
+/// Pushes are batched into one request up to this size.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Attempts for one request; with their pauses they last five minutes at least.
+/// Maximum attempts per request. With backoff, they span at least five minutes.
 const ATTEMPTS_MAX: u32 = 66;
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// The statuses after which OTLP has a request sent again.
+/// Status codes that OTLP defines as retriable.
 const PASSING: [StatusCode; 4] = [
     StatusCode::TOO_MANY_REQUESTS,
     StatusCode::BAD_GATEWAY,
@@ -43,31 +44,31 @@ const PASSING: [StatusCode; 4] = [
     StatusCode::GATEWAY_TIMEOUT,
 ];
 
-/// The statuses that a single push may be the reason for.
+/// Status codes that a single bad push can cause.
 const OF_CONTENT: [StatusCode; 2] = [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE];
 
-/// A collector, and the way to it.
+/// A client for the collector.
 pub(crate) struct Collector {
     url: Uri,
     client: HttpClient,
-    /// The last attempt has failed, and the log has said so.
+    /// True if the last attempt failed and the failure has been logged.
     is_failing: bool,
 }
 
-/// The task that forwards; it ends when this is dropped.
+/// Handle to the forwarding task, which is aborted on drop.
 pub(crate) struct Forwarding {
     _task: JoinSet<()>,
 }
 
 impl Collector {
-    /// The collector that the configuration names, if any.
+    /// Returns the configured collector, if any.
     ///
     /// # Errors
-    /// Its URL is invalid.
+    /// The URL is invalid.
     pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
         let url = config.text(ENDPOINT).map(str::trim).filter(|url| !url.is_empty());
         url.map(Self::at).transpose().map_err(|reason| {
-            StartError::config(ENDPOINT, reason).hint("an example: http://127.0.0.1:4318")
+            StartError::config(ENDPOINT, reason).hint("for example: http://127.0.0.1:4318")
         })
     }
 
@@ -80,7 +81,7 @@ impl Collector {
             return Err("the URL must begin with http:// or https://".to_owned());
         };
         if authority.host().is_empty() || authority.as_str().contains('@') {
-            return Err("the URL must have a host, and no name and password".to_owned());
+            return Err("the URL must have a host and must not contain a username or password".to_owned());
         }
         if url.path() == "/" && url.query().is_none() {
             url = parse(&format!("{scheme}://{authority}/v1/metrics"))?;
@@ -88,7 +89,7 @@ impl Collector {
         Ok(Self { url, client: HttpClient::default(), is_failing: false })
     }
 
-    /// Begins to forward the pushes of a queue.
+    /// Starts forwarding pushes from the queue.
     pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>, jobs: &JobMonitor) -> Forwarding {
         let job = jobs.job(&EXPORT);
         let (mut task, queue) = (JoinSet::new(), Arc::clone(queue));
@@ -107,7 +108,8 @@ impl Collector {
     async fn deliver(&mut self, pushes: &[Bytes], job: &Job) -> usize {
         match self.send(pushes.concat().into(), job).await {
             Some(status) if status.is_success() => pushes.len(),
-            // One client must not cost the others their metrics.
+            // Retry individually, so that one client's bad push does not drop other clients'
+            // metrics.
             Some(status) if OF_CONTENT.contains(&status) && pushes.len() > 1 => {
                 let mut accepted = 0;
                 for push in pushes {
@@ -120,7 +122,8 @@ impl Collector {
         }
     }
 
-    /// Sends a request until the collector accepts or refuses it; `None` if it does neither in time.
+    /// Retries a request until the collector accepts or permanently rejects it. Returns `None` if
+    /// the attempts run out.
     async fn send(&mut self, body: Bytes, job: &Job) -> Option<StatusCode> {
         let mut pause = PAUSE_FIRST;
         for _ in 0..ATTEMPTS_MAX {
@@ -133,11 +136,11 @@ impl Collector {
                 Ok(status) if !PASSING.contains(&status) => {
                     self.report(
                         job,
-                        (!status.is_success()).then(|| format!("it answers {status}")),
+                        (!status.is_success()).then(|| format!("the collector returned {status}")),
                     );
                     return Some(status);
                 }
-                Ok(status) => self.report(job, Some(format!("it answers {status}"))),
+                Ok(status) => self.report(job, Some(format!("the collector returned {status}"))),
                 Err(error) => self.report(job, Some(error.to_string())),
             }
             tokio::time::sleep(pause).await;
@@ -146,7 +149,8 @@ impl Collector {
         None
     }
 
-    /// Reports an attempt to the job monitor. Logs the first failure in a row, and their end.
+    /// Reports an attempt to the job monitor. Logs the first of consecutive failures, and the
+    /// recovery.
     fn report(&mut self, job: &Job, failure: Option<String>) {
         match &failure {
             Some(reason) => job.failed("", reason),
@@ -154,10 +158,10 @@ impl Collector {
         }
         match (std::mem::replace(&mut self.is_failing, failure.is_some()), failure) {
             (false, Some(reason)) => {
-                tracing::warn!(reason, "the collector at {ENDPOINT} does not take client metrics");
+                tracing::warn!(reason, "the collector at {ENDPOINT} is not accepting client metrics");
             }
             (true, None) => {
-                tracing::info!("the collector at {ENDPOINT} takes client metrics again")
+                tracing::info!("the collector at {ENDPOINT} is accepting client metrics again")
             }
             _ => {}
         }
@@ -209,7 +213,7 @@ mod tests {
         for expected in ["abc", "abc", "a", "b", "c"] {
             assert_eq!(received.recv().await.expect("a request"), expected);
         }
-        // A request that is refused for good does not come again.
+        // A permanently rejected request is not retried.
         for push in ["d", "e"] {
             queue.add(push.into());
             assert_eq!(received.recv().await.expect("a request"), push);

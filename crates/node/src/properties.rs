@@ -1,4 +1,5 @@
-//! `meta.properties`, version 1: the cluster, node and id of a log directory.
+//! Reads and writes `meta.properties` (version 1), which holds a log directory's cluster ID, node
+//! ID and directory ID.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -53,7 +54,7 @@ impl MetaProperties {
                 "cluster.id" => properties.cluster_id = Some(value.to_owned()),
                 "node.id" | "broker.id" => {
                     let node_id =
-                        value.parse().map_err(|_| format!("node id {value:?} is no number"))?;
+                        value.parse().map_err(|_| format!("node id {value:?} is not a number"))?;
                     properties.node_id = Some(node_id);
                 }
                 "directory.id" => properties.directory_id = Some(value.to_owned()),

@@ -1,5 +1,5 @@
-//! Publishes metadata on a thread of its own, so that a broker with much to change holds up no vote and no fetch of the
-//! quorum. Changes that come too fast for the broker are joined.
+//! Publishes metadata on a dedicated thread, so that a broker applying a large change does not
+//! delay the quorum's votes and fetches. Deltas are merged if the broker falls behind.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use crate::error::StartError;
 use crate::metadata_log::Publish;
 
-/// Changes that wait one by one; from then on they are joined.
+/// Number of queued deltas at which they are merged.
 const WAITING_MAX: usize = 1_000;
 
 /// The changes that are not published yet.
@@ -28,16 +28,17 @@ struct Changes {
     is_over: bool,
 }
 
-/// The sender's end. Without it the thread ends.
+/// The sending side. Dropping it stops the thread.
 struct Relay {
     waiting: Arc<Waiting>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Has another thread call `publish`. The receiver is notified of the end of the first call.
+/// Wraps `publish` so that it runs on a separate thread. The returned receiver is notified when the
+/// first call completes.
 ///
 /// # Errors
-/// No thread can be started.
+/// The thread cannot be spawned.
 pub(crate) fn relayed(
     mut publish: Publish,
 ) -> Result<(Publish, oneshot::Receiver<()>), StartError> {

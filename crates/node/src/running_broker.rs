@@ -1,4 +1,5 @@
-//! The broker of a node: its partitions, coordinators and listeners, from its registration to its controlled shutdown.
+//! Runs a node's broker, including its partitions, coordinators and listeners, from registration to
+//! controlled shutdown.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -45,26 +46,27 @@ use crate::starting_logs::{StartingLogs, UntouchedStorage};
 use crate::storage::{Storage, random_id};
 use crate::waits::announced;
 
-/// Time for which a stopping broker waits for requests under way, and for the controlled shutdown before that.
+/// Timeout for in-flight requests at shutdown, and for the controlled shutdown of a standalone
+/// node.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time for which a stopping broker of a cluster waits until others lead its partitions, as in Kafka.
+/// How long a broker in a cluster waits for leadership to move during shutdown, as in Kafka.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// Interval of heartbeats in a cluster, unless the configuration gives one. It is shorter than Kafka's, so that a
-/// controller notices a missing broker sooner.
+/// Default heartbeat interval in a cluster. It is shorter than Kafka's so that the controller
+/// detects a failed broker sooner.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A starting broker waits for the sessions of ended processes for two session timeouts and this long.
+/// A starting broker waits two session timeouts plus this margin for stale sessions to expire.
 const SESSION_EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
-/// Interval at which a starting broker looks whether its logs are open.
+/// How often a starting broker checks whether its logs are open.
 const LOGS_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Time for which a starting broker waits for logs that open quickly before it accepts clients.
+/// How long a starting broker waits for quickly opening logs before it accepts clients.
 const QUICK_LOGS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Parts of the node that a broker is started from.
+/// Dependencies for starting a broker.
 pub(crate) struct BrokerStart<'a> {
     pub node: NodeContext<'a>,
     pub metadata: &'a MetadataSource,
@@ -80,7 +82,7 @@ pub(crate) struct BrokerStart<'a> {
 pub(crate) struct BrokerListeners {
     pub bound: Vec<Bound>,
     pub advertised: Vec<Endpoint>,
-    /// The one that brokers use among each other.
+    /// The inter-broker listener.
     pub inter_broker: BrokerListener,
 }
 
@@ -107,10 +109,12 @@ pub(crate) struct RunningLogs {
 }
 
 impl RunningBroker {
-    /// Loads the broker's logs, registers it, and serves its listeners once the controller lets it.
+    /// Loads the broker's logs, registers the broker, and starts serving once the controller
+    /// unfences it.
     ///
     /// # Errors
-    /// There is no active controller, it refuses the broker, or the logs can't be loaded.
+    /// There is no active controller, the controller rejects the broker, or the logs cannot be
+    /// loaded.
     pub(crate) async fn start(
         start: &BrokerStart<'_>,
         storage: UntouchedStorage,
@@ -127,7 +131,7 @@ impl RunningBroker {
             2 * millis(config.whole("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
         if !membership.is_by_itself {
             let own = advertised.iter().find(|endpoint| endpoint.name == inter_broker.name);
-            let own = own.expect("it is among the advertised ones");
+            let own = own.expect("the inter-broker listener is advertised");
             image =
                 wait_for_matching_listeners(&metadata.quorum, node_id, own, session_expiry).await?;
             check_cluster(&image, has_authorizer(config))?;
@@ -187,14 +191,15 @@ impl RunningBroker {
             failure_timeout: millis(config.whole("log.dir.failure.timeout.ms")),
         };
         let watch = watch.start(start.stopper.clone())?;
-        // ACLs in a directory that Kafka has used do not stop a node by itself: no other node relies on it.
+        // ACLs left by Kafka do not stop a standalone node, because no other node relies on it to
+        // enforce them.
         let ignores_acls = !membership.is_by_itself && !has_authorizer(config);
         let stopper = ignores_acls.then(|| start.stopper.clone());
         let publish = publisher(&broker, &registration, limits, stopper);
-        // By older metadata this broker may lead in an epoch of which it has lost records. It would write others at the
-        // same offsets, and followers would not notice.
+        // With stale metadata, this broker could lead in an epoch from which it has lost records.
+        // It would write different records at the same offsets, and followers would not notice.
         let read = metadata.read_up_to(registration.epoch());
-        announced(|| "the metadata since this broker has registered", read).await;
+        announced(|| "the metadata up to this broker's registration", read).await;
         if !membership.is_by_itself {
             report_lost_replicas(&metadata.quorum, &registration, &partitions, wait_max).await?;
         }
@@ -202,17 +207,17 @@ impl RunningBroker {
         partitions.discard_unclaimed();
         let started = broker.cleaner.start().and_then(|()| broker.copiers.start(copiers(config)));
         started.map_err(|error| StartError::new("cannot start the threads for logs", error))?;
-        // With a store, a node by itself reports the end of its take-overs.
+        // With object storage, even a standalone node must report when leader recovery completes.
         let replication = (membership.may_have_peers || tiering.is_some()).then(|| {
             let changes = InSyncChanges::start(Arc::clone(&partitions), Arc::clone(&registration));
             (changes, LogStarts::start(Arc::clone(&partitions)))
         });
         if !membership.is_by_itself {
-            // The controller may have this broker lead from now on.
+            // Once unfenced, this broker may be elected leader.
             announced(|| "the logs to be recovered", wait_for_all_logs(&partitions)).await;
         }
         let unfenced = registration.unfenced();
-        announced(|| "the controller to let this broker serve", unfenced).await?;
+        announced(|| "the controller to unfence this broker", unfenced).await?;
         wait_for_quick_logs(&partitions).await;
         authentication.apply(&image);
         let bound = authentication.protect(bound);
@@ -236,12 +241,12 @@ impl RunningBroker {
         })
     }
 
-    /// The broker's APIs and metrics.
+    /// Returns the broker, for its APIs and metrics.
     pub(crate) fn broker(&self) -> &Arc<Broker> {
         &self.logs.broker
     }
 
-    /// Hands leaderships over, finishes accepted requests and closes the listeners.
+    /// Hands over partition leadership, completes accepted requests and closes the listeners.
     pub(crate) async fn stop_serving(self) -> RunningLogs {
         let Self { network, heartbeats, replication, tiering, logs, .. } = self;
         if !self.is_by_itself {
@@ -251,7 +256,7 @@ impl RunningBroker {
         if self.controlled_shutdown {
             let wait_max = if self.is_by_itself { FINISH_TIMEOUT } else { HANDOVER_TIMEOUT };
             let handed_over = logs.registration.shut_down(wait_max);
-            announced(|| "other brokers to lead this one's partitions", handed_over).await;
+            announced(|| "other brokers to lead this broker's partitions", handed_over).await;
         }
         logs.broker.stop_coordinating();
         network.stop(FINISH_TIMEOUT).await;
@@ -265,7 +270,8 @@ impl RunningBroker {
 }
 
 impl RunningLogs {
-    /// Ends the work on logs, and closes them with the clean-shutdown marker. Blocks until that is done.
+    /// Stops background work on the logs, closes them, and writes the clean shutdown marker. Blocks
+    /// until done.
     pub(crate) fn close(self) {
         let Self { broker, partitions, registration, scheduler, watch, clock } = self;
         scheduler.stop();
@@ -296,14 +302,15 @@ fn heartbeats(
     Heartbeats::start(Arc::clone(registration), interval)
 }
 
-/// Number of threads that copy logs from one directory to another; `None` for one per directory.
+/// Returns the number of threads that move logs between directories, or `None` for one per
+/// directory.
 fn copiers(config: &ServerConfig) -> Option<usize> {
     let threads = config.number("num.replica.alter.log.dirs.threads")?;
     usize::try_from(threads).ok()
 }
 
-/// Waits a moment for the logs: most starts open all of them in that time, and the first clients then find their
-/// partitions online. Longer recoveries go on while the node serves the rest.
+/// Waits briefly for the logs to open. This is usually enough for the first clients to find their
+/// partitions online. Longer recoveries continue while the node serves the other partitions.
 async fn wait_for_quick_logs(partitions: &Arc<ReplicaManager>) {
     let partitions = Arc::clone(partitions);
     let waiting = tokio::task::spawn_blocking(move || {
@@ -390,7 +397,8 @@ fn cannot_load(error: &LoadError) -> StartError {
         .hint("look at the log above for the partition and file at fault")
 }
 
-/// Publishes metadata to the broker. `stopper` stops a node that ignores ACLs once the cluster has some.
+/// Returns the subscriber that publishes metadata to the broker. `stopper` shuts down a node
+/// without an authorizer once the cluster has ACLs.
 fn publisher(
     broker: &Arc<Broker>,
     registration: &Arc<BrokerRegistration>,

@@ -17,7 +17,7 @@ use crate::network::{Limits, Network, NetworkOptions, SecuredListeners};
 use crate::node::NodeContext;
 use crate::storage::random_id;
 
-/// Time for which a stopping controller waits until its last responses are sent.
+/// How long a controller waits at shutdown for its last responses to be sent.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A controller that other nodes can reach.
@@ -28,7 +28,8 @@ pub(crate) struct RunningController {
 }
 
 impl RunningController {
-    /// Serves the listeners. The other controllers need this one to elect a leader, so it does not wait for anything.
+    /// Starts serving the listeners immediately, because the other controllers may need this
+    /// controller to elect a leader.
     pub(crate) fn start(
         source: &SourceParts<'_>,
         metadata: &MetadataSource,
@@ -63,7 +64,7 @@ impl RunningController {
         Self { network, apis, registering }
     }
 
-    /// Has the broker of this node answer clients that come here.
+    /// Routes client requests on the controller listeners to this node's broker.
     pub(crate) fn serve_clients(&self, broker: &Arc<Broker>) {
         // A node has one broker.
         let _ = self.apis.broker.set(Arc::clone(broker));

@@ -1,5 +1,6 @@
-//! Periodic work. Retention, flushes and checkpoints share a thread, since all of them may wait for a disk. Followers that
-//! lag are looked for on another one: `acks=all` waits until they have left the in-sync sets.
+//! Runs periodic tasks. Retention, flushes and checkpoints share a thread, since they can all block
+//! on disk I/O. ISR shrinking has its own thread, because `acks=all` requests wait until lagging
+//! followers are removed from the ISR.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -20,7 +21,7 @@ const REMOVAL_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval at which failed creations of logs are retried.
 const CREATION_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Interval at which logs whose disk was full are tried again.
+/// Interval at which logs that ran out of disk space are retried.
 const RESUMPTION_INTERVAL: Duration = Duration::from_secs(1);
 
 struct ScheduledTask {
@@ -30,7 +31,7 @@ struct ScheduledTask {
     run: TaskFunction,
 }
 
-/// The function of a task; it gets the wall time in milliseconds.
+/// A task's function, which receives the wall-clock time in milliseconds.
 enum TaskFunction {
     ReplicaManager(fn(&ReplicaManager, i64)),
     Broker(fn(&Broker, i64)),
@@ -68,7 +69,7 @@ impl Scheduler {
         Ok(scheduler)
     }
 
-    /// Ends the threads after the tasks under way.
+    /// Stops the threads after their current tasks finish.
     pub fn stop(self) {
         drop(self.stop);
         for thread in self.threads {
@@ -98,7 +99,7 @@ fn run(mut tasks: Vec<ScheduledTask>, broker: &Broker, clock: &dyn Clock, stoppe
     }
 }
 
-/// The tasks that may wait for a disk, and the tasks that never do.
+/// Returns two lists: the tasks that can block on disk I/O, and the tasks that cannot.
 fn tasks(
     clock: &Arc<dyn Clock>,
     config: &ServerConfig,
@@ -113,7 +114,8 @@ fn tasks(
     };
     let mut forget_producers =
         task("producer.id.expiration.check.interval.ms", ReplicaManager::expire_producers);
-    // As in Kafka not soon after the start: a producer's age is that of its newest record, which may be old.
+    // As in Kafka, do not run right after startup. A producer's age comes from its latest record,
+    // which may be old.
     forget_producers.due = begun + forget_producers.every;
     let prune_interval = millis(config.whole("share.coordinator.state.topic.prune.interval.ms"));
     let on_disks = vec![
@@ -131,7 +133,7 @@ fn tasks(
             due: begun + first,
             run: TaskFunction::ReplicaManager(|partitions, now_ms| {
                 partitions.remove_deleted(now_ms);
-                // The removed files have left room on the disk.
+                // Removing the files has freed disk space.
                 partitions.look_for_journal_room();
             }),
         },
@@ -167,7 +169,8 @@ fn tasks(
     (on_disks, in_memory)
 }
 
-/// At most a day: longer waits may overflow the system's timers.
+/// Converts milliseconds to a duration, capped at one day because longer waits can overflow system
+/// timers.
 fn millis(value: i64) -> Duration {
     Duration::from_millis(u64::try_from(value).unwrap_or(0)).min(Duration::from_secs(24 * 60 * 60))
 }

@@ -1,8 +1,8 @@
-//! Log directories of a broker that does not serve yet.
+//! Guards the log directories of a broker that is still starting.
 //!
-//! The marker of a clean shutdown is taken when a directory is opened. A start that ends early, by a signal or an error,
-//! writes it again: otherwise the next start would recover logs that are unchanged, and the controller would take
-//! the broker for one that has lost records.
+//! Opening a directory removes its clean shutdown marker. If a signal or an error aborts startup,
+//! the marker is written again. Otherwise the next startup would recover unchanged logs, and the
+//! controller would assume that the broker had lost records.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ impl UntouchedStorage {
         Self(Some(storage))
     }
 
-    /// The directories, for a broker that opens their logs.
+    /// Releases the directories to a broker that will open their logs.
     pub(crate) fn into_inner(mut self) -> Storage {
         self.0.take().expect("it is taken once")
     }
@@ -40,13 +40,14 @@ impl Drop for UntouchedStorage {
         for open in self.0.iter().flat_map(|storage| &storage.directories) {
             let Some(epoch) = open.log_directory.clean_shutdown_broker_epoch() else { continue };
             if let Err(error) = open.log_directory.mark_clean_shutdown(epoch) {
-                tracing::warn!(%error, "the next start will recover the logs: no clean shutdown marker");
+                tracing::warn!(%error, "cannot write the clean shutdown marker: the next start will recover the logs");
             }
         }
     }
 }
 
-/// Open logs of a broker that does not serve yet. They are closed with this value, unless the broker has begun to serve.
+/// The open logs of a starting broker. They are closed on drop, unless the broker has started
+/// serving.
 pub(crate) struct StartingLogs {
     broker: Option<Arc<Broker>>,
     clock: Arc<dyn Clock>,
@@ -59,7 +60,7 @@ impl StartingLogs {
         Self { broker: Some(Arc::clone(broker)), clock: Arc::clone(clock), epoch }
     }
 
-    /// Leaves the logs to the running broker.
+    /// Hands the logs over to the running broker.
     pub(crate) fn serve(mut self) {
         self.broker = None;
     }

@@ -1,7 +1,8 @@
-//! The log directories of a node: locked, formatted on the first start, and checked to belong together.
+//! Locks a node's log directories, formats them on first startup, and checks that they belong
+//! together.
 //!
-//! `meta.properties` names the cluster, the node and the directory. A directory without it is formatted; one
-//! of another cluster or node is refused.
+//! `meta.properties` identifies the cluster, the node and the directory. A directory without this
+//! file is formatted, and a directory from another cluster or node is rejected.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -33,11 +34,11 @@ pub struct Storage {
     pub cluster_id: String,
     /// Directory of the metadata log.
     pub metadata_directory: PathBuf,
-    /// True if a directory was formatted by this start.
+    /// True if a directory was formatted during this startup.
     pub is_new: bool,
 }
 
-/// A directory as `log.dirs` names it, and its full path.
+/// A directory as written in `log.dirs`, and its absolute path.
 struct ConfiguredDirectory {
     name: String,
     path: PathBuf,
@@ -57,7 +58,7 @@ impl FoundDirectory {
 }
 
 impl Storage {
-    /// The id of the directory of the metadata log; zero if it has none.
+    /// Returns the ID of the metadata directory, or zero if it has no ID.
     pub(crate) fn metadata_directory_id(&self, disk: &dyn Disk) -> Uuid {
         let path = &self.metadata_directory;
         let listed = self.directories.iter().find(|open| open.log_directory.path() == path);
@@ -68,12 +69,13 @@ impl Storage {
         listed.map(|open| open.id).or_else(separate).unwrap_or(Uuid::ZERO)
     }
 
-    /// Opens every directory of the configuration. A directory that the disk fails is left out, unless it is the only
-    /// one or that of the metadata log. New ones are formatted; with `begins_cluster` they may begin a new cluster.
+    /// Opens every configured directory. A directory with I/O errors is skipped, unless it is the
+    /// only directory or holds the metadata log. New directories are formatted, and may start a new
+    /// cluster if `begins_cluster` is set.
     ///
     /// # Errors
-    /// No directory is usable, or that of the metadata log is not; one is in use, or belongs to another
-    /// cluster or node; the metadata log is in another directory.
+    /// No directory is usable, the metadata directory is unusable, a directory is in use or belongs
+    /// to another cluster or node, or the metadata log is in an unexpected directory.
     pub fn open(
         config: &ServerConfig,
         node_id: i32,
@@ -101,7 +103,7 @@ impl Storage {
         }
         if agreed.is_none() && !begins_cluster {
             let detail =
-                "No `meta.properties` found: the directories do not name the cluster to join";
+                "No `meta.properties` found: the directories do not identify the cluster to join";
             return Err(StartError::new("cannot open the log directories", detail).hint(
                 "format them with the cluster's id: `ottla storage format --config FILE --cluster-id ID \
                  --no-initial-controllers`; `kafka-cluster.sh cluster-id --bootstrap-server HOST:PORT` prints it. The \
@@ -179,7 +181,8 @@ impl Storage {
     }
 }
 
-/// Opens the directories and reads their `meta.properties`. Returns the paths of unusable ones too.
+/// Opens the directories and reads their `meta.properties`. Also returns the paths of unusable
+/// directories.
 fn open_all(
     disk: &Arc<dyn Disk>,
     configured: Vec<ConfiguredDirectory>,
@@ -211,7 +214,8 @@ fn open_all(
 fn report_offline(failed: &StartError) {
     tracing::error!(
         detail = failed.detail,
-        "{}: its partitions stay offline until a start succeeds with it",
+        "{}: its partitions stay offline until the directory is repaired and the node is \
+         restarted",
         failed.primary
     );
 }
@@ -220,7 +224,8 @@ fn open(disk: &Arc<dyn Disk>, path: &Path) -> ottla_log::Result<LogDirectory> {
     LogDirectory::open(Arc::clone(disk), path)
 }
 
-/// Refuses a directory that has logs but no `meta.properties`: formatting it would give the logs to another cluster.
+/// Rejects a directory that has logs but no `meta.properties`. Formatting it could assign the logs
+/// to a different cluster.
 fn require_properties(
     disk: &dyn Disk,
     found: &[FoundDirectory],
@@ -248,8 +253,8 @@ fn require_properties(
     Ok(())
 }
 
-/// Refuses a start that would begin a new metadata log beside directories that are in use: their partitions
-/// would be unknown.
+/// Fails if startup would create a new metadata log while existing directories hold data, because
+/// their partitions would be unknown.
 fn require_metadata(
     disk: &dyn Disk,
     found: &[FoundDirectory],
@@ -282,13 +287,13 @@ fn require_metadata(
     Ok(())
 }
 
-/// Sixteen random bytes that make neither a reserved id nor one whose text contains a dash, which a command line could
-/// take for an option (KAFKA-20072).
+/// Generates a random ID that is not reserved and whose string form has no dash, which a command
+/// line could mistake for an option (KAFKA-20072).
 pub(crate) fn random_id(random: &dyn Random) -> [u8; 16] {
     loop {
         let mut bytes = [0; 16];
         random.fill(&mut bytes);
-        // The layout of a version 4 UUID, as Kafka's ids have.
+        // Use the version 4 UUID layout, as Kafka does.
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
         if !Uuid::from_bytes(bytes).to_string().contains('-') {
@@ -297,7 +302,7 @@ pub(crate) fn random_id(random: &dyn Random) -> [u8; 16] {
     }
 }
 
-/// The full paths of `log.dirs`, and of the directory of the metadata log.
+/// Returns the absolute paths of `log.dirs` and of the metadata directory.
 pub(crate) fn configured_paths(
     config: &ServerConfig,
 ) -> Result<(Vec<PathBuf>, PathBuf), StartError> {
@@ -320,12 +325,12 @@ fn configured_directories(config: &ServerConfig) -> Result<Vec<ConfiguredDirecto
     let log_dirs = config.list("log.dirs");
     if let Some(refusal) = cordoned::refusal(&config.list("cordoned.log.dirs"), &log_dirs) {
         return Err(StartError::config("cordoned.log.dirs", refusal)
-            .hint("write the directories as log.dirs does"));
+            .hint("specify the directories exactly as they appear in log.dirs"));
     }
     let all: Vec<ConfiguredDirectory> =
         log_dirs.iter().map(|name| absolute("log.dirs", name)).collect::<Result<_, _>>()?;
     if all.is_empty() {
-        return Err(StartError::config("log.dirs", "names no directory")
+        return Err(StartError::config("log.dirs", "lists no directory")
             .hint("set log.dirs to the directory for the records"));
     }
     let is_repeated = |at: &usize| all[..*at].iter().any(|other| other.path == all[*at].path);
@@ -336,16 +341,16 @@ fn configured_directories(config: &ServerConfig) -> Result<Vec<ConfiguredDirecto
     Ok(all)
 }
 
-/// Resolves a directory of the configuration to its full path, by which tools name it.
+/// Resolves a configured directory to the absolute path by which tools refer to it.
 fn absolute(key: &str, name: &str) -> Result<ConfiguredDirectory, StartError> {
     if name.is_empty() {
-        return Err(StartError::config(key, "an empty path is no directory")
-            .hint("write the path of a directory, or remove the key or the comma too many"));
+        return Err(StartError::config(key, "an empty path is not a valid directory")
+            .hint("specify the path of a directory, or remove the setting or the extra comma"));
     }
     match std::path::absolute(name) {
         Ok(path) => Ok(ConfiguredDirectory { name: name.to_owned(), path }),
         Err(error) => Err(StartError::config(key, format!("{name}: {error}"))
-            .hint("write the full path of the directory")),
+            .hint("specify the full path of the directory")),
     }
 }
 
@@ -353,7 +358,7 @@ pub(crate) fn explained(path: &Path, error: &ottla_log::Error) -> StartError {
     let failed = StartError::directory_failed(path, error);
     match error {
         ottla_log::Error::Locked { .. } => failed
-            .hint("another process uses it; stop that one, or set log.dirs to another directory"),
+            .hint("another process is using it; stop that process, or set log.dirs to another directory"),
         ottla_log::Error::Corrupt { .. } => {
             failed.hint("restore meta.properties from a backup: it names the cluster and the node")
         }
@@ -361,8 +366,8 @@ pub(crate) fn explained(path: &Path, error: &ottla_log::Error) -> StartError {
     }
 }
 
-/// The `meta.properties` of a metadata directory that is not in `log.dirs`, if it has any: new log directories belong
-/// to the same cluster.
+/// Reads the `meta.properties` of a metadata directory outside `log.dirs`, if present, so that new
+/// log directories join the same cluster.
 fn separate_metadata(
     disk: &dyn Disk,
     found: &[FoundDirectory],
@@ -375,7 +380,8 @@ fn separate_metadata(
         .map_err(|error| explained(metadata_directory, &error))
 }
 
-/// The cluster of the formatted directories; `None` if all are new.
+/// Returns the cluster ID shared by the formatted directories, or `None` if all directories are
+/// new.
 fn agreed_cluster<'a>(
     formatted: impl Iterator<Item = (&'a Path, &'a MetaProperties)>,
     node_id: i32,

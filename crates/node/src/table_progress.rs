@@ -32,16 +32,17 @@ use self::report::{Observation, Reporter};
 use crate::node::{NodeContext, millis};
 use crate::quorum::QuorumHandle;
 
-/// Interval at which the topics are checked, and the shortest one between two reads of a table's progress.
+/// Interval at which the topics are checked, and the minimum interval between reads of a table's
+/// progress.
 const TICK: Duration = Duration::from_secs(1);
 
 /// Longest interval between two reads of a table's progress, and the time limit of one read.
 const READ_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// Reads that run at the same time.
+/// Maximum number of concurrent reads.
 const READS_MAX: usize = 16;
 
-/// The subject is the topic.
+/// This job reports its results per topic.
 const READ: JobKind = JobKind {
     name: "iceberg-progress",
     summary: "The progress of Iceberg tables cannot be read",
@@ -60,7 +61,7 @@ struct Follower {
     clock: Arc<dyn Clock>,
     job: Job,
     reporter: Reporter,
-    /// By the name of each topic that has a table, and replicas on this broker.
+    /// Keyed by topic name, for topics that have a table and a replica on this broker.
     tables: BTreeMap<String, Table>,
 }
 
@@ -149,7 +150,8 @@ impl Follower {
             }
         }
 
-        // Also without a new copy: a replica that was created or moved in the meantime has no position.
+        // Apply the progress even if it is unchanged, because a newly created or moved replica has
+        // no position yet.
         let mut observations = Vec::new();
         for (topic, partitions) in &hosted {
             let progress = self.tables[topic].progress.as_ref();
@@ -161,7 +163,7 @@ impl Follower {
     }
 }
 
-/// The commit interval of each topic that has a table.
+/// Returns the commit interval of each topic that has a table.
 fn commit_intervals(image: &MetadataImage) -> BTreeMap<String, Duration> {
     let interval = topic::find("ottla.iceberg.commit.interval.ms").expect("a topic setting");
     let default = interval.key.default.and_then(|default| default.parse::<i64>().ok());
@@ -192,7 +194,8 @@ async fn read(
     (topic, outcome)
 }
 
-/// Gives a replica the position of its table. Returns the state of the table if this broker leads the partition.
+/// Passes the table's position to a replica. Returns the table's state if this broker leads the
+/// partition.
 fn apply<'a>(
     partition: &'a Partition,
     progress: Option<&'a Progress>,

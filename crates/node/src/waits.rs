@@ -1,14 +1,14 @@
-//! Waits of a start and of a stop. Each is logged with its reason, so that operators see why a node does not serve, or does
-//! not end.
+//! Logs the reason for long waits during startup and shutdown, so that operators can see why a node
+//! is not serving or not exiting.
 
 use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
-/// Time after which a wait is worth a line.
+/// Delay before a wait is first logged.
 const FIRST_MESSAGE_DELAY: Duration = Duration::from_secs(1);
 
-/// Interval of the lines after the first.
+/// Interval between subsequent log messages.
 const MESSAGE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Waits for `work`, and logs every few seconds what is `missing`.

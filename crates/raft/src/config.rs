@@ -1,4 +1,4 @@
-//! Settings of a replica.
+//! Configuration of a Raft replica.
 
 use ottla_wire::Uuid;
 
@@ -9,7 +9,7 @@ use crate::voter_set::{VersionRange, Voter};
 #[derive(Clone, Debug)]
 pub struct QuorumConfig {
     pub cluster_id: String,
-    /// This replica, with the directory of its metadata log.
+    /// This replica's node ID and metadata directory ID.
     pub replica: ReplicaKey,
     /// Name of the controllers' first listener, on which replicas talk to each other.
     pub listener: String,
@@ -21,19 +21,21 @@ pub struct QuorumConfig {
     pub is_controller: bool,
     /// `controller.quorum.auto.join.enable`
     pub auto_join: bool,
-    /// `controller.quorum.bootstrap.servers`. Without them the static voters are asked for the leader.
+    /// `controller.quorum.bootstrap.servers`. If empty, the leader is discovered through the static
+    /// voters.
     pub bootstrap_servers: Vec<Address>,
     pub timeouts: Timeouts,
 }
 
-/// Time-outs in milliseconds, and sizes of requests.
+/// Timeouts in milliseconds, and request size limits.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {
     /// `controller.quorum.election.timeout.ms`
     pub election_ms: i64,
     /// `controller.quorum.fetch.timeout.ms`
     pub fetch_ms: i64,
-    /// Time since its last fetch after which a follower looks for another leader. `fetch_ms` in Kafka.
+    /// Time without a successful fetch after which a follower looks for a new leader. Kafka uses
+    /// `fetch_ms` for this.
     pub silent_leader_ms: i64,
     /// `controller.quorum.election.backoff.max.ms`
     pub election_backoff_max_ms: i64,
@@ -43,8 +45,8 @@ pub struct Timeouts {
     pub retry_backoff_ms: i64,
     /// `controller.quorum.append.linger.ms`
     pub append_linger_ms: i64,
-    /// Longest time that a follower waits for an election after the leader's process is gone. `None` waits for
-    /// `fetch_ms`, as Kafka does.
+    /// Maximum delay before a follower starts an election after the leader's process has exited.
+    /// `None` waits for `fetch_ms`, as Kafka does.
     pub gone_leader_ms: Option<i64>,
     /// `controller.quorum.fetch.max.bytes`
     pub fetch_bytes_max: i32,
@@ -53,7 +55,7 @@ pub struct Timeouts {
 }
 
 impl Default for Timeouts {
-    /// Kafka's defaults.
+    /// Returns Kafka's defaults.
     fn default() -> Self {
         Self {
             election_ms: 1000,
@@ -71,7 +73,7 @@ impl Default for Timeouts {
 }
 
 impl QuorumConfig {
-    /// This replica as a voter.
+    /// Describes this replica as a voter.
     pub(crate) fn own_voter(&self) -> Voter {
         Voter {
             key: self.replica,
@@ -80,7 +82,8 @@ impl QuorumConfig {
         }
     }
 
-    /// True if a request names this replica as the receiver. Older versions name none.
+    /// Returns true if a request is addressed to this replica. Older versions specify no recipient
+    /// and always match.
     pub(crate) fn is_addressed(&self, id: i32, directory_id: Uuid) -> bool {
         id < 0 || ReplicaKey { id, directory_id }.matches(self.replica)
     }

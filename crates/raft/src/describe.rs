@@ -1,6 +1,6 @@
-//! DescribeQuorum: voters and observers with their log ends.
+//! DescribeQuorum, which lists the voters and observers with their log end offsets.
 //!
-//! v1: times. v2: directories, addresses, messages.
+//! Version 1 adds timestamps. Version 2 adds directory IDs, endpoints and error messages.
 
 use ottla_wire::messages::describe_quorum_response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
@@ -17,7 +17,7 @@ use crate::state::State;
 const NODES_FROM: i16 = 2;
 
 impl Quorum {
-    /// Describes the metadata log. Only its leader can.
+    /// Describes the quorum. Only the leader can handle this request.
     pub(crate) fn on_describe(
         &mut self,
         request: &DescribeQuorumRequest,
@@ -75,7 +75,7 @@ impl Quorum {
     }
 }
 
-/// A response with an error for each partition that was asked for.
+/// Builds a response with an error for each requested partition.
 fn refused(
     request: &DescribeQuorumRequest,
     version: i16,

@@ -1,6 +1,7 @@
-//! BeginQuorumEpoch and EndQuorumEpoch: a leader announces its election and its end to the voters.
+//! BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces its election and its
+//! resignation to the voters.
 //!
-//! v1: directory ids and addresses.
+//! Version 1 adds directory IDs and endpoints.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +23,8 @@ use crate::state::State;
 /// The first version whose responses have the leader's address.
 const ENDPOINTS_FROM: i16 = 1;
 
-/// The response to a request about an epoch, with the leader that this replica knows. Both requests have types of their
-/// own for it.
+/// Builds a BeginQuorumEpoch or EndQuorumEpoch response with the known leader. The two APIs use
+/// distinct types for the same fields.
 macro_rules! epoch_response {
     ($module:ident::$response:ident, $leader:expr, $version:expr, $outcome:expr) => {{
         let leader = $leader;
@@ -55,7 +56,7 @@ macro_rules! epoch_response {
 }
 
 impl Quorum {
-    /// Introduces this leader to voters that do not fetch.
+    /// Announces this leader to voters that are not fetching.
     pub(crate) fn announce_epoch(&mut self, voters: &[ReplicaKey]) {
         for voter in voters {
             let Some(to) = self.voter_destination(voter.id) else { continue };
@@ -86,7 +87,7 @@ impl Quorum {
         }
     }
 
-    /// Follows the leader that introduces itself.
+    /// Starts following the announced leader.
     pub(crate) fn on_begin_epoch(
         &mut self,
         request: &BeginQuorumEpochRequest,
@@ -120,7 +121,7 @@ impl Quorum {
         )
     }
 
-    /// Reads what a voter answers to its leader.
+    /// Handles a voter's BeginQuorumEpoch response.
     pub(crate) fn on_begin_epoch_response(&mut self, response: &BeginQuorumEpochResponse) -> bool {
         let partition = only(&response.topics).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
@@ -175,7 +176,7 @@ impl Quorum {
         }
     }
 
-    /// Stands for election soon if the leader that resigns is the one of this replica.
+    /// Schedules an early election if the resigning leader is this replica's leader.
     pub(crate) fn on_end_epoch(
         &mut self,
         request: &EndQuorumEpochRequest,
@@ -210,8 +211,8 @@ impl Quorum {
         )
     }
 
-    /// Time until this voter stands for election: none for the most up-to-date one, then twice as long for each, and
-    /// the longest for a voter that the leader does not name.
+    /// Returns this voter's election delay. It is zero for the most up-to-date successor, doubles
+    /// with each later rank, and is the maximum for a voter that the leader did not list.
     fn succession_wait_ms(&self, request: &end_request::PartitionData) -> i64 {
         let own = self.config.replica;
         let (candidates, ids) = (&request.preferred_candidates, &request.preferred_successors);
@@ -236,7 +237,7 @@ impl Quorum {
         }
     }
 
-    /// Reads what a voter answers to the leader that resigned.
+    /// Handles a voter's EndQuorumEpoch response.
     pub(crate) fn on_end_epoch_response(
         &mut self,
         peer: i32,

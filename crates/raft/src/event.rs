@@ -1,4 +1,4 @@
-//! Input of the quorum, and the effects that a driver carries out.
+//! The events that the quorum consumes and the effects that its driver executes.
 
 use bytes::Bytes;
 use ottla_wire::codec::Records;
@@ -7,19 +7,20 @@ use ottla_wire::messages::{RequestBody, ResponseBody};
 use crate::log_index::LogPosition;
 use crate::replica::Address;
 
-/// Milliseconds on a clock that never steps, counted from the wall time at the start.
+/// Monotonic time in milliseconds, starting from the wall-clock time at startup.
 pub type Millis = i64;
 
 /// Identifies a received request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// Input of the quorum.
+/// An input to the quorum.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The time of [`Quorum::next_deadline`](crate::Quorum::next_deadline) has come.
+    /// The time returned by [`Quorum::next_deadline`](crate::Quorum::next_deadline) has been
+    /// reached.
     Tick,
-    /// A request of another replica or of an administrator.
+    /// A request from another replica or an administrator.
     Request(Inbound),
     /// The outcome of an [`Effect::Send`].
     Response { correlation: u64, outcome: Result<ResponseBody, SendFailure> },
@@ -28,14 +29,14 @@ pub enum Event {
     Append(Bytes),
     /// A snapshot of committed records was written.
     SnapshotWritten { id: LogPosition, bytes: u64 },
-    /// The log before the end of a snapshot was deleted, and the older snapshots.
+    /// The log was deleted up to the end of a snapshot, along with older snapshots.
     LogStartMoved(i64),
     /// Raises the feature `kraft.version`;
     /// see [`Quorum::check_kraft_version`](crate::Quorum::check_kraft_version).
     UpgradeKRaftVersion(i16),
     /// Gives up the leadership of an epoch. Ignored in other epochs.
     Resign { epoch: i32 },
-    /// Begins an orderly shutdown, which ends with [`Effect::Stopped`].
+    /// Starts a graceful shutdown, which ends with [`Effect::Stopped`].
     Shutdown,
 }
 
@@ -44,20 +45,20 @@ pub enum Event {
 pub struct Inbound {
     pub token: Token,
     pub version: i16,
-    /// Name of the listener that received it: addresses in the response are those of this listener.
+    /// The listener that received the request. Endpoints in the response refer to this listener.
     pub listener: String,
     /// One of the APIs in [`SERVED_APIS`](crate::SERVED_APIS).
     pub body: RequestBody,
 }
 
-/// A request without a response.
+/// Why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SendFailure {
     /// The connection failed, or was closed before the response.
     Disconnected,
-    /// The host refuses connections: no process listens.
+    /// The connection was refused, so no process is listening.
     Refused,
-    /// The receiver does not support the API, or no version of it that can carry the request.
+    /// The receiver supports no version of the API that can express the request.
     UnsupportedVersion,
 }
 
@@ -69,52 +70,54 @@ pub struct Destination {
     pub address: Address,
 }
 
-/// Something for the driver to do. The crate's documentation has the contract.
+/// An action for the driver to execute. See the crate documentation for the contract.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     /// Replace the file `quorum-state` atomically and sync it.
     WriteQuorumState(String),
     /// Append batches as they are.
     Append(Bytes),
-    /// Remove the records from this offset on.
+    /// Remove the records at and after this offset.
     Truncate(i64),
     /// Sync all appended records.
     Flush,
-    /// The high watermark has risen to this offset: the records before it can be applied.
+    /// The high watermark advanced to this offset, so the records before it can be applied.
     Commit(i64),
     /// The leader has changed.
     LeaderChange(Leadership),
     /// Send a request.
     Send { correlation: u64, to: Destination, request: RequestBody },
-    /// Respond to a request, with bytes of the log or of a snapshot where `piece` names some.
+    /// Respond to a request, including the log or snapshot bytes that `piece` specifies, if any.
     Respond { token: Token, response: ResponseBody, piece: Option<Piece> },
-    /// Write a piece of a leader's snapshot at `position`. Position 0 begins a new file.
+    /// Write a chunk of the leader's snapshot at `position`. Position 0 starts a new file.
     WriteSnapshot { id: LogPosition, position: i64, bytes: Bytes },
-    /// Sync the snapshot, let the log begin empty at its end, delete older snapshots, and load the image.
+    /// Sync the snapshot, restart the log empty at the snapshot's end offset, delete older
+    /// snapshots, and load the image.
     InstallSnapshot(LogPosition),
     /// The shutdown is complete.
     Stopped,
-    /// The log contradicts the leader's. Another attempt can't succeed: stop the process.
+    /// The log conflicts with the leader's log. Retrying cannot help, so stop the process.
     Fail(Fault),
 }
 
-/// Leader of an epoch.
+/// The leader of an epoch.
 ///
-/// This replica is named once its state machine has applied all records of earlier epochs, and no longer when it
-/// resigns.
+/// This replica is reported as the leader only after its state machine has applied all records from
+/// earlier epochs, and only until it resigns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
     pub epoch: i32,
     pub leader: Option<i32>,
 }
 
-/// A contradiction between logs: committed records were lost on some disk.
+/// A conflict between logs, which means that some disk has lost committed records.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
-    /// The leader misses committed records.
+    /// The leader is missing committed records.
     #[error(
-        "leader {leader} of epoch {epoch} has other records from offset {offset} on, but those before {high_watermark} were committed"
+        "leader {leader} of epoch {epoch} has different records starting at offset {offset}, \
+         but the records before {high_watermark} were committed"
     )]
     CommittedRecordsLost { leader: i32, epoch: i32, offset: i64, high_watermark: i64 },
 }
@@ -122,14 +125,14 @@ pub enum Fault {
 /// Bytes that the driver adds to a response with [`Piece::place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Piece {
-    /// Batches from `offset` on, up to `bytes_max` but at least one.
+    /// Batches starting at `offset`, up to `bytes_max` bytes but at least one batch.
     Log { offset: i64, bytes_max: i32 },
     /// A part of a snapshot file.
     Snapshot { id: LogPosition, position: i64, bytes: i32 },
 }
 
 impl Piece {
-    /// Puts the bytes into the response that came with a piece.
+    /// Inserts a piece's bytes into the response that it belongs to.
     pub fn place(response: &mut ResponseBody, bytes: Records) {
         match response {
             ResponseBody::Fetch(response) => {

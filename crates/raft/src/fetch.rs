@@ -1,7 +1,8 @@
-//! Fetch and FetchSnapshot on the leader.
+//! Serves Fetch and FetchSnapshot on the leader.
 //!
-//! A fetch at an offset says that the replica has synced everything before it. v17: directory ids. v18: the
-//! follower's high watermark, so that it gets a higher one at once.
+//! A fetch offset acknowledges that the replica has synced all earlier records. Version 17 adds
+//! directory IDs. Version 18 adds the follower's high watermark, so that the leader can respond
+//! immediately when its own high watermark is higher.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::fetch_request::FetchPartition;
@@ -28,7 +29,7 @@ const FETCH_ENDPOINTS_FROM: i16 = 16;
 const SNAPSHOT_ENDPOINTS_FROM: i16 = 1;
 
 impl Quorum {
-    /// Responds with records, or parks the request until there are some.
+    /// Responds with records, or parks the request until records are available.
     pub(crate) fn on_fetch(
         &mut self,
         request: &FetchRequest,
@@ -107,7 +108,7 @@ impl Quorum {
         }
     }
 
-    /// Responds to all parked fetches: there are records, or a higher high watermark.
+    /// Responds to all parked fetches after an append or a high watermark advance.
     pub(crate) fn answer_parked_fetches(&mut self) {
         let State::Leader(leader) = &mut self.state else { return };
         for fetch in std::mem::take(&mut leader.parked) {
@@ -115,7 +116,7 @@ impl Quorum {
         }
     }
 
-    /// Responds to the parked fetches whose time is over.
+    /// Responds to the parked fetches whose wait time has expired.
     pub(crate) fn answer_expired_fetches(&mut self) {
         let now = self.now;
         let State::Leader(leader) = &mut self.state else { return };
@@ -199,7 +200,7 @@ impl Quorum {
         self.effects.push(Effect::Respond { token: fetch.token, response: response.into(), piece });
     }
 
-    /// Responds with a piece of a snapshot.
+    /// Responds with a chunk of a snapshot.
     pub(crate) fn on_fetch_snapshot(
         &mut self,
         request: &FetchSnapshotRequest,
@@ -272,7 +273,7 @@ impl Quorum {
         (response, piece.ok().map(|(_, piece)| piece))
     }
 
-    /// Size of a snapshot, and the part of it that a request asks for.
+    /// Returns a snapshot's size and the requested chunk.
     fn snapshot_piece(
         &self,
         request: &PartitionSnapshot,

@@ -1,4 +1,5 @@
-//! A follower copies its leader's log, or a snapshot where the log begins later.
+//! The follower side of replication. A follower fetches the leader's log, or a snapshot if the
+//! leader no longer has the required records.
 
 use bytes::Bytes;
 use ottla_wire::messages::add_raft_voter_request;
@@ -21,7 +22,7 @@ use crate::quorum::{Poll, Quorum};
 use crate::replica::endpoints_into;
 use crate::state::{Follower, SnapshotDownload, State};
 
-/// Time that a leader may hold a fetch back when there is nothing new.
+/// How long the leader may hold a fetch when it has nothing new.
 const FETCH_WAIT_MS: i32 = 500;
 /// Node ids of bootstrap servers count down from here.
 const FIRST_BOOTSTRAP_ID: i32 = -2;
@@ -61,9 +62,9 @@ impl Quorum {
         Poll::Until(next.min(fetch_until).min(update_at))
     }
 
-    /// Asks a bootstrap server for the leader, by a fetch. Returns when to try again.
+    /// Discovers the leader by sending a fetch to a bootstrap server. Returns when to try again.
     pub(crate) fn fetch_from_bootstrap_server(&mut self) -> Millis {
-        // A second fetch could bring the same records again.
+        // A concurrent fetch could return the same records twice.
         if let Some(until) = self.peers.waits_until(self.now) {
             return until;
         }
@@ -81,7 +82,7 @@ impl Quorum {
         next.unwrap_or(Millis::MAX)
     }
 
-    /// Configured servers and known voters, without this one.
+    /// Returns the configured bootstrap servers and known voters, excluding this replica.
     fn bootstrap_servers(&self) -> Vec<Destination> {
         let listener = &self.config.listener;
         let own = self.config.endpoints.get(listener);
@@ -99,7 +100,8 @@ impl Quorum {
         servers
     }
 
-    /// Fetches from the leader. While it does not answer, another server may know the next one.
+    /// Fetches from the leader. While it is unresponsive, tries a bootstrap server, which may know
+    /// a newer leader.
     fn fetch_from_best_node(&mut self) -> Millis {
         let Some(to) = self.leader_destination() else { return self.fetch_from_bootstrap_server() };
         let (leader, now) = (to.id, self.now);
@@ -186,7 +188,8 @@ impl Quorum {
         }
     }
 
-    /// Appends what the leader has sent, or truncates, or begins to copy a snapshot.
+    /// Handles a fetch response by appending its records, truncating the log, or starting a
+    /// snapshot download.
     pub(crate) fn on_fetch_response(&mut self, response: &FetchResponse) -> bool {
         let partition = only(&response.responses).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
@@ -233,7 +236,8 @@ impl Quorum {
         true
     }
 
-    /// Appends batches up to the first that is damaged. Returns false if there is none before it.
+    /// Appends the fetched batches up to the first invalid batch. Returns false if the very first
+    /// batch is invalid.
     fn append_fetched(&mut self, partition: &PartitionData) -> bool {
         let records = partition.records.as_ref().and_then(|records| records.bytes()).cloned();
         let records = records.unwrap_or_default();
@@ -250,7 +254,8 @@ impl Quorum {
         }
         if good > 0 {
             self.effects.push(Effect::Append(records.slice(..good)));
-            // The next fetch says that these records are safe. An observer may be a voter by then.
+            // The next fetch acknowledges these records as durable. An observer may have become a
+            // voter by then.
             if self.config.is_controller || self.is_voter() {
                 self.effects.push(Effect::Flush);
             }
@@ -270,7 +275,7 @@ impl Quorum {
         }
     }
 
-    /// Writes a piece of the leader's snapshot. The whole one replaces the log.
+    /// Writes a chunk of the leader's snapshot. Once complete, the snapshot replaces the log.
     pub(crate) fn on_fetch_snapshot_response(&mut self, response: &FetchSnapshotResponse) -> bool {
         let partition = only(&response.topics).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
@@ -291,7 +296,8 @@ impl Quorum {
         let expected = |download: &SnapshotDownload| {
             !is_gone && download.id == id && download.position == partition.position
         };
-        // Another fetch names the snapshot that the leader has now.
+        // On a mismatch, drop the download. The next fetch returns the leader's current snapshot
+        // ID.
         if let Some(download) = download.filter(expected) {
             self.write_snapshot(download, partition);
         }
@@ -308,7 +314,7 @@ impl Quorum {
         let bytes: Bytes = bytes.cloned().unwrap_or_default();
         let (id, position) = (download.id, download.position);
         download.position += i64::try_from(bytes.len()).unwrap_or(i64::MAX);
-        // Voters and version are in the first batch, which may be longer than a piece.
+        // The voter set and version are in the first batch, which may span several chunks.
         if BatchView::first(&download.head).is_err() {
             download.head.extend_from_slice(&bytes);
         }
@@ -328,7 +334,7 @@ impl Quorum {
         }
     }
 
-    /// A request by which this replica corrects its entry among the voters, if that is needed.
+    /// Returns a request that corrects this replica's entry in the voter set, if needed.
     fn voter_request(&self) -> Option<RequestBody> {
         let State::Follower(follower) = &self.state else { return None };
         let (voters, level) = (self.log.voters(), self.log.kraft_version());
@@ -343,7 +349,7 @@ impl Quorum {
         if level == 0 || !self.config.is_controller || !self.config.auto_join {
             return None;
         }
-        // After a change of disks the old directory is still a voter.
+        // After a disk replacement, the old directory is still a voter and must be removed first.
         Some(match voters.get(own.id) {
             Some(old) => self.remove_voter_request(old.key.directory_id).into(),
             None => self.add_voter_request().into(),
@@ -388,7 +394,7 @@ impl Quorum {
         }
     }
 
-    /// Notes that the leader has this voter's addresses.
+    /// Records that the leader has this voter's endpoints.
     pub(crate) fn on_update_voter_response(&mut self, response: &UpdateRaftVoterResponse) -> bool {
         let current = &response.current_leader;
         let endpoints: [ottla_wire::messages::vote_response::NodeEndpoint; 0] = [];
@@ -406,7 +412,8 @@ impl Quorum {
         true
     }
 
-    /// Reads the response to an attempt to join. The next one follows after a while, if it is needed.
+    /// Handles the response to an auto-join attempt, and schedules another attempt in case it is
+    /// needed.
     pub(crate) fn on_voter_change_response(&mut self, error_code: i16) -> bool {
         let settled = [
             ErrorCode::None,

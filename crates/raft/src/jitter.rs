@@ -1,4 +1,4 @@
-//! Random delays from a seed (SplitMix64): two replicas must not stand for election at the same time.
+//! Seeded random delays (SplitMix64) that keep replicas from starting elections at the same time.
 
 #[derive(Clone, Debug)]
 pub(crate) struct Jitter(u64);
@@ -8,7 +8,7 @@ impl Jitter {
         Self(seed)
     }
 
-    /// A number from 0 up to and without `bound`; 0 if that is not positive.
+    /// Returns a number in `0..bound`, or 0 if `bound` is not positive.
     pub fn below(&mut self, bound: i64) -> i64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;

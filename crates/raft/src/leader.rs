@@ -1,4 +1,4 @@
-//! The leader's view of the other replicas: how far they are, and what a majority has.
+//! The leader's tracking of replica progress and of the offset that a majority has reached.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,30 +14,32 @@ use crate::voter_set::VoterSet;
 const OBSERVER_SESSION_MS: i64 = 5 * 60 * 1000;
 /// A replica can become a voter if it has caught up and has fetched within this time.
 const CAUGHT_UP_MS: i64 = 60 * 60 * 1000;
-/// Fetches that wait for records. Each replica has one under way; beyond this number the oldest gets an empty
-/// response.
+/// Maximum number of parked fetches. Each replica has one fetch in flight. Beyond this limit, the
+/// oldest fetch gets an empty response.
 pub(crate) const PARKED_FETCHES_MAX: usize = 10_000;
 
 /// State of a leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
     own_key: ReplicaKey,
-    /// End of the log at the election. The high watermark is unknown until a majority has a later record.
+    /// The log end offset at the time of election. The high watermark is unknown until a majority
+    /// has a record from this epoch.
     pub epoch_start: i64,
     pub high_watermark: Option<i64>,
     voters: BTreeMap<i32, Progress>,
     observers: BTreeMap<ReplicaKey, Progress>,
-    /// Voters that have fetched since the last time a majority had.
+    /// Voters that have fetched since the last successful quorum check.
     fetched: BTreeSet<i32>,
-    /// The leader resigns at this time unless a majority fetches before.
+    /// The leader resigns at this time unless a majority has fetched by then.
     pub quorum_until: Millis,
     quorum_timeout_ms: i64,
-    /// Next look at voters that do not fetch.
+    /// When to next check for voters that are not fetching.
     pub announce_at: Millis,
     pub unappended: Unappended,
     pub parked: Vec<ParkedFetch>,
     pub voter_change: Option<VoterChange>,
-    /// With kraft.version 0: the voters as they describe themselves. `None` once an upgrade is appended.
+    /// With `kraft.version` 0, the voter details that the voters themselves reported. `None` once
+    /// an upgrade is appended.
     pub described_voters: Option<VoterSet>,
     pub is_resigning: bool,
 }
@@ -53,12 +55,12 @@ pub(crate) struct Progress {
     leader_end: i64,
 }
 
-/// Batches of the controller that wait for others, to share a sync.
+/// Controller batches that are buffered so that they can share a sync.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unappended {
     pub batches: Vec<Bytes>,
     pub bytes: usize,
-    /// Offset after the last of them.
+    /// The offset after the last buffered batch.
     pub end: Option<i64>,
     pub append_at: Millis,
 }
@@ -89,7 +91,7 @@ impl Leader {
         now: Millis,
     ) -> Self {
         let progress = |key: ReplicaKey| (key.id, Progress::new(key));
-        // Longer than a fetch time-out, within which followers notice a dead leader.
+        // Longer than the fetch timeout, within which followers detect a dead leader.
         let quorum_timeout_ms = fetch_timeout_ms * 3 / 2;
         Self {
             own_key,
@@ -109,7 +111,7 @@ impl Leader {
         }
     }
 
-    /// Takes over the voters of the log. A removed voter becomes an observer.
+    /// Applies the log's voter set. A removed voter becomes an observer.
     pub fn set_voters(&mut self, voters: &VoterSet, now: Millis) {
         let mut old = std::mem::take(&mut self.voters);
         for voter in voters.iter() {
@@ -129,7 +131,7 @@ impl Leader {
         self.quorum_until = now + self.quorum_timeout_ms;
     }
 
-    /// Notes a fetch: the replica has synced everything before `offset`.
+    /// Records a fetch, which means that the replica has synced everything before `offset`.
     pub fn fetched(&mut self, key: ReplicaKey, offset: i64, leader_end: i64, now: Millis) {
         let progress = self.progress_mut(key);
         if offset >= leader_end {
@@ -143,7 +145,7 @@ impl Leader {
         self.heard_from(key, now);
     }
 
-    /// Notes a sign that a replica follows this leader.
+    /// Records that a replica is still following this leader.
     pub fn heard_from(&mut self, key: ReplicaKey, now: Millis) {
         if self.is_voter(key) {
             self.fetched.insert(key.id);
@@ -155,16 +157,18 @@ impl Leader {
         }
     }
 
-    /// Notes that the leader has synced its log up to `end`, and returns a higher high watermark.
+    /// Records that the leader has synced its log up to `end`. Returns the high watermark if it
+    /// advanced.
     pub fn synced(&mut self, end: i64) -> Option<i64> {
         self.progress_mut(self.own_key).end = Some(end);
         self.raise_high_watermark()
     }
 
-    /// Raises the high watermark to the offset that a majority of the voters has reached.
+    /// Advances the high watermark to the offset that a majority of voters has reached.
     ///
-    /// Records of earlier epochs are not committed by counting them: a later leader might still replace them. A
-    /// majority with a record of this epoch settles them as well.
+    /// Records from earlier epochs are never committed by counting replicas, because a later leader
+    /// could still overwrite them. They become committed once a majority has a record from this
+    /// epoch.
     pub fn raise_high_watermark(&mut self) -> Option<i64> {
         let mut ends: Vec<Option<i64>> = self.voters.values().map(|voter| voter.end).collect();
         ends.sort_unstable_by(|one, other| other.cmp(one));
@@ -176,17 +180,17 @@ impl Leader {
         })
     }
 
-    /// True if the replica is a voter.
+    /// Returns true if the replica is a voter.
     pub fn is_voter(&self, key: ReplicaKey) -> bool {
         self.voters.get(&key.id).is_some_and(|voter| voter.key.matches(key))
     }
 
-    /// True if no majority can be lost.
+    /// Returns true if this leader is the only voter, so it cannot lose its majority.
     pub fn is_only_voter(&self) -> bool {
         self.voters.len() == 1 && self.is_voter(self.own_key)
     }
 
-    /// Other voters, the most up-to-date first.
+    /// Returns the other voters, most up-to-date first.
     pub fn successors(&self) -> Vec<ReplicaKey> {
         let others = self.voters.values().filter(|voter| !voter.key.matches(self.own_key));
         let mut others: Vec<&Progress> = others.collect();
@@ -194,7 +198,7 @@ impl Leader {
         others.into_iter().map(|voter| voter.key).collect()
     }
 
-    /// Other voters that have not fetched for `silence_ms`.
+    /// Returns the other voters that have not fetched for `silence_ms`.
     pub fn silent_voters(&self, silence_ms: i64, now: Millis) -> Vec<ReplicaKey> {
         let others = self.voters.values().filter(|voter| !voter.key.matches(self.own_key));
         let silent =
@@ -202,7 +206,7 @@ impl Leader {
         silent.map(|voter| voter.key).collect()
     }
 
-    /// True if an observer can become a voter without holding up commits.
+    /// Returns true if an observer can become a voter without delaying commits.
     pub fn is_caught_up(&self, key: ReplicaKey, now: Millis) -> bool {
         self.observers.get(&key).is_some_and(|observer| {
             observer.caught_up_at.is_some()
@@ -210,12 +214,12 @@ impl Leader {
         })
     }
 
-    /// Voters by ascending id.
+    /// Returns the voters in ascending ID order.
     pub fn voters(&self) -> impl Iterator<Item = &Progress> {
         self.voters.values()
     }
 
-    /// Observers that have fetched in the last minutes.
+    /// Returns the observers that have fetched recently, and forgets the rest.
     pub fn observers(&mut self, now: Millis) -> impl Iterator<Item = &Progress> {
         let own_key = self.own_key;
         self.observers.retain(|key, observer| {

@@ -1,7 +1,9 @@
-//! A leader's own log: control records, batches of the controller, and the high watermark.
+//! Appends control records and controller batches to the leader's log, and advances the high
+//! watermark.
 //!
-//! Followers may get records before the leader has synced them: a leader that loses them in a crash does not write
-//! others in their epoch.
+//! Followers may receive records before the leader has synced them. This is safe because the leader
+//! counts itself toward a majority only after its sync, and a leader that restarts never appends in
+//! the same epoch again.
 
 use bytes::Bytes;
 use ottla_wire::ErrorCode;
@@ -16,14 +18,15 @@ use crate::quorum::{AppendPosition, Poll, Quorum};
 use crate::state::State;
 use crate::voter_set::VoterSet;
 
-/// Batches of the controller that wait for others are appended at this size.
+/// Buffered controller batches are appended once they reach this size.
 const UNAPPENDED_BYTES_MAX: usize = 1024 * 1024;
 
-/// Offset of voters that are in the bootstrap snapshot and not in the log.
+/// The offset of a voter set that comes from the bootstrap snapshot rather than the log.
 const BOOTSTRAP_OFFSET: i64 = -1;
 
 impl Quorum {
-    /// Appends the first records of an epoch, by which the records of earlier epochs are committed, too.
+    /// Appends the first records of an epoch. Committing them also commits the records from earlier
+    /// epochs.
     pub(crate) fn begin_epoch(&mut self, granting: &[i32]) {
         let voters = self.log.voters();
         let named = |id| ChangeVoter { voter_id: id, ..ChangeVoter::default() };
@@ -47,7 +50,7 @@ impl Quorum {
         self.append_control(&records);
     }
 
-    /// Appends a voter set, which counts from now on. Returns its offset.
+    /// Appends a voter set, which takes effect immediately. Returns its offset.
     pub(crate) fn append_voters(&mut self, voters: &VoterSet) -> i64 {
         let records = [(ControlType::KRaftVoters, encode(&voters.to_record()))];
         self.append_control(&records)
@@ -69,7 +72,8 @@ impl Quorum {
         self.log.end() - 1
     }
 
-    /// Takes batches of the active controller in. They are appended after a while, to share a sync.
+    /// Buffers batches from the active controller. They are appended after the linger time so that
+    /// they share a sync.
     pub(crate) fn append_later(&mut self, batches: Bytes) {
         let Some(AppendPosition { epoch, offset }) = self.append_position() else { return };
         let mut end = offset;
@@ -96,7 +100,8 @@ impl Quorum {
         }
     }
 
-    /// Keeps the quorum together, and appends what has waited long enough.
+    /// Checks that the leader still has a majority, contacts silent voters, and appends buffered
+    /// batches that are due.
     pub(crate) fn poll_leader(&mut self) -> Poll {
         let silence_ms = self.config.timeouts.fetch_ms / 2;
         let (now, is_shutting_down) = (self.now, self.is_shutting_down());
@@ -123,7 +128,7 @@ impl Quorum {
         self.answer_expired_fetches();
         let State::Leader(leader) = &self.state else { return Poll::Again };
         let mut next = expired;
-        // A quorum of one has no messages to send, and sleeps.
+        // A sole voter has no messages to send, so it needs no timers for them.
         if !leader.is_only_voter() {
             next = next.min(leader.announce_at).min(leader.quorum_until);
         }
@@ -134,7 +139,7 @@ impl Quorum {
         Poll::Until(next.min(parked.unwrap_or(Millis::MAX)))
     }
 
-    /// Raises the high watermark after a fetch, if a majority has more now.
+    /// Advances the high watermark after a fetch, if a majority has made progress.
     pub(crate) fn raise_high_watermark(&mut self) {
         let State::Leader(leader) = &mut self.state else { return };
         if let Some(high_watermark) = leader.raise_high_watermark() {
@@ -142,7 +147,7 @@ impl Quorum {
         }
     }
 
-    /// Refuses what waits for a leader that leads no longer.
+    /// Fails the pending requests of a leader that has stepped down.
     pub(crate) fn refuse_waiting_requests(&mut self, leader: Leader) {
         for fetch in leader.parked {
             self.refuse_fetch(fetch, ErrorCode::NotLeaderOrFollower);
@@ -175,7 +180,8 @@ impl Quorum {
             leader.set_voters(self.log.voters(), now);
         }
         self.answer_parked_fetches();
-        // Followers copy the records while this replica syncs them. It counts itself after that.
+        // Followers replicate the records while the leader syncs. The leader counts itself only
+        // after the sync.
         self.effects.push(Effect::Flush);
         let end = self.log.end();
         let State::Leader(leader) = &mut self.state else { return };
@@ -191,7 +197,7 @@ impl Quorum {
     }
 }
 
-/// Control records that fix the version of the quorum and its voters.
+/// Builds the control records that set `kraft.version` and the voter set.
 pub(crate) fn quorum_records(kraft_version: i16, voters: &VoterSet) -> [(ControlType, Bytes); 2] {
     let version =
         KRaftVersionRecord { k_raft_version: kraft_version, ..KRaftVersionRecord::default() };

@@ -1,36 +1,62 @@
-//! Pure. The quorum of the metadata log, as Apache Kafka's KRaft has it.
+//! The Raft quorum of the metadata log, compatible with Apache Kafka's KRaft. Performs no I/O.
 //!
-//! A [`Quorum`] is one replica: a voter, or an observer such as a broker. It takes [`Event`]s with the time and
-//! returns [`Effect`]s. Its messages are Kafka's own, so its peers may be nodes of Apache Kafka.
+//! A [`Quorum`] is one replica: a voter, or an observer such as a broker. It consumes [`Event`]s
+//! together with the current time and returns [`Effect`]s. It uses Kafka's own messages, so its
+//! peers can be Apache Kafka nodes.
+//!
+//! # Protocol
+//! A voter that loses contact with the leader first asks for pre-votes, and starts a new epoch only
+//! if a majority would support it. Each voter grants at most one vote per epoch, and only to a
+//! candidate whose log is at least as up-to-date as its own. An epoch therefore has at most one
+//! leader, and that leader has every committed record.
+//!
+//! Replication is pull-based. A follower fetches with its log end offset and last epoch. If they
+//! match the leader's log, the fetch also acknowledges all earlier records. Otherwise the leader
+//! tells the follower where to truncate or which snapshot to fetch. Records are committed once a
+//! majority of voters has synced them along with a record from the current epoch. A leader that
+//! stops hearing from a majority resigns.
 //!
 //! # Contract for the driver
-//! - One thread steps the quorum and carries out the effects of a step **in their order, each complete before the
-//!   next**. So a vote is on disk before its response, and records are synced before a fetch acknowledges them.
-//! - If an effect on the log, a snapshot or `quorum-state` fails, the quorum is dropped. It is started again from
-//!   what is on disk, or the process ends.
-//! - `Append`: batches have their offsets and epochs. They are written as they are.
-//! - `Commit`: the state machine applies the records before the offset. What it needs from them is done before the
-//!   next effect, since `LeaderChange` may name this node as the active controller.
-//! - An active controller builds batches for [`Quorum::append_position`] and passes them in [`Event::Append`]. When
-//!   `LeaderChange` names another epoch or leader, it forgets everything that is not committed.
-//! - `Send`: the newest version that both sides know. A request that this version can't encode, or that the peer
-//!   does not know, fails as `UnsupportedVersion`. Each request gets at most one response; a late one is ignored.
-//! - `Respond`: [`Piece`] names bytes of the log or of a snapshot, which [`Piece::place`] puts into the response.
-//! - `WriteSnapshot`: an unfinished snapshot is deleted when another one begins, and at a start.
-//! - `Stopped` ends a shutdown. Without a successor it may never come: the driver waits some seconds at most.
-//! - The time is [`Millis`] on a clock that never steps. `Tick` comes at [`Quorum::next_deadline`].
+//! - One thread steps the quorum and executes each step's effects **in order, completing each
+//!   effect before starting the next**. This ensures that a vote is on disk before its response is
+//!   sent, and that records are synced before a fetch acknowledges them.
+//! - If an effect on the log, a snapshot or `quorum-state` fails, the driver drops the quorum. It
+//!   then restarts the quorum from the state on disk, or exits.
+//! - `Append`: the batches already have their offsets and epochs, and are written unchanged.
+//! - `Commit`: the state machine applies the records before the offset. This must finish before the
+//!   next effect, since `LeaderChange` may make this node the active controller.
+//! - The active controller builds batches for [`Quorum::append_position`] and passes them in
+//!   [`Event::Append`]. When `LeaderChange` reports a different epoch or leader, it discards all
+//!   uncommitted state.
+//! - `Send`: the driver uses the highest version that both sides support. A request that this
+//!   version cannot encode, or that the peer does not support, fails with `UnsupportedVersion`.
+//!   Each request gets at most one response, and late responses are ignored.
+//! - `Respond`: a [`Piece`] specifies log or snapshot bytes, which the driver inserts into the
+//!   response with [`Piece::place`].
+//! - `WriteSnapshot`: the driver deletes a partial snapshot when another download starts, and at
+//!   startup.
+//! - `Stopped` completes a shutdown. It may never arrive if no successor is elected, so the driver
+//!   waits a few seconds at most.
+//! - Time is monotonic, in [`Millis`]. The driver delivers `Tick` at [`Quorum::next_deadline`].
 //!
-//! At a start the driver describes its log: [`LogIndex::recovered`] with the epochs, [`LogIndex::load_snapshot`]
-//! for the newest snapshot, [`LogIndex::append`] for each batch after it, and [`Election::read`] for `quorum-state`.
-//! `format` makes a node the first voter by a snapshot `0-0` that names it; the others join by AddRaftVoter.
+//! At startup, the driver describes its log by calling [`LogIndex::recovered`] with the epochs,
+//! [`LogIndex::load_snapshot`] for the latest snapshot, [`LogIndex::append`] for each later batch,
+//! and [`Election::read`] for `quorum-state`. `format` makes a node the initial voter by writing
+//! snapshot `0-0` with that voter set. Other voters join with AddRaftVoter.
 //!
 //! # Layout
-//! - `quorum`: steps, requests, responses; `state`, `transitions`: states of a replica
-//! - `vote`, `epochs`: elections, and a leader's messages to the voters
-//! - `leading`, `leader`: records and high watermark of a leader; `fetch`: what it sends to followers
-//! - `follow`: a follower's copy; `peers`: requests under way
-//! - `voter_changes`, `voter_set`: voters of the log; `voter_search`: voters that have moved; `describe`: DescribeQuorum
-//! - `log_index`: positions in the log; `quorum_state`: the file; `event`, `config`, `replica`: types
+//! - `quorum`: steps, requests and responses
+//! - `state`, `transitions`: the states of a replica
+//! - `vote`, `epochs`: elections and leader announcements
+//! - `leading`, `leader`: the leader's appends and high watermark
+//! - `fetch`, `follow`: the leader and follower sides of replication
+//! - `peers`: in-flight requests
+//! - `voter_changes`, `voter_set`: the voter set and its changes
+//! - `voter_search`: finds voters that have moved
+//! - `describe`: DescribeQuorum
+//! - `log_index`: positions in the log
+//! - `quorum_state`: the `quorum-state` file
+//! - `event`, `config`, `replica`: shared types
 
 mod config;
 mod describe;

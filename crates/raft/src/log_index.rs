@@ -1,7 +1,8 @@
-//! Positions in the metadata log: its ends, epochs and snapshots, and the control records about the quorum.
+//! An in-memory index of the metadata log: its start and end offsets, epochs, snapshots and quorum
+//! control records.
 //!
-//! The records themselves are the driver's. A voter set counts from the moment at which it is appended, and a
-//! truncation takes it back.
+//! The driver stores the records themselves. A voter set takes effect as soon as it is appended,
+//! and is reverted if it is truncated.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +12,12 @@ use ottla_wire::records::{BatchError, BatchView, ControlType};
 
 use crate::voter_set::VoterSet;
 
-/// Size that a control batch may have after decompression.
+/// Maximum decompressed size of a control batch.
 const CONTROL_BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// An end of the log: the offset after the last record, and that record's epoch. Identifies snapshots, too.
+/// A log end offset and the epoch of the last record. Also identifies a snapshot.
 ///
-/// The greater of two positions is the one of the more up-to-date log.
+/// A greater position means a more up-to-date log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPosition {
     pub epoch: i32,
@@ -26,11 +27,11 @@ pub struct LogPosition {
 /// Snapshot with the bootstrap records that `format` writes. It is not sent to other replicas.
 pub(crate) const BOOTSTRAP_SNAPSHOT: LogPosition = LogPosition { epoch: 0, offset: 0 };
 
-/// A batch that can't follow the end of the log.
+/// Why a batch cannot be appended to the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum IndexError {
-    /// The batch begins elsewhere.
+    /// The batch does not start at the log end offset.
     #[error("batch at offset {offset}, expected {expected}")]
     Offset { offset: i64, expected: i64 },
     /// The batch is damaged.
@@ -44,11 +45,11 @@ pub enum IndexError {
 /// Comparison of a fetch position with the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchPosition {
-    /// The log contains it.
+    /// The position matches the leader's log.
     Valid,
-    /// The follower truncates to this position and asks again.
+    /// The follower must truncate to this position and fetch again.
     Diverging(LogPosition),
-    /// The log begins later: the follower needs this snapshot.
+    /// The log no longer covers the position, so the follower needs this snapshot.
     Snapshot(LogPosition),
 }
 
@@ -67,13 +68,14 @@ pub struct LogIndex {
 }
 
 impl LogIndex {
-    /// An empty log. `static_voters` are those of `controller.quorum.voters`; they count until the log names others.
+    /// Creates an empty index. `static_voters` comes from `controller.quorum.voters` and applies
+    /// until the log defines a voter set.
     pub fn new(static_voters: VoterSet) -> Self {
         Self::recovered(static_voters, 0, Vec::new())
     }
 
-    /// A log from `start` on whose epochs are known. Then the newest snapshot is loaded, if there is one, and the
-    /// batches after it are appended.
+    /// Creates an index for a log that starts at `start` and has the given epochs. The caller then
+    /// loads the latest snapshot, if any, and appends the batches that follow it.
     pub fn recovered(static_voters: VoterSet, start: i64, epochs: Vec<LogPosition>) -> Self {
         Self {
             start,
@@ -108,7 +110,7 @@ impl LogIndex {
         Ok(())
     }
 
-    /// Notes a snapshot of records that are in the log.
+    /// Registers a snapshot of records that are in the log.
     pub fn add_snapshot(&mut self, id: LogPosition, bytes: u64) {
         self.snapshots.insert(id, bytes);
     }
@@ -116,7 +118,7 @@ impl LogIndex {
     /// Appends a batch.
     ///
     /// # Errors
-    /// The batch is damaged or begins at another offset. The log is then as before.
+    /// The batch is corrupt or does not start at the log end offset. The index is left unchanged.
     pub fn append(&mut self, batch: &BatchView<'_>) -> Result<(), IndexError> {
         let header = *batch.header();
         if header.base_offset != self.end {
@@ -140,7 +142,7 @@ impl LogIndex {
         Ok(())
     }
 
-    /// Removes the records from `end` on.
+    /// Removes the records at and after `end`.
     pub(crate) fn truncate(&mut self, end: i64) {
         self.end = self.end.min(end);
         self.epochs.retain(|epoch| epoch.offset < end);
@@ -178,54 +180,55 @@ impl LogIndex {
         self.kraft_version.remove_before(self.start);
     }
 
-    /// Offset of the first record.
+    /// Returns the log start offset.
     pub fn start(&self) -> i64 {
         self.start
     }
 
-    /// Offset after the last record.
+    /// Returns the log end offset.
     pub fn end(&self) -> i64 {
         self.end
     }
 
-    /// End of the log with the epoch of the last record.
+    /// Returns the log end offset and the epoch of the last record.
     pub fn last_position(&self) -> LogPosition {
         let snapshot = || self.snapshots.keys().rfind(|snapshot| snapshot.offset == self.end);
         let epoch = self.epochs.last().or_else(snapshot).map_or(0, |last| last.epoch);
         LogPosition { epoch, offset: self.end }
     }
 
-    /// Voters of the last record about them, committed or not, else the static ones.
+    /// Returns the latest voter set in the log, committed or not, or else the static voters.
     pub fn voters(&self) -> &VoterSet {
         self.voters.last().map_or(&self.static_voters, |(_, voters)| voters)
     }
 
-    /// Offset of the last voters record: -1 if it is in the bootstrap snapshot, `None` without one.
+    /// Returns the offset of the latest voters record: -1 if it is in the bootstrap snapshot, or
+    /// `None` if there is no such record.
     pub fn voters_offset(&self) -> Option<i64> {
         self.voters.last().map(|(offset, _)| *offset)
     }
 
-    /// Voters as of a snapshot that ends at `end`. `None` if the log names none.
+    /// Returns the voter set for a snapshot that ends at `end`, or `None` if the log defines none.
     pub fn voters_before(&self, end: i64) -> Option<&VoterSet> {
         self.voters.before(end)
     }
 
-    /// Voters that the last record about them replaced.
+    /// Returns the voter set that the latest voters record replaced.
     pub(crate) fn replaced_voters(&self) -> Option<&VoterSet> {
         self.voters.0.iter().nth_back(1).map(|(_, voters)| voters)
     }
 
-    /// Level of the feature `kraft.version`.
+    /// Returns the current `kraft.version`.
     pub fn kraft_version(&self) -> i16 {
         self.kraft_version.last().map_or(0, |(_, version)| *version)
     }
 
-    /// Level of the feature `kraft.version` as of a snapshot that ends at `end`.
+    /// Returns the `kraft.version` for a snapshot that ends at `end`.
     pub fn kraft_version_before(&self, end: i64) -> i16 {
         self.kraft_version.before(end).copied().unwrap_or(0)
     }
 
-    /// End of the newest snapshot. What it contains was committed.
+    /// Returns the end offset of the latest snapshot, whose records are known to be committed.
     pub(crate) fn committed_end(&self) -> Option<i64> {
         self.snapshots.keys().next_back().map(|id| id.offset).filter(|end| *end > 0)
     }
@@ -238,7 +241,7 @@ impl LogIndex {
         self.snapshots.get(&id).copied()
     }
 
-    /// Compares a follower's end with this log.
+    /// Validates a follower's fetch position against this log.
     pub(crate) fn check(&self, follower: LogPosition) -> FetchPosition {
         let newest = self.snapshots.keys().next_back().filter(|id| **id != BOOTSTRAP_SNAPSHOT);
         if let (0, Some(newest)) = (follower.offset, newest) {
@@ -262,7 +265,7 @@ impl LogIndex {
         }
     }
 
-    /// Offset to which a follower truncates that parts from its leader at `diverging`.
+    /// Returns the offset to truncate to when the leader reports divergence at `diverging`.
     pub(crate) fn truncation_offset(&self, diverging: LogPosition) -> i64 {
         if diverging.epoch == 0 {
             return diverging.offset.min(self.end);
@@ -274,7 +277,7 @@ impl LogIndex {
         }
     }
 
-    /// End of the largest epoch up to `epoch`.
+    /// Returns the end position of the largest epoch that is at most `epoch`.
     fn end_of(&self, epoch: i32) -> LogPosition {
         let last = self.last_position();
         let next = self.epochs.partition_point(|known| known.epoch <= epoch);
@@ -283,7 +286,7 @@ impl LogIndex {
             Some(known) => LogPosition { epoch: known.epoch, offset: later.offset },
             None => LogPosition { epoch, offset: later.offset },
         };
-        // At its start the log continues a snapshot, whose epoch may be older.
+        // The start of the log follows a snapshot, whose epoch may be older.
         match self.snapshots.keys().next() {
             Some(oldest) if oldest.offset == found.offset && found.epoch == epoch => *oldest,
             _ => found,
@@ -354,7 +357,7 @@ impl<T> History<T> {
         self.0.retain(|(offset, _)| *offset < end);
     }
 
-    /// Keeps the last value before `start`, which still holds there.
+    /// Removes old values, but keeps the last value before `start`, which is still in effect there.
     fn remove_before(&mut self, start: i64) {
         let first = self.0.iter().rposition(|(offset, _)| *offset < start).unwrap_or(0);
         self.0.drain(..first);
@@ -371,7 +374,7 @@ mod tests {
         LogPosition { epoch, offset }
     }
 
-    /// A log with these epochs, each with so many batches of one record.
+    /// Builds a log with the given number of single-record batches in each epoch.
     fn log(epochs: &[(i32, i64)]) -> LogIndex {
         let mut log = LogIndex::new(VoterSet::default());
         for (epoch, count) in epochs {

@@ -1,4 +1,4 @@
-//! The metadata log's name in messages, and checks that all responses share.
+//! Identifiers of the metadata partition, and checks shared by all Raft messages.
 
 use ottla_wire::messages::{
     begin_quorum_epoch_response, end_quorum_epoch_response, fetch_response,
@@ -13,7 +13,7 @@ pub(crate) const TOPIC: &str = "__cluster_metadata";
 pub(crate) const TOPIC_ID: Uuid = Uuid::ONE;
 pub(crate) const PARTITION: i32 = 0;
 
-/// The element of a list that has one.
+/// Returns the sole element of a single-element list.
 pub(crate) fn only<T>(items: &[T]) -> Option<&T> {
     match items {
         [item] => Some(item),
@@ -29,14 +29,14 @@ pub(crate) struct Outcome {
     pub endpoints: Endpoints,
 }
 
-/// The sender's leader, for a response.
+/// The leader information that this replica includes in a response.
 pub(crate) struct LeaderInfo {
     pub id: i32,
     pub epoch: i32,
     pub address: Option<Address>,
 }
 
-/// A response's endpoint of the leader.
+/// The leader endpoint in a response.
 pub(crate) trait NodeEndpoint {
     fn node_id(&self) -> i32;
     fn address(&self) -> Address;
@@ -65,7 +65,8 @@ node_endpoint!(
 );
 
 impl Quorum {
-    /// Reads the leader of a response. Without its address, the voters have it.
+    /// Extracts the leader from a response. If its endpoint is missing, looks it up in the voter
+    /// set.
     pub(crate) fn outcome<E: NodeEndpoint>(
         &self,
         error: i16,
@@ -83,8 +84,9 @@ impl Quorum {
         Outcome { error, epoch, leader, endpoints }
     }
 
-    /// Handles what all responses have in common. `None` if the rest of the response is to be read; otherwise false
-    /// if the next request to that node should wait a moment.
+    /// Handles the fields common to all responses. Returns `None` if the caller should process the
+    /// rest of the response. Otherwise, `Some(false)` means that the next request to that node
+    /// should back off.
     pub(crate) fn settle(&mut self, outcome: Outcome) -> Option<bool> {
         let Outcome { error, epoch, leader, endpoints } = outcome;
         let before = (self.epoch, self.leader_id(), self.role());
@@ -98,8 +100,9 @@ impl Quorum {
         (error != ErrorCode::None.code() || before.0 < epoch).then_some(has_learnt)
     }
 
-    /// The leader as this replica knows it, with its address on a listener. Another replica without an address is not
-    /// named: a new node of Apache Kafka, which knows no voters yet, would exit.
+    /// Returns the known leader and its address on a listener. A remote leader with no known
+    /// address is omitted, because reporting it would make a new Apache Kafka node, which knows no
+    /// voters yet, exit.
     pub(crate) fn leader_info(&self, listener: &str) -> LeaderInfo {
         let leader = self.leader_id();
         let address = self.leader_endpoints().get(listener).cloned();
@@ -114,7 +117,7 @@ impl Quorum {
         cluster_id.is_some_and(|id| id != self.config.cluster_id)
     }
 
-    /// Refuses a request that only the leader of its epoch answers.
+    /// Rejects a request unless this replica is the leader of the request's epoch.
     pub(crate) fn check_leader_request(&self, epoch: i32) -> Result<(), ErrorCode> {
         match epoch.cmp(&self.epoch) {
             std::cmp::Ordering::Less => Err(ErrorCode::FencedLeaderEpoch),
@@ -125,7 +128,7 @@ impl Quorum {
         }
     }
 
-    /// Refuses a request of a candidate or leader of an earlier epoch.
+    /// Rejects a request from a candidate or leader of an earlier epoch.
     pub(crate) fn check_election_request(&self, sender: i32, epoch: i32) -> Result<(), ErrorCode> {
         match (epoch < self.epoch, sender < 0) {
             (true, _) => Err(ErrorCode::FencedLeaderEpoch),

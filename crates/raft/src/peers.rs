@@ -1,4 +1,4 @@
-//! Requests under way: at most one to each node, and a pause after a failure.
+//! Tracks in-flight requests, allowing at most one per node and backing off after a failure.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use ottla_wire::ApiKey;
 
 use crate::event::Millis;
 
-/// Nodes to which a request is under way, or recently failed. All others are ready.
+/// The nodes with an in-flight or recently failed request. All other nodes are ready.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
     peers: BTreeMap<i32, Peer>,
@@ -34,30 +34,31 @@ impl Peers {
         Self { peers: BTreeMap::new(), request_timeout_ms, retry_backoff_ms, last_correlation: 0 }
     }
 
-    /// The time from which a node accepts a request; `None` if it is ready.
+    /// Returns when the next request may be sent to a node, or `None` if the node is ready.
     pub fn busy_until(&self, id: i32, now: Millis) -> Option<Millis> {
         self.peers.get(&id).map(|peer| peer.until()).filter(|until| *until > now)
     }
 
-    /// True if a request to the node was not answered in time.
+    /// Returns true if the request to the node has timed out.
     pub fn is_timed_out(&self, id: i32, now: Millis) -> bool {
         matches!(self.peers.get(&id), Some(Peer::Waiting { until, .. }) if *until <= now)
     }
 
-    /// True if the last request to the node failed a moment ago.
+    /// Returns true while backing off after a failed request to the node.
     pub fn is_backing_off(&self, id: i32, now: Millis) -> bool {
         matches!(self.peers.get(&id), Some(Peer::BackingOff { until }) if *until > now)
     }
 
-    /// The time at which the first request under way times out.
+    /// Returns the earliest timeout among the in-flight requests.
     pub fn waits_until(&self, now: Millis) -> Option<Millis> {
         let waiting = self.peers.values().filter(|peer| matches!(peer, Peer::Waiting { .. }));
         waiting.map(|peer| peer.until()).filter(|until| *until > now).min()
     }
 
-    /// Notes a sent request and returns its correlation id.
+    /// Records a sent request and returns its correlation ID.
     pub fn sent(&mut self, id: i32, api: ApiKey, now: Millis) -> u64 {
-        // A response that is late by now must not come in beside the one to this request.
+        // Forget expired requests, so that a late response is not accepted alongside the response
+        // to this request.
         self.peers.retain(|_, peer| peer.until() > now);
         self.last_correlation += 1;
         let correlation = self.last_correlation;
@@ -66,7 +67,8 @@ impl Peers {
         correlation
     }
 
-    /// The node and API of a request that is still expected. The node is ready then.
+    /// If the response is still expected, returns the request's node and API and marks the node as
+    /// ready.
     pub fn answered(&mut self, correlation: u64) -> Option<(i32, ApiKey)> {
         let expected = self.peers.iter().find_map(|(id, peer)| match peer {
             Peer::Waiting { correlation: expected, api, .. } if *expected == correlation => {
@@ -77,7 +79,7 @@ impl Peers {
         expected.inspect(|(id, _)| self.forget(*id))
     }
 
-    /// Begins a pause after a failure.
+    /// Starts a backoff after a failure.
     pub fn back_off(&mut self, id: i32, now: Millis) {
         self.peers.insert(id, Peer::BackingOff { until: now + self.retry_backoff_ms });
     }
@@ -86,7 +88,7 @@ impl Peers {
         self.peers.remove(&id);
     }
 
-    /// Ignores the responses to all requests under way.
+    /// Forgets all in-flight requests, so that their responses are ignored.
     pub fn forget_all(&mut self) {
         self.peers.clear();
     }

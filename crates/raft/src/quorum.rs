@@ -1,4 +1,5 @@
-//! A replica of the metadata log: events in, effects out.
+//! The Raft state machine for one replica of the metadata log. It consumes events and returns
+//! effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +16,9 @@ use crate::replica::Endpoints;
 use crate::state::{Prospective, State};
 use crate::voter_search::VoterSearch;
 
-/// APIs of requests that a driver passes to the quorum, on a controller's listeners.
+/// The APIs that the driver routes from the controller listeners to the quorum.
 ///
-/// Fetch is among them for the metadata log alone.
+/// Fetch is included only for the metadata log.
 pub const SERVED_APIS: [ApiKey; 9] = [
     ApiKey::Vote,
     ApiKey::BeginQuorumEpoch,
@@ -30,7 +31,8 @@ pub const SERVED_APIS: [ApiKey; 9] = [
     ApiKey::UpdateRaftVoter,
 ];
 
-/// Time for which a refused connection counts. A leader asks voters that do not fetch more often than that.
+/// How long a node is considered down after a refused connection. A leader contacts non-fetching
+/// voters more often than this.
 const REFUSAL_MS: i64 = 3_000;
 
 /// A replica of the metadata log.
@@ -53,11 +55,11 @@ pub struct Quorum {
     run: Run,
     /// Voters whose hosts have refused connections during the shutdown.
     gone: BTreeSet<i32>,
-    /// The last refusal of each node that has not answered since.
+    /// Time of the last refused connection, for each node that has not responded since.
     pub(crate) refused_at: BTreeMap<i32, Millis>,
 }
 
-/// Progress towards the end.
+/// The shutdown state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Run {
     Running,
@@ -83,7 +85,7 @@ pub struct AppendPosition {
     pub offset: i64,
 }
 
-/// A transition, or the time of the next one.
+/// The result of polling a state: poll again after a transition, or wait until the given time.
 pub(crate) enum Poll {
     Again,
     Until(Millis),
@@ -126,7 +128,8 @@ impl Quorum {
         (quorum, effects)
     }
 
-    /// Takes an event in. The driver carries out the effects in their order; see the crate's documentation.
+    /// Processes an event. The driver must execute the returned effects in order; see the crate
+    /// documentation.
     pub fn step(&mut self, event: Event, now: Millis) -> Vec<Effect> {
         if self.run == Run::Stopped {
             return Vec::new();
@@ -147,17 +150,17 @@ impl Quorum {
         self.take_effects()
     }
 
-    /// The time by which [`Event::Tick`] is due, if no other event comes before.
+    /// Returns when [`Event::Tick`] is due, unless another event arrives first.
     pub fn next_deadline(&self) -> Millis {
         if self.run == Run::Stopped { Millis::MAX } else { self.wake_at }
     }
 
-    /// Current epoch.
+    /// Returns the current epoch.
     pub fn epoch(&self) -> i32 {
         self.epoch
     }
 
-    /// Current role.
+    /// Returns the current role.
     pub fn role(&self) -> Role {
         match &self.state {
             State::Unattached { .. } => Role::Unattached,
@@ -169,22 +172,23 @@ impl Quorum {
         }
     }
 
-    /// True if this replica is among the voters.
+    /// Returns true if this replica is a voter.
     pub fn is_voter(&self) -> bool {
         self.log.voters().contains(self.config.replica)
     }
 
-    /// True if this replica takes part in elections.
+    /// Returns true if this replica may stand for election.
     ///
-    /// A voter is needed until its removal is committed: the others may lack that record, and then can't win
-    /// against its log.
+    /// A removed voter must keep participating until its removal is committed. The other voters may
+    /// lack that record, in which case they cannot win an election against its longer log.
     pub(crate) fn may_stand(&self) -> bool {
         let is_open = self.log.voters_offset() >= self.high_watermark;
         let replaced = self.log.replaced_voters().filter(|_| is_open);
         self.is_voter() || replaced.is_some_and(|voters| voters.contains(self.config.replica))
     }
 
-    /// True while the hosts of so many voters refuse connections that the others are no majority: nothing can commit.
+    /// Returns true while so many voters refuse connections that the rest cannot form a majority,
+    /// so nothing can be committed.
     pub fn has_lost_majority(&self) -> bool {
         let is_gone = |id: i32| {
             let refused_at = self.refused_at.get(&id);
@@ -195,12 +199,12 @@ impl Quorum {
         !voters.is_empty() && left <= voters.len() / 2
     }
 
-    /// The last [`Effect::LeaderChange`].
+    /// Returns the leadership reported by the last [`Effect::LeaderChange`].
     pub fn leadership(&self) -> Leadership {
         self.leadership
     }
 
-    /// Addresses of the leader, as far as they are known.
+    /// Returns the leader's known endpoints.
     pub fn leader_endpoints(&self) -> Endpoints {
         match &self.state {
             State::Leader(_) | State::Resigned { .. } => self.config.endpoints.clone(),
@@ -210,17 +214,18 @@ impl Quorum {
         }
     }
 
-    /// Offset before which all records are known to be committed.
+    /// Returns the offset before which all records are known to be committed.
     pub fn high_watermark(&self) -> Option<i64> {
         self.high_watermark
     }
 
-    /// Positions, voters and `kraft.version` of the log.
+    /// Returns the log index, with its positions, voters and `kraft.version`.
     pub fn log(&self) -> &LogIndex {
         &self.log
     }
 
-    /// Epoch and offset for the next [`Event::Append`]. `None` unless this replica is the active controller.
+    /// Returns the epoch and offset for the next [`Event::Append`], or `None` if this replica is
+    /// not the active controller.
     pub fn append_position(&self) -> Option<AppendPosition> {
         let State::Leader(leader) = &self.state else { return None };
         let offset = leader.unappended.end.unwrap_or(self.log.end());
@@ -232,7 +237,7 @@ impl Quorum {
         self.run == Run::ShuttingDown
     }
 
-    /// Id of the leader for messages to other replicas. A resigned leader still names itself.
+    /// Returns the leader ID to report to other replicas. A resigned leader still reports itself.
     pub(crate) fn leader_id(&self) -> Option<i32> {
         match &self.state {
             State::Leader(_) | State::Resigned { .. } => Some(self.config.replica.id),
@@ -243,7 +248,8 @@ impl Quorum {
         }
     }
 
-    /// Has the driver write `quorum-state` if it has changed. The effect comes before all that depend on it.
+    /// Emits a write of `quorum-state` if it has changed. This effect precedes all effects that
+    /// depend on it.
     pub(crate) fn persist(&mut self) {
         let voted = match &self.state {
             State::Unattached { voted, .. } => *voted,
@@ -256,7 +262,7 @@ impl Quorum {
         let text = election.write(self.log.kraft_version(), self.log.voters());
         if text != self.written_state {
             self.written_state.clone_from(&text);
-            // Nothing depends on a state that is replaced at once.
+            // Coalesce consecutive writes, since no effect depends on the earlier state.
             match self.effects.last_mut() {
                 Some(Effect::WriteQuorumState(last)) => *last = text,
                 _ => self.effects.push(Effect::WriteQuorumState(text)),
@@ -264,7 +270,7 @@ impl Quorum {
         }
     }
 
-    /// Notes a higher high watermark.
+    /// Advances the high watermark if the new value is higher.
     pub(crate) fn commit(&mut self, high_watermark: i64) {
         if Some(high_watermark) > self.high_watermark {
             self.high_watermark = Some(high_watermark);
@@ -272,13 +278,13 @@ impl Quorum {
         }
     }
 
-    /// Ends the replica.
+    /// Stops the replica with a fatal error.
     pub(crate) fn fail(&mut self, fault: Fault) {
         self.run = Run::Stopped;
         self.effects.push(Effect::Fail(fault));
     }
 
-    /// End of the log with the epoch of its last record.
+    /// Returns the log end offset and the epoch of the last record.
     pub(crate) fn end(&self) -> LogPosition {
         self.log.last_position()
     }
@@ -328,7 +334,7 @@ impl Quorum {
             }
             RequestBody::AddRaftVoter(body) => return self.on_add_voter(body, request.token),
             RequestBody::RemoveRaftVoter(body) => return self.on_remove_voter(body, request.token),
-            other => panic!("{:?} is no API of the quorum", other.api_key()),
+            other => panic!("{:?} is not a Raft API", other.api_key()),
         };
         self.respond(request.token, response);
     }
@@ -340,7 +346,8 @@ impl Quorum {
     fn on_response(&mut self, correlation: u64, outcome: Result<ResponseBody, SendFailure>) {
         let Some((peer, api)) = self.peers.answered(correlation) else { return };
         match &outcome {
-            // The outcome may be that of another server.
+            // The request went to a guessed address, so the outcome may come from a different
+            // server.
             _ if api == ApiKey::Vote && self.search.is_guessing(peer) => {}
             Err(SendFailure::Refused) => drop(self.refused_at.insert(peer, self.now)),
             Err(_) => {}
@@ -378,7 +385,7 @@ impl Quorum {
         }
         match (api, &mut self.state, failure) {
             (ApiKey::ApiVersions, ..) => self.on_newcomer_versions(correlation, Err(failure)),
-            // A voter that does not know the question has to be asked for its vote.
+            // A voter that does not support pre-vote must be asked for a real vote.
             (ApiKey::Vote, State::Prospective(_), SendFailure::UnsupportedVersion) => {
                 self.become_candidate();
                 true
@@ -407,7 +414,8 @@ impl Quorum {
 
     fn current_leadership(&self) -> Leadership {
         let leader = match &self.state {
-            // With a high watermark of this epoch all earlier records are committed, and were applied before.
+            // Once this epoch has a high watermark, all earlier records are committed and have been
+            // applied.
             State::Leader(leader) => leader.high_watermark.map(|_| self.config.replica.id),
             State::Follower(follower) => Some(follower.leader),
             State::Prospective(prospective) => {
@@ -418,7 +426,7 @@ impl Quorum {
         Leadership { epoch: self.epoch, leader }
     }
 
-    /// Does what the time demands, until nothing is due.
+    /// Runs timer-driven work until nothing more is due.
     fn poll(&mut self) {
         while self.run != Run::Stopped {
             if self.is_shutting_down() && self.can_stop() {
@@ -440,8 +448,8 @@ impl Quorum {
         }
     }
 
-    /// A voter without a known successor waits for one, so that the quorum is not left without a leader. It does not
-    /// wait for an election that the others can't hold.
+    /// Returns true if shutdown can complete. A voter waits until another leader is known so that
+    /// the quorum is not left leaderless, unless the remaining voters cannot form a majority.
     fn can_stop(&self) -> bool {
         let voters = self.log.voters();
         let follows = self.leader_id().is_some_and(|leader| leader != self.config.replica.id);

@@ -1,6 +1,8 @@
-//! `quorum-state`: epoch, leader and vote of a replica, as Kafka writes them. One line of JSON.
+//! The `quorum-state` file, which stores a replica's epoch, leader and vote as one line of JSON in
+//! Kafka's format.
 //!
-//! Version 0 goes with kraft.version 0 and names the voters, version 1 names the directory of the candidate.
+//! Version 0 is used with `kraft.version` 0 and lists the voters. Version 1 instead includes the
+//! candidate's directory ID.
 
 use ottla_wire::Uuid;
 use serde_json::Value;
@@ -8,7 +10,7 @@ use serde_json::Value;
 use crate::replica::ReplicaKey;
 use crate::voter_set::VoterSet;
 
-/// The part of the quorum's state that outlives a restart.
+/// The election state that survives a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Election {
     pub epoch: i32,
@@ -18,23 +20,23 @@ pub struct Election {
     pub voted: Option<ReplicaKey>,
 }
 
-/// The content is not Kafka's.
+/// The file is not in Kafka's format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum QuorumStateError {
-    /// No JSON, or a field is missing or has another type.
+    /// The file is not JSON, or a field is missing or has the wrong type.
     #[error("not a quorum-state file: {field} is missing or invalid")]
     Field { field: &'static str },
-    /// A version that a later Kafka writes.
+    /// The file was written by a newer version of Kafka.
     #[error("unknown data_version {version} of a quorum-state file")]
     Version { version: i64 },
 }
 
 impl Election {
-    /// Reads the file's content.
+    /// Parses the file's contents.
     ///
     /// # Errors
-    /// The content is not Kafka's.
+    /// The file is not in Kafka's format.
     pub fn read(text: &str) -> Result<Self, QuorumStateError> {
         let invalid = |field| QuorumStateError::Field { field };
         let state: Value = serde_json::from_str(text).map_err(|_| invalid("the object"))?;
@@ -56,7 +58,7 @@ impl Election {
         })
     }
 
-    /// Writes the file's content.
+    /// Serializes the file's contents.
     pub fn write(&self, kraft_version: i16, voters: &VoterSet) -> String {
         let leader = self.leader.unwrap_or(-1);
         let epoch = self.epoch;

@@ -1,11 +1,12 @@
-//! Replicas of the metadata log and the addresses of their listeners.
+//! Replica identities and listener endpoints.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use ottla_wire::Uuid;
 
-/// Identity of a replica: a node with its metadata directory. A node whose disk was replaced is another replica.
+/// Identifies a replica by node ID and metadata directory ID. A node whose disk was replaced is a
+/// different replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaKey {
     /// Node id.
@@ -15,7 +16,8 @@ pub struct ReplicaKey {
 }
 
 impl ReplicaKey {
-    /// Compares two replicas. If this directory is unknown, the node ids decide.
+    /// Returns true if both keys identify the same replica. If this key has no directory ID, only
+    /// the node IDs are compared.
     pub fn matches(self, other: ReplicaKey) -> bool {
         self.id == other.id
             && (self.directory_id.is_zero() || self.directory_id == other.directory_id)
@@ -39,45 +41,46 @@ pub struct Address {
     pub port: u16,
 }
 
-/// Addresses of a node by the names of its listeners. Names are compared in upper case.
+/// A node's addresses by listener name. Names are case-insensitive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Endpoints(BTreeMap<String, Address>);
 
 impl Endpoints {
-    /// The address of one listener.
+    /// Creates endpoints with a single listener.
     pub fn one(listener: &str, address: Address) -> Self {
         Self::new([(listener.to_owned(), address.host, address.port)])
     }
 
-    /// Addresses from names, hosts and ports.
+    /// Creates endpoints from listener names, hosts and ports.
     pub fn new(endpoints: impl IntoIterator<Item = (String, String, u16)>) -> Self {
         let named =
             |(name, host, port): (String, _, _)| (name.to_uppercase(), Address { host, port });
         Self(endpoints.into_iter().map(named).collect())
     }
 
-    /// Address of a listener.
+    /// Returns the address of a listener.
     pub fn get(&self, listener: &str) -> Option<&Address> {
         self.0.get(listener).or_else(|| self.0.get(&listener.to_uppercase()))
     }
 
-    /// Names with their addresses, sorted.
+    /// Returns the listener names and addresses, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &Address)> {
         self.0.iter()
     }
 
-    /// Number of listeners.
+    /// Returns the number of listeners.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// True if no listener is known.
+    /// Returns true if no listener is known.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-/// Converts a message's list of listeners, which each message declares as a type of its own.
+/// Converts a message's listeners to endpoints. This is a macro because each message has its own
+/// listener type.
 macro_rules! endpoints_from {
     ($listeners:expr) => {
         $crate::replica::Endpoints::new(

@@ -15,13 +15,13 @@ use crate::voter_set::VoterSet;
 pub(crate) enum State {
     /// Looks for the leader. A voter stands for election at `election_at`.
     Unattached { leader: Option<i32>, voted: Option<ReplicaKey>, election_at: Millis },
-    /// Asks whether it would get votes, without a new epoch.
+    /// Requests pre-votes without starting a new epoch.
     Prospective(Prospective),
     /// Asks for votes.
     Candidate { votes: Votes, ends_at: Millis },
     /// Appends records.
     Leader(Box<Leader>),
-    /// Copies the leader's log.
+    /// Replicates the leader's log.
     Follower(Follower),
     /// Was the leader of this epoch, and asks the voters to elect another one.
     Resigned { successors: Vec<ReplicaKey>, unacknowledged: BTreeSet<i32>, ends_at: Millis },
@@ -30,12 +30,13 @@ pub(crate) enum State {
 /// A voter that asks for pre-votes.
 #[derive(Clone, Debug)]
 pub(crate) struct Prospective {
-    /// Leader that it followed in this epoch, to whom it returns if it is refused.
+    /// The leader that this replica followed in this epoch, and follows again if the pre-vote
+    /// fails.
     pub leader: Option<i32>,
     pub endpoints: Endpoints,
     pub voted: Option<ReplicaKey>,
     pub votes: Votes,
-    /// Next question to the voters that have refused: they may miss the leader by then, too.
+    /// When to ask the rejecting voters again. They may also have lost the leader by then.
     pub retry_at: Millis,
     pub ends_at: Millis,
 }
@@ -46,11 +47,11 @@ pub(crate) struct Follower {
     pub leader: i32,
     pub endpoints: Endpoints,
     pub voted: Option<ReplicaKey>,
-    /// Without a successful fetch until then, a voter stands for election.
+    /// A voter stands for election if no fetch succeeds by this time.
     pub fetch_until: Millis,
     /// A follower grants pre-votes until its first successful fetch.
     pub has_fetched: bool,
-    /// Next look at its own entry among the voters.
+    /// When to next check this replica's entry in the voter set.
     pub update_at: Millis,
     /// True once the leader has this voter's addresses and versions, with kraft.version 0.
     pub has_updated: bool,
@@ -62,7 +63,7 @@ pub(crate) struct Follower {
 pub(crate) struct SnapshotDownload {
     pub id: LogPosition,
     pub position: i64,
-    /// The first batch, as far as it has arrived.
+    /// The bytes of the first batch received so far.
     pub head: BytesMut,
 }
 
@@ -72,45 +73,45 @@ impl SnapshotDownload {
     }
 }
 
-/// Votes of an election, or of the question before it.
+/// The tally of an election or a pre-vote.
 #[derive(Clone, Debug)]
 pub(crate) struct Votes(BTreeMap<i32, (ReplicaKey, Option<bool>)>);
 
 impl Votes {
-    /// Open votes of `voters`, with the vote for itself of a replica that is one of them.
+    /// Starts a tally for `voters`, counting this replica's own vote if it is a voter.
     pub fn new(voters: &VoterSet, own: ReplicaKey) -> Self {
         let vote = |key: ReplicaKey| (key, key.matches(own).then_some(true));
         Self(voters.iter().map(|voter| (voter.key.id, vote(voter.key))).collect())
     }
 
-    /// Notes a voter's answer.
+    /// Records a voter's response.
     pub fn record(&mut self, id: i32, is_granted: bool) {
         if let Some((_, vote)) = self.0.get_mut(&id) {
             *vote = Some(is_granted);
         }
     }
 
-    /// True if a majority has granted its vote.
+    /// Returns true if a majority has granted its vote.
     pub fn is_won(&self) -> bool {
         self.count(Some(true)) >= self.majority()
     }
 
-    /// True if no majority can be reached.
+    /// Returns true if a majority can no longer be reached.
     pub fn is_lost(&self) -> bool {
         self.count(Some(true)) + self.count(None) < self.majority()
     }
 
-    /// Voters that have not answered.
+    /// Returns the voters that have not responded.
     pub fn open(&self) -> Vec<ReplicaKey> {
         self.0.values().filter(|(_, vote)| vote.is_none()).map(|(key, _)| *key).collect()
     }
 
-    /// Voters that have not granted their vote.
+    /// Returns the voters that have not granted their vote.
     pub fn missing(&self) -> Vec<ReplicaKey> {
         self.0.values().filter(|(_, vote)| *vote != Some(true)).map(|(key, _)| *key).collect()
     }
 
-    /// Ids of the voters that granted their vote.
+    /// Returns the IDs of the voters that granted their vote.
     pub fn granting(&self) -> Vec<i32> {
         let granting = self.0.iter().filter(|(_, (_, vote))| *vote == Some(true));
         granting.map(|(id, _)| *id).collect()

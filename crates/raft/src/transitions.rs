@@ -11,11 +11,11 @@ use crate::quorum_state::Election;
 use crate::replica::{Endpoints, ReplicaKey};
 use crate::state::{Follower, Prospective, State, Votes};
 
-/// Pause before voters that have refused a pre-vote are asked again.
+/// Backoff before retrying voters that rejected a pre-vote.
 const RETRY_PAUSE_MS: i64 = 200;
 
 impl Quorum {
-    /// State after a start.
+    /// Enters the initial state at startup.
     pub(crate) fn enter_first_state(&mut self, election: Election) {
         let own = self.config.replica;
         let log_epoch = self.end().epoch;
@@ -24,8 +24,8 @@ impl Quorum {
         let endpoints = election.leader.map(|id| self.log.voters().endpoints(id));
         self.state = match (election.leader, endpoints) {
             _ if is_stale => self.unattached(None, None),
-            // A leader that has lost unsynced records must not write others at the same offsets of its epoch, nor
-            // vote in it.
+            // A restarted leader may have lost unsynced records. It must neither write different
+            // records at those offsets in the same epoch nor vote in that epoch.
             (Some(leader), _) if leader == own.id => State::Resigned {
                 successors: Vec::new(),
                 unacknowledged: self.other_voter_ids(),
@@ -52,8 +52,8 @@ impl Quorum {
         }
     }
 
-    /// Takes a leader or an epoch over from a message. Returns false if the message contradicts what is known here:
-    /// an epoch has one leader.
+    /// Adopts the leader or epoch from a message. Returns false if the message conflicts with the
+    /// known leader, since an epoch can have only one leader.
     pub(crate) fn learn_leader(
         &mut self,
         epoch: i32,
@@ -111,7 +111,7 @@ impl Quorum {
         }
     }
 
-    /// Begins an epoch with a vote for itself.
+    /// Starts a new epoch and votes for this replica.
     pub(crate) fn become_candidate(&mut self) {
         let votes = Votes::new(self.log.voters(), self.config.replica);
         let is_won = votes.is_won();
@@ -122,7 +122,7 @@ impl Quorum {
         }
     }
 
-    /// Leads the epoch in which this replica is a candidate.
+    /// Becomes the leader of the epoch in which this replica is a candidate.
     pub(crate) fn become_leader(&mut self) {
         let State::Candidate { votes, .. } = &self.state else { return };
         let granting = votes.granting();
@@ -138,7 +138,7 @@ impl Quorum {
         self.begin_epoch(&granting);
     }
 
-    /// Copies the log of a leader.
+    /// Starts replicating from a leader.
     pub(crate) fn become_follower(&mut self, epoch: i32, leader: i32, endpoints: Endpoints) {
         let voted = self.vote_in(epoch);
         let follower = self.follower(leader, endpoints, voted);
@@ -157,7 +157,8 @@ impl Quorum {
         self.enter(self.epoch, resigned);
     }
 
-    /// A replica without a leader asks the bootstrap servers; a voter stands for election after a while.
+    /// Looks for the leader through the bootstrap servers. A voter stands for election when its
+    /// timeout expires.
     pub(crate) fn poll_unattached(&mut self) -> Poll {
         let State::Unattached { election_at, .. } = self.state else { return Poll::Again };
         if self.is_shutting_down() {
@@ -170,7 +171,7 @@ impl Quorum {
         Poll::Until(self.fetch_from_bootstrap_server().min(election_at))
     }
 
-    /// Asks for the votes that are open, and ends the election in time.
+    /// Requests the outstanding votes, and abandons the election when it times out.
     pub(crate) fn poll_election(&mut self) -> Poll {
         let (votes, ends_at, is_pre_vote) = match &self.state {
             State::Prospective(prospective) => (&prospective.votes, prospective.ends_at, true),
@@ -200,14 +201,14 @@ impl Quorum {
         Poll::Until(if self.is_shutting_down() { next } else { next.min(ends_at) })
     }
 
-    /// A resigned leader has the voters elect another one, and then takes part itself.
+    /// Asks the voters to elect a successor. After a timeout, this replica rejoins the elections.
     pub(crate) fn poll_resigned(&mut self) -> Poll {
         let State::Resigned { unacknowledged, ends_at, .. } = &self.state else {
             return Poll::Again;
         };
         let (unacknowledged, ends_at) = (unacknowledged.clone(), *ends_at);
         if ends_at <= self.now && !self.is_shutting_down() {
-            // In a new epoch this replica is the leader of none.
+            // Move to a new epoch, in which this replica is no longer the leader.
             self.become_unattached(self.epoch + 1, None);
             return Poll::Again;
         }
@@ -215,7 +216,7 @@ impl Quorum {
         Poll::Until(if self.is_shutting_down() { next } else { next.min(ends_at) })
     }
 
-    /// After a lost pre-vote: follows the leader that it knows, else looks for one.
+    /// After a failed pre-vote, resumes following the known leader, or looks for a leader.
     pub(crate) fn return_to_leader(&mut self) {
         let State::Prospective(prospective) = &self.state else { return };
         match (prospective.leader, prospective.endpoints.clone()) {
@@ -226,7 +227,7 @@ impl Quorum {
         }
     }
 
-    /// Time at which an election ends, or the next one begins.
+    /// Returns a randomized deadline for ending an election or starting the next.
     pub(crate) fn election_deadline(&mut self) -> Millis {
         let timeout_ms = self.config.timeouts.election_ms;
         self.now + timeout_ms + self.jitter.below(timeout_ms)
@@ -263,7 +264,7 @@ impl Quorum {
         State::Unattached { leader, voted, election_at }
     }
 
-    /// Vote that this replica has given in an epoch.
+    /// Returns the vote that this replica cast in `epoch`.
     fn vote_in(&self, epoch: i32) -> Option<ReplicaKey> {
         let voted = match &self.state {
             State::Unattached { voted, .. } => *voted,

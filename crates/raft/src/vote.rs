@@ -1,7 +1,7 @@
-//! Vote: elections and the question before them.
+//! The Vote API, for elections and pre-votes.
 //!
-//! v1: directory ids. v2: pre-votes, which cost no epoch, so that a replica that was cut off deposes no leader when
-//! it returns.
+//! Version 1 adds directory IDs. Version 2 adds pre-votes, which do not bump the epoch, so a
+//! partitioned replica does not depose the leader when it reconnects.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::vote_request::{PartitionData, TopicData};
@@ -59,7 +59,7 @@ impl Quorum {
         }
     }
 
-    /// Grants or refuses a vote.
+    /// Grants or rejects a vote.
     pub(crate) fn on_vote(
         &mut self,
         request: &VoteRequest,
@@ -82,7 +82,8 @@ impl Quorum {
 
     fn decide_vote(&mut self, request: &PartitionData, voter_id: i32) -> Result<bool, ErrorCode> {
         let (epoch, last_epoch) = (request.replica_epoch, request.last_offset_epoch);
-        // A candidate has raised its epoch. Before that a log may have records of the current one.
+        // A candidate has already bumped its epoch. In a pre-vote, its log may have records from
+        // the current epoch.
         let is_possible = last_epoch < epoch || (request.pre_vote && last_epoch == epoch);
         if request.last_offset < 0 || last_epoch < 0 || !is_possible {
             return Err(ErrorCode::InvalidRequest);
@@ -109,7 +110,7 @@ impl Quorum {
         let (leader, voted) = match &self.state {
             State::Unattached { leader, voted, .. } => (*leader, *voted),
             State::Prospective(prospective) => (prospective.leader, prospective.voted),
-            // Its leader is alive as long as it fetches from it.
+            // A follower that is fetching successfully knows that its leader is alive.
             State::Follower(follower) => {
                 return is_pre_vote && !follower.has_fetched && is_up_to_date;
             }
@@ -125,7 +126,8 @@ impl Quorum {
         }
     }
 
-    /// Notes a vote. The candidate gets time to win before this replica stands for election itself.
+    /// Records this replica's vote, and resets its election timer to give the candidate time to
+    /// win.
     fn give_vote(&mut self, candidate: ReplicaKey) {
         let deadline = self.election_deadline();
         let votes = Votes::new(self.log.voters(), self.config.replica);

@@ -1,7 +1,11 @@
-//! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter, and the upgrade that makes them possible.
+//! AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter, and the `kraft.version` upgrade that enables
+//! them.
 //!
-//! A changed voter set counts as soon as it is appended. Two sets that differ by one voter have a common replica in
-//! any two majorities; therefore the leader makes one change at a time, each after the last one is committed.
+//! A new voter set takes effect as soon as it is appended. If two sets differ by one voter, every
+//! majority of one set overlaps every majority of the other, so they cannot elect different
+//! leaders. The leader therefore changes one voter at a time, and only after the previous change is
+//! committed. It also waits until it has committed a record in its own epoch, which fences any
+//! uncommitted change from an earlier leader.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::update_raft_voter_response::CurrentLeader;
@@ -22,11 +26,11 @@ use crate::voter_set::{VersionRange, Voter, VoterSet};
 const KRAFT_VERSION: &str = "kraft.version";
 const SOFTWARE_NAME: &str = "ottla";
 
-/// A change of voters that is under way.
+/// A voter change in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct VoterChange {
     pub kind: ChangeKind,
-    /// The request, until it is answered.
+    /// The request's token, until the response is sent.
     pub token: Option<Token>,
     pub until: Millis,
     /// Offset of the voters record, once it is appended.
@@ -96,7 +100,7 @@ impl Quorum {
         Ok(())
     }
 
-    /// Adds the replica whose versions have arrived.
+    /// Handles a new voter's ApiVersions response and adds the voter.
     pub(crate) fn on_newcomer_versions(
         &mut self,
         correlation: u64,
@@ -127,7 +131,7 @@ impl Quorum {
         true
     }
 
-    /// The voters with a newcomer, if it fits and has caught up.
+    /// Returns the voter set including the new voter, if that voter is compatible and caught up.
     fn newcomer(
         &self,
         newcomer: ReplicaKey,
@@ -196,7 +200,7 @@ impl Quorum {
         })
     }
 
-    /// Takes over a voter's own addresses and versions.
+    /// Applies the endpoints and versions that a voter reports for itself.
     pub(crate) fn on_update_voter(
         &mut self,
         request: &UpdateRaftVoterRequest,
@@ -243,7 +247,8 @@ impl Quorum {
         let level = self.log.kraft_version();
         let (key, now) = (voter.key, self.now);
         if level == 0 {
-            // No record can name the voter yet. The leader remembers it for the upgrade.
+            // The log cannot store voter details yet, so the leader keeps them in memory for the
+            // upgrade.
             let State::Leader(leader) = &mut self.state else {
                 return Err(ErrorCode::NotLeaderOrFollower);
             };
@@ -270,10 +275,11 @@ impl Quorum {
         Ok(())
     }
 
-    /// Checks whether `kraft.version` can be raised to a level, before [`Event::UpgradeKRaftVersion`].
+    /// Checks whether `kraft.version` can be raised to `version`, before
+    /// [`Event::UpgradeKRaftVersion`] is sent.
     ///
     /// # Errors
-    /// A sentence for the administrator.
+    /// Returns a message for the administrator.
     ///
     /// [`Event::UpgradeKRaftVersion`]: crate::Event::UpgradeKRaftVersion
     pub fn check_kraft_version(&self, version: i16) -> Result<(), String> {
@@ -306,7 +312,7 @@ impl Quorum {
         }
     }
 
-    /// Writes the version with the voters, which have their directories from now on.
+    /// Appends the new version and the voter set, which now includes directory IDs.
     pub(crate) fn upgrade_kraft_version(&mut self, version: i16) {
         if version <= self.log.kraft_version() || self.check_kraft_version(version).is_err() {
             return;
@@ -317,7 +323,8 @@ impl Quorum {
         }
     }
 
-    /// Completes a change whose voters record is committed. A leader that is no voter then resigns.
+    /// Completes a change whose voters record is committed. A leader that is no longer a voter then
+    /// resigns.
     pub(crate) fn commit_voter_change(&mut self, high_watermark: i64) {
         let is_settled = self.log.voters_offset().is_none_or(|offset| offset < high_watermark);
         let is_voter = self.is_voter();
@@ -330,7 +337,8 @@ impl Quorum {
         }
     }
 
-    /// Gives up a change that takes too long. Returns when the one under way will.
+    /// Fails a voter change that has timed out. Returns the deadline of the change still in
+    /// progress, if any.
     pub(crate) fn expire_voter_change(&mut self) -> Millis {
         let now = self.now;
         let State::Leader(leader) = &mut self.state else { return Millis::MAX };
@@ -341,7 +349,7 @@ impl Quorum {
         leader.voter_change.as_ref().map_or(Millis::MAX, |change| change.until)
     }
 
-    /// Answers the administrator, unless that has happened.
+    /// Responds to the voter change request, unless a response was already sent.
     pub(crate) fn finish_voter_change(
         &mut self,
         change: VoterChange,
@@ -357,7 +365,7 @@ impl Quorum {
     }
 
     fn append_change(&mut self, mut change: VoterChange, voters: &VoterSet) {
-        // The offset is that of the next record: the change may be committed by the time it is appended.
+        // Set the offset first, because the append itself may commit the change.
         change.offset = Some(self.next_control_offset());
         self.set_voter_change(change);
         self.append_voters(voters);
@@ -376,7 +384,7 @@ impl Quorum {
         }
     }
 
-    /// The voters, if they can be changed now.
+    /// Returns the voter set if it can be changed now.
     fn changeable_voters(&self, verb: &str) -> Result<&VoterSet, Refusal> {
         let timed_out = |message: String| Err((ErrorCode::RequestTimedOut, Some(message)));
         let State::Leader(leader) = &self.state else {
@@ -427,7 +435,7 @@ impl Quorum {
     }
 }
 
-/// Kafka gives each error the code's message unless there is a better one.
+/// Falls back to the error code's default message, as Kafka does.
 fn message_of(code: ErrorCode, message: Option<String>) -> Option<String> {
     message.or_else(|| (code != ErrorCode::None).then(|| code.message().to_owned()))
 }

@@ -42,22 +42,23 @@ impl VoterSearch {
         self.silent.clear();
     }
 
-    /// True if the last Vote request for a voter went to a server that may be another replica.
+    /// Returns true if the last Vote request for a voter went to a server that may be a different
+    /// replica.
     pub fn is_guessing(&self, id: i32) -> bool {
         self.silent.get(&id).is_some_and(|voter| voter.guess.is_some())
     }
 }
 
 impl Quorum {
-    /// The address of a voter on the listener between replicas.
+    /// Returns a voter's address on the controller listener.
     pub(crate) fn voter_destination(&self, id: i32) -> Option<Destination> {
         let recorded = self.recorded_address(id)?;
         let found = self.search.found.get(&id).filter(|found| found.recorded == *recorded);
         Some(Destination { id, address: found.map_or(recorded, |found| &found.actual).clone() })
     }
 
-    /// The destination of the next Vote request. After an election timeout without a response, the known address takes turns
-    /// with the bootstrap servers.
+    /// Returns the destination of the next Vote request. After an election timeout without a
+    /// response, rotates through the bootstrap servers and the known address.
     pub(crate) fn next_vote_destination(&mut self, id: i32) -> Option<Destination> {
         let known = self.voter_destination(id)?;
         let guesses = self.possible_addresses(&known);
@@ -70,7 +71,7 @@ impl Quorum {
         Some(Destination { id, address: silent.guess.clone().unwrap_or(known.address) })
     }
 
-    /// Notes that the receiver of the last Vote request has accepted it as its own.
+    /// Records that the last Vote request reached the intended voter.
     pub(crate) fn voter_has_responded(&mut self, id: i32) {
         self.refused_at.remove(&id);
         let guess = self.search.silent.remove(&id).and_then(|voter| voter.guess);
@@ -83,8 +84,8 @@ impl Quorum {
         self.log.voters().get(id)?.endpoints.get(&self.config.listener)
     }
 
-    /// The other addresses at which a voter may be. The address of another voter is one only if this replica has moved as
-    /// well, since the voters may then have swapped addresses.
+    /// Returns the other addresses where a voter might be. Another voter's address is included only
+    /// if this replica has also moved, since the voters may then have swapped addresses.
     fn possible_addresses(&self, known: &Destination) -> Vec<Address> {
         let voters = self.log.voters();
         if voters.get(known.id).is_none_or(|voter| voter.key.directory_id.is_zero()) {

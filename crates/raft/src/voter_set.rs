@@ -9,7 +9,7 @@ use ottla_wire::messages::voters_record::{self, KRaftVersionFeature};
 use crate::jitter::Jitter;
 use crate::replica::{Address, Endpoints, ReplicaKey, endpoints_from, endpoints_into};
 
-/// Versions that a replica supports, both ends included.
+/// The inclusive range of versions that a replica supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VersionRange {
     pub min: i16,
@@ -17,13 +17,13 @@ pub struct VersionRange {
 }
 
 impl VersionRange {
-    /// True if `version` is supported.
+    /// Returns true if `version` is supported.
     pub fn contains(self, version: i16) -> bool {
         (self.min..=self.max).contains(&version)
     }
 }
 
-/// A voter with the addresses that the other replicas reach it at.
+/// A voter and its advertised endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voter {
     pub key: ReplicaKey,
@@ -37,7 +37,7 @@ pub struct Voter {
 pub struct VoterSet(BTreeMap<i32, Voter>);
 
 impl VoterSet {
-    /// Voters of `controller.quorum.voters`, whose directories are unknown.
+    /// Creates a static voter set from `controller.quorum.voters`, which has no directory IDs.
     pub fn from_addresses(
         listener: &str,
         addresses: impl IntoIterator<Item = (i32, Address)>,
@@ -50,12 +50,12 @@ impl VoterSet {
         Self::new(addresses.into_iter().map(voter))
     }
 
-    /// A set of these voters.
+    /// Creates a set from the given voters.
     pub fn new(voters: impl IntoIterator<Item = Voter>) -> Self {
         Self(voters.into_iter().map(|voter| (voter.key.id, voter)).collect())
     }
 
-    /// Reads the control record.
+    /// Creates a set from a control record.
     pub fn from_record(record: &VotersRecord) -> Self {
         Self::new(record.voters.iter().map(|voter| Voter {
             key: ReplicaKey { id: voter.voter_id, directory_id: voter.voter_directory_id },
@@ -67,7 +67,7 @@ impl VoterSet {
         }))
     }
 
-    /// The control record.
+    /// Converts the set to a control record.
     pub fn to_record(&self) -> VotersRecord {
         let voters = self.0.values().map(|voter| voters_record::Voter {
             voter_id: voter.key.id,
@@ -83,38 +83,39 @@ impl VoterSet {
         VotersRecord { voters: voters.collect(), ..VotersRecord::default() }
     }
 
-    /// Voters by ascending id.
+    /// Returns the voters in ascending ID order.
     pub fn iter(&self) -> impl Iterator<Item = &Voter> {
         self.0.values()
     }
 
-    /// The voter with a node id.
+    /// Returns the voter with the given node ID.
     pub fn get(&self, id: i32) -> Option<&Voter> {
         self.0.get(&id)
     }
 
-    /// Number of voters.
+    /// Returns the number of voters.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// True if there is no voter.
+    /// Returns true if there are no voters.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// True if the replica is a voter.
+    /// Returns true if the replica is a voter.
     pub fn contains(&self, replica: ReplicaKey) -> bool {
         self.0.get(&replica.id).is_some_and(|voter| voter.key.matches(replica))
     }
 
-    /// Addresses of a voter; none if the node is no voter.
+    /// Returns a voter's endpoints, which are empty if the node is not a voter.
     pub fn endpoints(&self, id: i32) -> Endpoints {
         self.0.get(&id).map(|voter| voter.endpoints.clone()).unwrap_or_default()
     }
 
-    /// Time until a voter stands for election after the leader's process has ended: one after the other, so that they do
-    /// not take votes from each other. The first one waits a moment, too, until the others have noticed.
+    /// Returns a voter's election delay after the leader's process has exited. Delays are staggered
+    /// to avoid split votes. Even the first voter waits briefly, so that the other voters can
+    /// detect the failure.
     pub(crate) fn turn_ms(&self, id: i32, leader: i32, wait_ms: i64, jitter: &mut Jitter) -> i64 {
         let others = self.0.keys().filter(|voter| **voter != leader);
         let (turn, turns) = (others.clone().position(|voter| *voter == id), others.count());
@@ -128,32 +129,35 @@ impl VoterSet {
         }
     }
 
-    /// True if `voter` is in the set with other addresses or versions.
+    /// Returns true if the set contains `voter` with different endpoints or versions.
     pub fn is_outdated(&self, voter: &Voter) -> bool {
         self.0
             .get(&voter.key.id)
             .is_some_and(|known| known.key.matches(voter.key) && known != voter)
     }
 
-    /// The set with a further voter. `None` if the node is a voter already.
+    /// Returns the set with a voter added, or `None` if the node is already a voter.
     pub fn with(&self, voter: Voter) -> Option<Self> {
         let mut voters = self.0.clone();
         voters.insert(voter.key.id, voter).is_none().then_some(Self(voters))
     }
 
-    /// The set without a voter. `None` if the replica is no voter, or the only one.
+    /// Returns the set with a voter removed, or `None` if the replica is not a voter or is the only
+    /// voter.
     pub fn without(&self, replica: ReplicaKey) -> Option<Self> {
         let mut voters = self.0.clone();
         voters.remove(&replica.id).filter(|voter| voter.key == replica && !voters.is_empty())?;
         Some(Self(voters))
     }
 
-    /// The set with new addresses and versions of a voter. `None` if the replica is no voter.
+    /// Returns the set with a voter's endpoints and versions updated, or `None` if the replica is
+    /// not a voter.
     pub fn updated(&self, voter: Voter) -> Option<Self> {
         self.contains(voter.key).then(|| self.described(voter)).flatten()
     }
 
-    /// As [`VoterSet::updated`], for voters whose directories were unknown. The node ids decide.
+    /// Like [`VoterSet::updated`], but matches by node ID only, for voters whose directory IDs were
+    /// unknown.
     pub fn described(&self, voter: Voter) -> Option<Self> {
         let mut voters = self.0.clone();
         voters.insert(voter.key.id, voter)?;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use ottla_clock::Clock;
 use parking_lot::Mutex;
 
-/// Longest error text that is kept, in bytes.
+/// Maximum length of a stored error message, in bytes.
 const ERROR_BYTES_MAX: usize = 1000;
 
 /// The description of a kind of background work. Each is a constant next to the code that does the work.
@@ -23,11 +23,12 @@ const ERROR_BYTES_MAX: usize = 1000;
 pub struct JobKind {
     /// The value of the metric's `job_name` label, such as `remote-copy`.
     pub name: &'static str,
-    /// The failure as an operator reads it, such as "Segments cannot be copied to object storage".
+    /// A summary of the failure for operators, such as "Segments cannot be copied to object
+    /// storage".
     pub summary: &'static str,
     /// The consequence and the next step, in complete sentences.
     pub hint: &'static str,
-    /// Time for which a subject may fail before it is listed.
+    /// How long a subject may keep failing before it is listed.
     pub grace: Duration,
 }
 
@@ -42,7 +43,7 @@ pub struct FailingJob {
     pub kind: &'static JobKind,
     /// The failing subjects, sorted. The list is empty for a job that reports without a subject.
     pub subjects: Vec<String>,
-    /// Time since the oldest failure that no success has followed.
+    /// Time since the oldest unresolved failure.
     pub failing_for: Duration,
     /// Number of failed attempts since the last success of each subject.
     pub attempts: u64,
@@ -154,7 +155,7 @@ impl Job {
         failure.error = error;
     }
 
-    /// True if the last attempt for this subject failed.
+    /// Returns true if the last attempt for this subject failed.
     pub fn has_failed(&self, subject: impl Display) -> bool {
         let failures = self.monitor.0.failures.lock();
         failures.get(&self.id).is_some_and(|subjects| subjects.contains_key(&subject.to_string()))

@@ -33,7 +33,7 @@ impl Scope {
     /// Every scope.
     pub const ALL: [Self; 2] = [Self::Connection, Self::Service];
 
-    /// The value of the metric's `scope` label.
+    /// Returns the value of the metric's `scope` label.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -42,7 +42,7 @@ impl Scope {
         }
     }
 
-    /// Number of panics in this scope since the process started.
+    /// Returns the number of panics in this scope since the process started.
     #[must_use]
     pub fn panics(self) -> u64 {
         COUNTS[self as usize].load(Ordering::Relaxed)
@@ -96,7 +96,7 @@ impl<T> CriticalMutex<T> {
     }
 }
 
-/// The lock of a [`CriticalMutex`]. It cannot move to another thread.
+/// The guard of a locked [`CriticalMutex`]. It cannot be sent to another thread.
 #[derive(Debug)]
 #[must_use]
 pub struct CriticalGuard<'a, T>(MutexGuard<'a, T>);

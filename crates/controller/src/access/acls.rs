@@ -1,6 +1,7 @@
 //! CreateAcls and DeleteAcls.
 //!
-//! The broker has seen to it that there is an authorizer, and that no code is "unknown".
+//! The broker has already checked that an authorizer is configured and that no enum code is
+//! `UNKNOWN`.
 
 use std::collections::BTreeSet;
 
@@ -25,9 +26,9 @@ use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
 use crate::draw::Draw;
 use crate::refusal::{Refusal, code_and_message};
 
-/// The code that stands for every value.
+/// The code that matches any value.
 const ANY: i8 = 1;
-/// The code of a pattern type that only filters have.
+/// The pattern type code that is valid only in filters.
 const MATCH: i8 = 2;
 
 impl Controller {
@@ -116,7 +117,7 @@ impl Controller {
     }
 }
 
-/// Kafka sends an empty message with success, and none with some errors.
+/// Builds a result. Kafka sends an empty message on success and a null message for some errors.
 fn result(outcome: Result<(), Refusal>) -> AclCreationResult {
     let Err(refusal) = outcome else { return AclCreationResult::default() };
     AclCreationResult {
@@ -126,13 +127,14 @@ fn result(outcome: Result<(), Refusal>) -> AclCreationResult {
     }
 }
 
-/// True for codes that only filters may have. Kafka can't build such an entry at all.
+/// Returns true if the entry uses codes that are valid only in filters. Kafka cannot even construct
+/// such an entry.
 fn is_filter(creation: &AclCreation) -> bool {
     [creation.resource_type, creation.operation, creation.permission_type].contains(&ANY)
         || [ANY, MATCH].contains(&creation.resource_pattern_type)
 }
 
-/// The entry that a request describes, checked in Kafka's order.
+/// Validates a requested ACL, running the checks in Kafka's order.
 fn checked(creation: &AclCreation, version: MetadataVersion) -> Result<Acl, Refusal> {
     let refuse = |message: String| Err(Refusal::invalid_request(message));
     let resource = ResourceType::from_code(creation.resource_type);
@@ -171,7 +173,8 @@ fn checked(creation: &AclCreation, version: MetadataVersion) -> Result<Acl, Refu
     })
 }
 
-/// Hosts with a slash are networks. Names are not looked up: entries with one match no client.
+/// Validates a host pattern. A host with a slash is a CIDR range. Hostnames are not resolved, so
+/// they never match a client.
 fn check_host(host: &str, version: MetadataVersion) -> Result<(), Refusal> {
     if host.is_empty() {
         return Err(Refusal::invalid_request("Host pattern cannot be null or empty"));

@@ -14,12 +14,14 @@ use ottla_wire::messages::{
 use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
 use crate::refusal::{Refusal, code_and_message};
 
-/// An entity as records and the image have it: names by type, `None` for the type's default.
+/// A quota entity as stored in records and in the image: a name per entity type, or `None` for the
+/// type's default.
 type Entity = BTreeMap<String, Option<String>>;
 
 impl Controller {
     pub(crate) fn alter_client_quotas(&self, request: AlterClientQuotasRequest) -> Outcome {
-        // An entity has one answer. What its first entry says counts, even if a second one is refused.
+        // Each entity gets one result. Its first entry takes effect even if a duplicate is
+        // rejected.
         let mut places: BTreeMap<Entity, usize> = BTreeMap::new();
         let (mut records, mut results) = (Vec::new(), Vec::new());
         for entry in &request.entries {
@@ -83,7 +85,7 @@ fn parts_by_type(entry: &EntryData) -> Entity {
     parts.map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect()
 }
 
-/// Checks that there can be such an entity.
+/// Validates a quota entity.
 fn check_entity(entity: &Entity) -> Result<(), Refusal> {
     let refuse = |message: String| Err(Refusal::invalid_request(message));
     for (kind, name) in entity {
@@ -144,7 +146,7 @@ fn parts(entity: &Entity) -> Vec<EntityData> {
     entity.iter().map(part).collect()
 }
 
-/// The refusal of an entity, or of one of its keys, that comes twice.
+/// Builds the error for a duplicate entity or quota key.
 fn twice(entity: &Entity) -> Refusal {
     let parts =
         entity.iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("null")));

@@ -1,4 +1,5 @@
-//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken, and the end of tokens that have expired.
+//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken, and the removal of
+//! expired tokens.
 
 use ottla_machine::{Decision, Millis};
 use ottla_security::Principal;
@@ -121,7 +122,7 @@ impl Controller {
         }
     }
 
-    /// Removes tokens that have expired, each `delegation.token.expiry.check.interval.ms`.
+    /// Removes expired tokens every `delegation.token.expiry.check.interval.ms`.
     pub(crate) fn remove_expired_tokens(&self, now: Millis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         if self.tokens_due.is_none_or(|at| at > now) {
@@ -135,7 +136,7 @@ impl Controller {
         decision
     }
 
-    /// Interval at which expired tokens are removed.
+    /// Returns the interval at which expired tokens are removed.
     pub(crate) fn token_check_interval_ms(&self) -> Millis {
         self.settings.server.whole("delegation.token.expiry.check.interval.ms")
     }

@@ -1,4 +1,4 @@
-//! Access: permissions, SCRAM credentials, client quotas and delegation tokens.
+//! Access control: ACLs, SCRAM credentials, client quotas and delegation tokens.
 
 mod acls;
 mod client_quotas;
@@ -11,9 +11,9 @@ mod tests;
 pub(crate) use delegation_tokens::without_requester_before_v3;
 use ottla_metadata::MetadataVersion;
 
-/// The metadata.version that brought SCRAM credentials (KIP-900).
+/// The `metadata.version` that introduced SCRAM credentials (KIP-900).
 const WITH_SCRAM: MetadataVersion = MetadataVersion(11);
-/// The metadata.version that brought delegation tokens.
+/// The `metadata.version` that introduced delegation tokens.
 const WITH_DELEGATION_TOKENS: MetadataVersion = MetadataVersion(14);
-/// The metadata.version that brought networks as hosts of access control entries.
+/// The `metadata.version` that introduced CIDR host patterns in ACLs.
 const WITH_NETWORKS: MetadataVersion = MetadataVersion(32);

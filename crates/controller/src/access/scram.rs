@@ -1,4 +1,4 @@
-//! AlterUserScramCredentials: each user once in a request, whatever the mechanism.
+//! AlterUserScramCredentials. A user may appear only once per request, regardless of mechanism.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ impl Controller {
         let upsertions = upsertions
             .map(|upsertion| (upsertion.name.as_str(), self.upsert_credential(upsertion)));
         for (user, decision) in deletions.chain(upsertions) {
-            // The first refusal of a user stands.
+            // Keep the first error for each user.
             decided
                 .entry(user)
                 .and_modify(|decision| {

@@ -1,4 +1,4 @@
-//! Answers as Apache Kafka gives them, and the records behind them.
+//! Tests that the responses match Apache Kafka's, and checks the records that are written.
 
 use ottla_security::Principal;
 use ottla_wire::Writer;
@@ -31,7 +31,7 @@ fn creation(name: &str) -> AclCreation {
     }
 }
 
-/// The codes and messages of the answers, and the number of records.
+/// Creates ACLs and returns the error codes and messages, along with the number of records.
 fn create(lab: &mut Lab, creations: &[AclCreation]) -> (Vec<(i16, Option<String>)>, usize) {
     let request = CreateAclsRequest { creations: creations.to_vec(), ..Default::default() };
     let (records, response) = lab.call(request, 3);

@@ -1,4 +1,4 @@
-//! Fencing: a broker without heartbeats leads no partition and is in no in-sync set.
+//! Fences brokers that stop sending heartbeats, removing them from leadership and from ISRs.
 
 use ottla_machine::{Decision, Millis};
 use ottla_metadata::BrokerImage;
@@ -10,14 +10,15 @@ use crate::partitions::leaders::{BrokerChange, LookDue};
 
 const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
 
-/// The most partitions that one step takes from a broker: the other controllers must not miss this one while it decides.
+/// Maximum number of partitions that a broker is removed from in one step, so that this controller
+/// stays responsive to the quorum.
 pub(super) const PARTITIONS_PER_STEP_MAX: usize = 1_000;
 
 impl Controller {
-    /// True when the registered incarnation of a broker has a session.
+    /// Returns true if the broker's registered incarnation has a live session.
     ///
-    /// The broker of this node shares the controller's process: without a heartbeat since the controller
-    /// began, the registration in the log is one of an earlier process.
+    /// This node's broker shares the controller's process. If it has sent no heartbeat since the
+    /// controller became active, the registration in the log is from an earlier process.
     pub(crate) fn has_valid_session(&self, broker: &BrokerImage, now: Millis) -> bool {
         let session = self.sessions.get(broker.id);
         if broker.id == self.settings.node_id && session.is_some_and(|session| session.assumed) {
@@ -29,7 +30,7 @@ impl Controller {
         })
     }
 
-    /// The unfenced broker whose session ends first, and when.
+    /// Returns the earliest session expiry among unfenced brokers, with the broker's ID.
     pub(crate) fn next_stale_broker(&self) -> Option<(Millis, i32)> {
         let unfenced = self.image.brokers.values().filter(|broker| !broker.fenced);
         let ends = unfenced.filter_map(|broker| {
@@ -39,20 +40,22 @@ impl Controller {
         ends.min()
     }
 
-    /// Fences one broker whose session has ended. One at a time, so that each election sees the result of the
-    /// one before. A broker with many partitions first loses these, in steps that follow each other at once.
+    /// Fences one broker whose session has expired. Brokers are fenced one at a time so that each
+    /// election sees the result of the previous election. A broker with many partitions is first
+    /// removed from them in back-to-back steps.
     pub(crate) fn fence_one_stale_broker(&self, now: Millis) -> Option<Decision<Self>> {
         let (_, id) = self.next_stale_broker().filter(|(at, _)| *at <= now)?;
         Some(self.fence_after(id, self.left_by(id)))
     }
 
-    /// One step for a broker that registers again and still has more partitions than one step takes from it.
+    /// Runs one removal step for a re-registering broker that has too many partitions for a single
+    /// step.
     pub(crate) fn clear_one_returning(&self) -> Option<Decision<Self>> {
         let (broker, was_clean) = self.sessions.returning()?;
         Some(self.fence_after(broker, self.left_at_restart(broker, was_clean)))
     }
 
-    /// One step of these changes. With the last ones the broker is fenced.
+    /// Emits one step's worth of `changes`. The final step also fences the broker.
     fn fence_after(
         &self,
         broker: i32,
@@ -68,16 +71,18 @@ impl Controller {
         Decision { records, touches, ..Decision::nothing() }
     }
 
-    /// The changes by which a broker leaves its partitions.
+    /// Returns the changes that remove a broker from leadership and from ISRs.
     pub(super) fn left_by(&self, broker: i32) -> impl Iterator<Item = MetadataRecord> {
-        // Without eligible leader replicas the last broker in sync stays in the set: every step would find it again.
+        // Without eligible leader replicas, the last ISR member stays in the ISR, so every step
+        // would revisit those partitions.
         let waiting = self.elr_enabled().then(|| self.index.waiting_for(broker));
         let partitions = self.index.served_in_sync(broker).chain(waiting.into_iter().flatten());
         self.following(BrokerChange::leaving(broker), partitions)
     }
 
-    /// The changes before a broker registers again: it leads no partition at first. Without a clean shutdown it may lack
-    /// records, and leaves in-sync and eligible sets (KIP-966).
+    /// Returns the changes required before a broker re-registers, so that it starts without leading
+    /// any partition. After an unclean shutdown it may have lost records, so it is removed from
+    /// every ISR and ELR (KIP-966).
     pub(super) fn left_at_restart(
         &self,
         broker: i32,
@@ -91,13 +96,13 @@ impl Controller {
         Box::new(self.following(changed, partitions))
     }
 
-    /// The records that fence a broker.
+    /// Returns the records that fence a broker.
     pub(crate) fn fence(&self, broker: &BrokerImage) -> Vec<MetadataRecord> {
         self.left_by(broker.id).chain([fencing(broker, 1)]).collect()
     }
 
-    /// The records that let a broker lead. Where more partitions wait for a leader than one step looks at, the time of
-    /// the next step is returned with them.
+    /// Returns the records that unfence a broker and elect leaders for leaderless partitions. If
+    /// these partitions need more than one step, also returns when the next step is due.
     pub(super) fn unfence(
         &self,
         broker: &BrokerImage,
@@ -109,13 +114,13 @@ impl Controller {
         (records, next)
     }
 
-    /// Time from a broker's last heartbeat to the end of its session.
+    /// Returns how long a session lasts after the last heartbeat.
     fn session_timeout_ms(&self) -> Millis {
         self.settings.server.whole(SESSION_TIMEOUT)
     }
 }
 
-/// 1 fences, −1 unfences.
+/// Builds a registration change in which `fenced` is 1 to fence or -1 to unfence.
 fn fencing(broker: &BrokerImage, fenced: i8) -> MetadataRecord {
     MetadataRecord::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
         broker_id: broker.id,

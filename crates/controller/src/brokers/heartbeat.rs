@@ -1,10 +1,13 @@
-//! BrokerHeartbeat: keeps a broker's session, and moves the broker between its states.
+//! BrokerHeartbeat: keeps a broker's session alive and drives its state transitions.
 //!
-//! A broker is fenced until it has followed the log up to its own registration. It is in controlled shutdown
-//! until other brokers lead its partitions and every active broker has read that in the log. A heartbeat that wants the
-//! broker to be fenced and to shut down means that it is gone: its session is over. Many partitions change in steps, of
-//! which the heartbeat takes the first.
-//! v1: directories that failed. v2: directories that take no new replicas.
+//! A broker stays fenced until it has replayed the log up to its own registration. It stays in
+//! controlled shutdown until other brokers lead its partitions and every active broker has replayed
+//! those changes. A heartbeat that requests both fencing and shutdown reports the broker as dead
+//! and expires its session. Changes to many partitions are made in steps, and the heartbeat
+//! performs the first step.
+//!
+//! Version 1 adds failed directories. Version 2 adds cordoned directories, which accept no new
+//! replicas.
 
 use ottla_machine::{Decision, Millis, Offset};
 use ottla_metadata::BrokerImage;
@@ -22,7 +25,7 @@ enum State {
     Fenced,
     Unfenced,
     Leaving,
-    /// Its process may exit.
+    /// The broker's process may exit.
     Gone,
 }
 
@@ -32,7 +35,7 @@ impl Controller {
         let known = self.check_broker_epoch(id, epoch).map(|()| self.image.broker(id));
         let broker = match known {
             Ok(Some(broker)) => broker,
-            Ok(None) => unreachable!("the epoch of a broker that is not registered is never right"),
+            Ok(None) => unreachable!("an unregistered broker never passes the epoch check"),
             Err(refusal) => {
                 return Outcome::answer(BrokerHeartbeatResponse {
                     error_code: refusal.code.code(),
@@ -56,7 +59,7 @@ impl Controller {
             SessionTouch::Followed { broker: id, offset },
         ];
         if next == State::Gone {
-            // Its next process need not wait for the end of the session.
+            // The next incarnation need not wait for the session to expire.
             touches.push(SessionTouch::Ended { broker: id });
         }
         let response = BrokerHeartbeatResponse {
@@ -112,7 +115,7 @@ impl Controller {
         now: Millis,
     ) -> (Vec<MetadataRecord>, Option<Touch>) {
         match next {
-            // A fenced broker that leaves is fenced already.
+            // The broker is already fenced, so there is nothing to write.
             State::Gone if broker.fenced => (Vec::new(), None),
             State::Fenced | State::Gone => (self.fence(broker), None),
             State::Unfenced => {
@@ -131,7 +134,8 @@ impl Controller {
         }
     }
 
-    /// One step of a controlled shutdown: adds changes of partitions to `records`, and with the last ones a touch.
+    /// Runs one step of a controlled shutdown, appending partition changes to `records`. The final
+    /// step also returns a session update.
     fn leave(
         &self,
         broker: i32,
@@ -145,13 +149,13 @@ impl Controller {
         (records, is_last.then_some(left))
     }
 
-    /// The next step of a controlled shutdown that has more of them, if there is one.
+    /// Runs the next step of an unfinished controlled shutdown, if any.
     pub(crate) fn go_on_leaving(&self) -> Option<Decision<Self>> {
         let (records, left) = self.leave(self.next_leaving()?, Vec::new());
         Some(Decision { records, touches: left.into_iter().collect(), ..Decision::nothing() })
     }
 
-    /// A broker in controlled shutdown that may still have partitions.
+    /// Returns a broker in controlled shutdown that may still have partitions to give up.
     pub(crate) fn next_leaving(&self) -> Option<i32> {
         let mut leaving =
             self.image.brokers.values().filter(|broker| self.state_of(broker) == State::Leaving);
@@ -160,7 +164,8 @@ impl Controller {
         leaving.find(|broker| !has_left(broker.id)).map(|broker| broker.id)
     }
 
-    /// True when every active broker has read the records of this broker's controlled shutdown.
+    /// Returns true once every active broker has replayed the records of this broker's controlled
+    /// shutdown.
     fn all_followed_past(&self, leaving: i32) -> bool {
         let Some(begun) = self.sessions.get(leaving).and_then(|session| session.leaving_at) else {
             return false;

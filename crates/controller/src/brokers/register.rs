@@ -1,6 +1,7 @@
 //! BrokerRegistration and UnregisterBroker.
 //!
-//! The response carries the broker epoch. Later requests with an older epoch are refused.
+//! The registration response carries the broker epoch. Later requests with a stale epoch are
+//! rejected.
 
 use std::collections::BTreeSet;
 
@@ -38,14 +39,14 @@ impl Controller {
         let amended = existing.filter(|known| known.incarnation_id == request.incarnation_id);
         let mut records = Vec::new();
         if amended.is_none() {
-            // Only the epoch of the known registration proves a clean shutdown. A broker that was unregistered has none, for
-            // its disks may be others.
+            // Only the epoch of the current registration proves a clean shutdown. An unregistered
+            // broker has no such proof, since its disks may have been replaced.
             let was_clean =
                 existing.is_some_and(|known| known.epoch == request.previous_broker_epoch);
             records =
                 self.left_at_restart(broker, was_clean).take(PARTITIONS_PER_STEP_MAX).collect();
             if records.len() == PARTITIONS_PER_STEP_MAX {
-                // They follow in steps, and the broker asks again.
+                // The changes are made in steps while the broker retries.
                 let touch = SessionTouch::Returning { broker, was_clean };
                 return refused(ErrorCode::DuplicateBrokerRegistration).touching([touch]);
             }
@@ -103,7 +104,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Refuses a broker that does not support a finalized feature level.
+    /// Rejects a broker that does not support a finalized feature level.
     fn check_features(&self, features: &[Feature]) -> Result<(), Refusal> {
         for feature in features {
             let level = self.image.feature_level(&feature.name);
@@ -170,7 +171,8 @@ impl Controller {
         Outcome::new(records, UnregisterBrokerResponse::default())
     }
 
-    /// Removes the cordon of a broker that leaves. The next broker with its id has other directories, and would get no replicas.
+    /// Removes the cordon of a broker that is being unregistered. A future broker with the same ID
+    /// has different directories and would otherwise get no replicas.
     fn uncordon(&self, broker: i32) -> Option<MetadataRecord> {
         let resource = ConfigResource::broker(broker);
         self.image.configs.get(&resource)?.get(CORDONED)?;
@@ -183,7 +185,7 @@ impl Controller {
         }))
     }
 
-    /// Refuses a request with another epoch than the registered one.
+    /// Rejects a request whose broker epoch differs from the registered epoch.
     pub(crate) fn check_broker_epoch(&self, broker: i32, epoch: i64) -> Result<(), Refusal> {
         match self.image.broker(broker) {
             None => Err(Refusal::new(
@@ -199,7 +201,7 @@ impl Controller {
     }
 }
 
-/// The answer to a registration that is refused. It has no field for a message.
+/// Builds the response for a rejected registration, which has no error message field.
 fn refused(code: ErrorCode) -> Outcome {
     Outcome::answer(BrokerRegistrationResponse {
         error_code: code.code(),

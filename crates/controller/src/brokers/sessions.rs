@@ -1,28 +1,29 @@
-//! The brokers' sessions. Soft state: a new active controller gives every broker a fresh session.
+//! Broker sessions. These are soft state: a newly active controller gives every broker a fresh
+//! session.
 
 use std::collections::BTreeMap;
 
 use ottla_machine::{Millis, Offset};
 
-/// A time at which no controller was there.
+/// A time far enough in the past that any session has expired.
 const LONG_AGO: Millis = Millis::MIN / 4;
 
-/// A change of a session.
+/// An update to a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionTouch {
-    /// A new incarnation, without a heartbeat so far.
+    /// A new incarnation registered and has not sent a heartbeat yet.
     Registered { broker: i32 },
     /// A session that a new active controller assumes until the first heartbeat.
     Assumed { broker: i32, epoch: i64, at: Millis },
-    /// A heartbeat came.
+    /// A heartbeat arrived.
     Heard { broker: i32, epoch: i64, at: Millis },
     /// The metadata offset of the broker's last heartbeat.
     Followed { broker: i32, offset: Offset },
     /// The controlled shutdown ends at `offset` of the log.
     Leaving { broker: i32, offset: Offset },
-    /// The broker is gone: its session has run out before its time.
+    /// The broker is dead, so its session expires early.
     Gone { broker: i32 },
-    /// The broker registers again, and has to leave its partitions first.
+    /// The broker is re-registering and must first be removed from its partitions.
     Returning { broker: i32, was_clean: bool },
     /// The session is over.
     Ended { broker: i32 },
@@ -32,13 +33,14 @@ pub enum SessionTouch {
 pub(crate) struct Session {
     /// Epoch and time of the last heartbeat.
     pub heard: Option<(i64, Millis)>,
-    /// No heartbeat came since the controller became active.
+    /// True if no heartbeat has arrived since the controller became active.
     pub assumed: bool,
-    /// −1: not known.
+    /// The metadata offset that the broker last reported, or -1 if unknown.
     pub followed: Offset,
     /// Offset of the last record of the broker's controlled shutdown, once other brokers lead its partitions.
     pub leaving_at: Option<Offset>,
-    /// The broker registers again, after a clean shutdown or without one. It still has partitions.
+    /// Set while a re-registering broker is being removed from its partitions. The value is true if
+    /// its shutdown was clean.
     returning: Option<bool>,
 }
 
@@ -58,7 +60,8 @@ impl Sessions {
         self.by_broker.get(&broker)
     }
 
-    /// A broker that registers again and still has partitions. True with it: its shutdown was clean.
+    /// Returns a re-registering broker that still has partitions, and whether its shutdown was
+    /// clean.
     pub fn returning(&self) -> Option<(i32, bool)> {
         let mut sessions = self.by_broker.iter();
         sessions.find_map(|(broker, session)| Some((*broker, session.returning?)))

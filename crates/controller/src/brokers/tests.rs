@@ -32,7 +32,7 @@ fn invalid_registrations_are_refused() {
     };
     let mut lab = Lab::new();
     good(&mut lab);
-    // Another process with the same id, while the first one lives.
+    // A second process uses the same ID while the first is alive.
     assert_eq!(lab.register(1, 2, -1), ErrorCode::DuplicateBrokerRegistration.code());
     lab.now += 9_000;
     assert_eq!(lab.register(1, 2, -1), 0);
@@ -104,7 +104,7 @@ fn brokers_that_are_reported_gone_are_fenced_and_register_again_at_once() {
     lab.call(last_words.clone(), 1);
     lab.expire();
     assert_eq!((lab.controller.is_active(1), lab.partition("t", 0).leader), (false, 2));
-    // If that was an error, the next heartbeat ends it.
+    // If the report was a false positive, the next heartbeat unfences the broker.
     lab.heartbeat(1, false);
     assert!(lab.controller.is_active(1));
     lab.call(last_words, 1);
@@ -123,7 +123,7 @@ fn brokers_with_many_partitions_are_fenced_in_steps() {
     lab.now += 4_000;
     assert_eq!(lab.expire().len(), PARTITIONS_PER_STEP_MAX);
     assert!(lab.controller.is_active(1));
-    // The rest, the partition that nobody else has, and the broker.
+    // Records for the remaining partition, the single-replica partition, and the broker itself.
     assert_eq!(lab.expire().len(), 3);
     assert!(!lab.controller.is_active(1));
     assert_eq!(lab.controller.index.led_by(2).count(), count);
@@ -168,7 +168,7 @@ fn brokers_with_many_partitions_leave_and_return_in_steps() {
     assert!(!lab.heartbeat(1, true).should_shut_down);
     lab.heartbeat(2, false);
     assert!(!lab.heartbeat(1, true).should_shut_down, "it still leads partitions");
-    // The next controller goes on.
+    // The next controller continues the work.
     let (settings, image) = (lab.controller.settings.clone(), lab.controller.image().clone());
     lab.controller = crate::controller::Controller::from_image(settings, image);
     lab.run(crate::request::Request::activate([0, 0]));

@@ -1,6 +1,7 @@
-//! IncrementalAlterConfigs: 0 set, 1 delete, 2 append to a list, 3 subtract from a list.
+//! IncrementalAlterConfigs. The operations are 0 (set), 1 (delete), 2 (append to a list) and 3
+//! (subtract from a list).
 //!
-//! Each resource by itself: one that is refused does not hold back the others.
+//! Resources are processed independently, so a rejected resource does not affect the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +32,7 @@ impl Controller {
         Outcome::new(records, IncrementalAlterConfigsResponse { responses, ..Default::default() })
     }
 
-    /// The records and responses for resources that are altered one by one.
+    /// Alters each resource independently and returns the records and responses.
     pub(super) fn alter_each<Resource, Response>(
         &self,
         resources: &[Resource],
@@ -65,14 +66,15 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let resource = resource_of(wanted.resource_type, &wanted.resource_name)?;
         let current = self.current(&resource);
-        // Of several changes of one key the last one counts.
+        // If a setting is changed more than once, the last change wins.
         let by_name: BTreeMap<&str, &AlterableConfig> =
             wanted.configs.iter().map(|config| (config.name.as_str(), config)).collect();
         let mut changes = Vec::new();
         for (name, config) in by_name {
             let before = current.get(name);
             let after = changed_value(&resource, config, before.map(String::as_str))?;
-            // A broker reloads a value that is set again: its files may have changed.
+            // Setting a broker value again triggers a reload, since the file that it refers to may
+            // have changed.
             if after.as_ref() != before || resource.kind == ResourceType::Broker {
                 changes.push((name.to_owned(), after));
             }
@@ -95,7 +97,7 @@ fn answer(
     }
 }
 
-/// The resource that a request names.
+/// Resolves the resource specified in a request.
 pub(super) fn resource_of(code: i8, name: &str) -> Result<ConfigResource, Refusal> {
     match ResourceType::from_code(code) {
         Some(kind) => Ok(ConfigResource { kind, name: name.to_owned() }),
@@ -137,7 +139,7 @@ fn changed_value(
         let mut known: BTreeSet<&str> = items.iter().copied().collect();
         items.extend(given.filter(|item| known.insert(item)));
     } else {
-        // Each mention takes away one.
+        // Each listed item removes one occurrence.
         let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
         given.for_each(|item| *taken.entry(item).or_default() += 1);
         items.retain(|item| match taken.get_mut(item) {

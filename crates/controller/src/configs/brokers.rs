@@ -1,7 +1,8 @@
-//! Checks of a running broker's values, in Kafka's words and in its order: which keys may change, each
-//! value's type, the rules between keys, and how far a size may go at a time.
+//! Validates dynamic broker configuration with Kafka's messages and in Kafka's order: which
+//! settings may change, each value's type, constraints between settings, and how much a size may
+//! change at once.
 //!
-//! Names that neither a table here nor Kafka knows pass: they may belong to a plug-in.
+//! Settings unknown to both Ottla and Kafka are accepted, because they may belong to a plugin.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ use crate::refusal::Refusal;
 const LISTENER: &str = "listener.name.";
 const CLEANER_THREADS: &str = "log.cleaner.threads";
 
-/// Counts of threads, which may be doubled or halved at a time.
+/// Thread counts, which one update may at most double or halve.
 const THREADS: [&str; 9] = [
     "background.threads",
     "num.network.threads",
@@ -29,7 +30,7 @@ const THREADS: [&str; 9] = [
     "remote.log.manager.follower.thread.pool.size",
 ];
 
-/// Keys without a part in this version that Kafka's brokers take at run time: their values are checked only.
+/// Dynamic Kafka settings that have no effect in this version. Their values are only validated.
 const ELSEWHERE: [Key; 5] = [
     flag("group.consumer.assignor.offload.enable"),
     flag("group.share.assignor.offload.enable"),
@@ -38,7 +39,7 @@ const ELSEWHERE: [Key; 5] = [
     class("metric.reporters", &["", "org.apache.kafka.common.metrics.JmxReporter"]),
 ];
 
-/// Keys of TLS that may change for one listener at a time.
+/// TLS settings that can be updated dynamically, but only per listener.
 const SECURITY_AT_RUN_TIME: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
@@ -64,7 +65,7 @@ const fn class(name: &'static str, known: &'static [&'static str]) -> Key {
     Key::new(name, Kind::Class, "").rule(Rule::OneOf(known))
 }
 
-/// Refuses what Kafka's broker would refuse.
+/// Rejects any configuration that a Kafka broker would reject.
 pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Result<(), Refusal> {
     validate_name(name)?;
     let those = |update: Update| -> Vec<&str> {
@@ -127,12 +128,12 @@ fn validate_name(name: &str) -> Result<(), Refusal> {
     }
 }
 
-/// True for keys without a part here that Kafka's brokers read at their start only.
+/// Returns true for read-only Kafka settings that Ottla does not use.
 fn is_fixed_elsewhere(name: &str) -> bool {
     absent::contains(name) && !broker::dynamic().contains(&name)
 }
 
-/// True for a listener's keys that each broker has for itself.
+/// Returns true for listener settings that can only be set per broker.
 fn is_of_one_broker(name: &str) -> bool {
     let of_cluster = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
     let key = name.strip_prefix(LISTENER).and_then(|rest| rest.split_once('.'));
@@ -143,14 +144,14 @@ fn elsewhere(name: &str) -> Option<&'static Key> {
     ELSEWHERE.iter().find(|key| key.name == name)
 }
 
-/// The key that a name means: a listener's own is that of all listeners.
+/// Returns a setting's definition, ignoring any listener prefix.
 fn key_of(name: &str) -> Option<&'static Key> {
     let of_listener = name.strip_prefix(LISTENER).and_then(|rest| rest.split_once('.'));
     let base = of_listener.map_or(name, |(_, key)| key);
     listener::key_of(name).map(|entry| &entry.key).or_else(|| elsewhere(base))
 }
 
-/// The value of a key in these layers.
+/// Returns the effective value of a setting in these layers.
 fn in_force(layers: Layers<'_>, name: &str) -> Option<String> {
     match key_of(name) {
         Some(key) => resolve::in_force(key, &resolve::broker(key, broker::synonyms(name), layers)),
@@ -176,30 +177,31 @@ fn validate_type(name: &str, value: &str) -> Result<(), Refusal> {
     }
 }
 
-/// In a file Kafka drops the second one; here it refuses.
+/// Returns true if a list has duplicates. Kafka drops duplicates in a file but rejects them in a
+/// dynamic update.
 fn has_repetition(list: &str) -> bool {
     let mut items = BTreeSet::new();
     !list_items(list).all(|item| items.insert(item))
 }
 
-/// The values that a broker would have over those that are in force.
+/// A broker's proposed values and its current configuration.
 struct Sizes<'a> {
     values: &'a Values,
     layers: Layers<'a>,
 }
 
 impl Sizes<'_> {
-    /// The value in force for a key.
+    /// Returns the current effective value of a setting.
     fn current(&self, name: &str) -> Option<i64> {
         in_force(self.layers, name)?.parse().ok()
     }
 
-    /// The value that a key is set to now.
+    /// Returns the proposed value of a setting.
     fn set(&self, name: &str) -> Option<i64> {
         self.values.get(name)?.trim().parse().ok()
     }
 
-    /// Refuses steps that Kafka holds too large for a running broker.
+    /// Rejects changes that Kafka considers too large for a running broker.
     fn check_steps(&self) -> Result<(), String> {
         for name in THREADS {
             let of_listener =

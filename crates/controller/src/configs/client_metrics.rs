@@ -1,4 +1,4 @@
-//! Subscriptions to client metrics (KIP-714).
+//! Validates client metrics subscriptions (KIP-714).
 
 use ottla_metadata::config::{Values, list_items};
 use ottla_wire::ErrorCode;
@@ -6,7 +6,7 @@ use ottla_wire::ErrorCode;
 use super::java_pattern;
 use crate::refusal::Refusal;
 
-/// The allowed intervals between two pushes of a client, in milliseconds.
+/// The allowed range of the push interval, in milliseconds.
 const INTERVAL_MS: std::ops::RangeInclusive<i32> = 100..=3_600_000;
 
 /// The selectors of a `match` entry.
@@ -19,7 +19,7 @@ const SELECTORS: [&str; 6] = [
     "client_source_port",
 ];
 
-/// Refuses invalid subscriptions.
+/// Rejects invalid subscriptions.
 pub(super) fn validate(subscription: &str, values: &Values) -> Result<(), Refusal> {
     if subscription.is_empty() {
         return Err(Refusal::invalid_request("Subscription name can't be empty"));
@@ -56,7 +56,7 @@ fn validate_interval(value: &str) -> Result<(), Refusal> {
     Err(Refusal::invalid_request(message))
 }
 
-/// A list may be empty, its items may not.
+/// Rejects empty list items. The list itself may be empty.
 fn require_items(name: &str, value: &str) -> Result<(), Refusal> {
     let is_empty = |item: &str| item.trim().is_empty();
     match !is_empty(value) && value.split(',').any(is_empty) {
@@ -67,7 +67,7 @@ fn require_items(name: &str, value: &str) -> Result<(), Refusal> {
     }
 }
 
-/// Each entry is a selector, one `=`, and a pattern.
+/// Checks that each entry has the form `selector=pattern`.
 fn validate_match(value: &str) -> Result<(), Refusal> {
     for entry in list_items(value) {
         let mut parts = entry.split('=');

@@ -1,4 +1,5 @@
-//! Refusals about diskless topics and snapshots, and the new leader epochs with which a topic is switched.
+//! Validates the topic settings for diskless mode and snapshots, and bumps leader epochs when
+//! diskless mode is toggled.
 
 use ottla_metadata::config::Values;
 use ottla_metadata::config::tiering::{
@@ -17,7 +18,8 @@ const INTERNAL_TOPICS: [&str; 4] =
     ["__consumer_offsets", "__share_group_state", "__transaction_state", SEGMENTS_TOPIC];
 
 impl Controller {
-    /// Checks the own values that a topic would have, each valid by itself, against those that it has.
+    /// Validates a change of a topic's overrides from `before` to `after`. Each value has already
+    /// been validated individually.
     pub(crate) fn check_diskless(
         &self,
         topic: &str,
@@ -35,22 +37,24 @@ impl Controller {
     fn check_switch_on(&self, topic: &str) -> Result<(), String> {
         if INTERNAL_TOPICS.contains(&topic) {
             return Err(format!(
-                "{DISKLESS_ENABLE} cannot be set on {topic}: the brokers' own topics are acknowledged by their \
-                 replicas. Give the topic more replicas instead."
+                "{DISKLESS_ENABLE} cannot be set on {topic}: writes to internal topics are \
+                 acknowledged by their replicas. Give the topic more replicas instead."
             ));
         }
         self.check_store(DISKLESS_ENABLE)
     }
 
-    /// From the switch on a leader's disk counts, so each must have all that the store has.
+    /// Checks that diskless mode can be disabled. The leaders' disks become authoritative, so each
+    /// leader must have every record that is in object storage.
     fn check_switch_off(&self, topic: &str) -> Result<(), String> {
         let Some(known) = self.image.topics.by_name(topic) else { return Ok(()) };
         let mut partitions = known.partitions.iter();
         match partitions.find_map(|(index, partition)| Some((index, unsettled(partition)?))) {
             None => Ok(()),
             Some((index, state)) => Err(format!(
-                "{DISKLESS_ENABLE} cannot be switched off: partition {topic}-{index} {state}, so some of its records \
-                 may be in the store alone. Try again when all partitions are served."
+                "{DISKLESS_ENABLE} cannot be switched off: partition {topic}-{index} {state}, \
+                 so some of its records may exist only in object storage. Try again when all \
+                 partitions are online."
             )),
         }
     }
@@ -58,13 +62,13 @@ impl Controller {
     fn check_snapshots(&self, topic: &str, before: &Values, after: &Values) -> Result<(), String> {
         match asks_for_snapshots(after) {
             Some(false) if is_diskless(after) => Err(format!(
-                "{SNAPSHOT_ENABLE}=false cannot be combined with {DISKLESS_ENABLE}=true: a diskless topic keeps its \
-                 records in snapshots. Delete one of the two keys."
+                "{SNAPSHOT_ENABLE}=false cannot be combined with {DISKLESS_ENABLE}=true: a \
+                 diskless topic keeps its records in snapshots. Delete one of the two settings."
             )),
             Some(true) if asks_for_snapshots(before) == Some(true) => Ok(()),
             Some(true) if topic == SEGMENTS_TOPIC => Err(format!(
-                "{SNAPSHOT_ENABLE} cannot be set on {topic}: the snapshots of tiered topics list their remote \
-                 segments. Leave the key unset."
+                "{SNAPSHOT_ENABLE} cannot be set on {topic}: the snapshots of tiered topics \
+                 list their remote segments. Leave the setting unset."
             )),
             Some(true) => self.check_store(SNAPSHOT_ENABLE),
             Some(false) | None => Ok(()),
@@ -81,16 +85,16 @@ impl Controller {
         match self.image.brokers.values().find(|broker| !broker.serves_diskless()) {
             None => Ok(()),
             Some(broker) => Err(format!(
-                "{key} cannot be set: broker {} would ignore it. Every registered broker must run a release of \
-                 Ottla that has this key, with {SYSTEM_ENABLE}=true.",
+                "{key} cannot be set: broker {} would ignore it. Every registered broker must \
+                 run a release of Ottla that supports this setting, with {SYSTEM_ENABLE}=true.",
                 broker.id
             )),
         }
     }
 
-    /// A new leader epoch for each partition, if the topic stops being diskless. The claims in the store are stale by that,
-    /// and no partition is given away for them. Switching on again begins another leader epoch, which
-    /// [`crate::is_whole_in_store`] relies on.
+    /// Bumps each partition's leader epoch when the topic stops being diskless. This invalidates
+    /// the claims in object storage, so that they cannot justify a failover. Re-enabling diskless
+    /// mode bumps the epoch again, which [`crate::is_whole_in_store`] relies on.
     pub(super) fn end_claims(
         &self,
         topic: &str,
@@ -101,7 +105,8 @@ impl Controller {
         let Some(topic) = self.image.topics.by_name(topic).filter(|_| is_switched) else {
             return Vec::new();
         };
-        // A partition that was once switched off has left its first epoch, and its topic fitted into one request then.
+        // If diskless mode was disabled earlier, the partition's epoch is above 0, and all
+        // partitions of the topic fit in one request at the time.
         let may_have_claim = |index: i32, partition: &PartitionImage| {
             is_diskless(before)
                 || (partition.leader_epoch > 0
@@ -120,7 +125,7 @@ impl Controller {
     }
 }
 
-/// The state of a partition that is not served, in words.
+/// Describes why a partition is unavailable, or returns `None` if it is available.
 fn unsettled(partition: &PartitionImage) -> Option<&'static str> {
     if !partition.has_leader() {
         return Some("has no leader");

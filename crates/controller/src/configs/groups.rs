@@ -1,4 +1,4 @@
-//! Checks of a group's own configuration: each value's type, and the bounds that the brokers set.
+//! Validates group configuration: each value's type, and the bounds that the brokers impose.
 
 use std::collections::BTreeSet;
 
@@ -6,15 +6,15 @@ use ottla_java::duration::parse_duration;
 use ottla_metadata::config::group::{self, GroupKey};
 use ottla_metadata::config::{ServerConfig, Values, list_items};
 
-/// A bound: the broker key that sets it, and its default.
+/// The broker setting that defines a bound, and its default.
 type Bound = Option<(&'static str, i64)>;
 
 const fn bound(name: &'static str, default: i64) -> Bound {
     Some((name, default))
 }
 
-/// The bounds that brokers set for a key: the least and the largest value. The first wrong one is named, in Kafka's
-/// order.
+/// The minimum and maximum for each group setting. The first violation is reported, so the order
+/// matches Kafka's.
 const BOUNDS: [(&str, Bound, Bound); 15] = [
     (
         "consumer.heartbeat.interval.ms",
@@ -85,14 +85,14 @@ const BOUNDS: [(&str, Bound, Bound); 15] = [
     ),
 ];
 
-/// Session time-outs that must exceed their heartbeat intervals.
+/// Session timeouts that must exceed their heartbeat intervals.
 const PAIRS: [(&str, &str); 3] = [
     ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"),
     ("share.session.timeout.ms", "share.heartbeat.interval.ms"),
     ("streams.session.timeout.ms", "streams.heartbeat.interval.ms"),
 ];
 
-/// Refuses invalid values of a group.
+/// Rejects an invalid group configuration.
 pub(super) fn validate(server: &ServerConfig, values: &Values) -> Result<(), String> {
     let mut found = Vec::new();
     for (name, value) in values {
@@ -150,7 +150,7 @@ fn validate_bounds(
     })
 }
 
-/// Rules for single keys that are no numbers.
+/// Validates non-numeric settings.
 fn validate_text(entry: &GroupKey, value: &str) -> Result<(), String> {
     let name = entry.key.name;
     let reason = match name {
@@ -183,7 +183,7 @@ fn validate_text(entry: &GroupKey, value: &str) -> Result<(), String> {
     reason.map_or(Ok(()), Err)
 }
 
-/// A broker key's value: as the server has it, or the default.
+/// Returns the configured value of a broker setting, or `default`.
 fn set_or(server: &ServerConfig, name: &str, default: i64) -> i64 {
     let given = server.values().get(name).and_then(|value| value.trim().parse().ok());
     given.unwrap_or(default)

@@ -1,18 +1,19 @@
-//! Pure. Validation of regular expressions of `java.util.regex`.
+//! Validates regular expressions in `java.util.regex` syntax. Performs no I/O.
 //!
-//! Java's constructs that the library here lacks (look-around, references, quotes, possessive quantifiers) are
-//! replaced by something of the same shape, and the library judges the rest.
+//! Java constructs that the `regex` crate lacks (lookaround, backreferences, quoting and possessive
+//! quantifiers) are replaced with placeholders of the same syntactic shape. The crate then
+//! validates the result.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Stands for an element whose contents do not matter.
+/// Placeholder for an element whose contents do not matter.
 const ELEMENT: char = 'x';
 
-/// Escapes of Java that match something and that the library does not know.
+/// Java escapes that the `regex` crate does not support.
 const FOREIGN_ESCAPES: &str = "hHvVRXGZzeE";
 
-/// True when Java would compile the pattern.
+/// Returns true if Java would compile the pattern.
 pub(super) fn is_valid(pattern: &str) -> bool {
     let mut rewriting = Rewriting { rest: pattern.chars().peekable(), plain: String::new() };
     rewriting.run().is_some()
@@ -28,7 +29,8 @@ struct Rewriting<'a> {
 }
 
 impl Rewriting<'_> {
-    /// `None` where Java refuses what the library would take.
+    /// Rewrites the pattern. Returns `None` for syntax that Java rejects but the `regex` crate
+    /// would accept.
     fn run(&mut self) -> Option<()> {
         let mut is_quantified = false;
         let mut classes = 0_usize;
@@ -68,7 +70,7 @@ impl Rewriting<'_> {
         Some(())
     }
 
-    /// Takes over everything up to an end, and the end.
+    /// Copies characters up to and including `end`.
     fn through(&mut self, end: char) {
         for character in self.rest.by_ref() {
             self.plain.push(character);
@@ -78,12 +80,13 @@ impl Rewriting<'_> {
         }
     }
 
-    /// Skips the mark of a reluctant or possessive quantifier.
+    /// Skips the suffix of a reluctant or possessive quantifier.
     fn modifier(&mut self) {
         self.rest.next_if(|next| matches!(next, '?' | '+'));
     }
 
-    /// A group. Look-around and captures don't change the syntax.
+    /// Rewrites the start of a group. Lookaround and atomic groups have the same syntax as
+    /// non-capturing groups.
     fn group(&mut self) {
         self.plain.push('(');
         let rest: String = self.rest.clone().collect();

@@ -1,4 +1,4 @@
-//! AlterConfigs: all values of a resource at once; keys that are not named are deleted.
+//! AlterConfigs, which replaces a resource's entire configuration. Omitted settings are deleted.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,8 @@ impl Controller {
             current.get(**name) != **value || resource.kind == ResourceType::Broker
         });
         let set = set.map(|(name, value)| ((*name).to_owned(), value.cloned()));
-        // The controller has recorded the bucket's identity, so a client that replaces its own settings does not name it.
+        // Keep the bucket ID. The controller sets it, so a client that replaces its own settings
+        // does not include it.
         let dropped =
             current.keys().filter(|name| !by_name.contains_key(name.as_str()) && *name != STORE_ID);
         let dropped = dropped.map(|name| (name.clone(), None));

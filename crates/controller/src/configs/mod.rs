@@ -1,4 +1,4 @@
-//! Configurations: setting them one by one or all at once.
+//! Dynamic configuration: incremental updates, full replacement and validation.
 mod alter;
 mod brokers;
 mod client_metrics;

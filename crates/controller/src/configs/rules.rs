@@ -1,4 +1,4 @@
-//! Validation of a resource's values as a whole, with Kafka's messages.
+//! Validates a resource's complete configuration, with Kafka's error messages.
 
 use ottla_metadata::config::{
     Kind, Layers, ServerConfig, Values, broker, cordoned, list_items, topic,
@@ -8,7 +8,8 @@ use ottla_wire::ErrorCode;
 
 use crate::refusal::Refusal;
 
-/// Refuses invalid values. `values` are all those that the resource would have, `layers` the ones in force.
+/// Rejects an invalid configuration. `values` is the resource's complete proposed configuration,
+/// and `layers` holds the current broker configuration.
 pub(crate) fn validate(
     server: &ServerConfig,
     layers: Layers<'_>,
@@ -42,18 +43,18 @@ pub(super) fn invalid_config(message: String) -> Refusal {
     Refusal::new(ErrorCode::InvalidConfig, message)
 }
 
-/// True for keys of type LIST, which take additions and removals.
+/// Returns true for settings of type LIST, which support append and subtract.
 pub(crate) fn is_list(kind: ResourceType, name: &str) -> bool {
     let found = match kind {
         ResourceType::Topic => topic::find(name).map(|entry| entry.key.kind),
         ResourceType::Broker => broker::find(name).map(|entry| entry.key.kind),
-        // Kafka's controller does not know the types of the others' keys.
+        // Kafka's controller does not know the setting types for these resources.
         ResourceType::BrokerLogger | ResourceType::ClientMetrics | ResourceType::Group => None,
     };
     found == Some(Kind::List)
 }
 
-/// The default of a list value, as the place to begin adding from.
+/// Returns a setting's default, which is the starting point for list operations.
 pub(crate) fn default_of(kind: ResourceType, name: &str) -> Option<&'static str> {
     match kind {
         ResourceType::Topic => topic::find(name)?.key.default,
@@ -62,7 +63,7 @@ pub(crate) fn default_of(kind: ResourceType, name: &str) -> Option<&'static str>
     }
 }
 
-/// `cordoned.log.dirs` names directories of `log.dirs`.
+/// Checks that `cordoned.log.dirs` lists only directories from `log.dirs`.
 pub(super) fn check_cordoned(server: &ServerConfig, values: &Values) -> Result<(), Refusal> {
     let cordoned = values.get("cordoned.log.dirs").map(String::as_str).unwrap_or_default();
     let cordoned: Vec<String> = list_items(cordoned).map(str::to_owned).collect();
@@ -86,7 +87,7 @@ fn validate_topic(values: &Values) -> Result<(), String> {
     validate_topic_as_a_whole(values)
 }
 
-/// Checks values that are valid one by one against each other.
+/// Checks constraints between individually valid settings.
 fn validate_topic_as_a_whole(values: &Values) -> Result<(), String> {
     let text = |name: &str| -> Option<&str> {
         let own = values.get(name).map(String::as_str);

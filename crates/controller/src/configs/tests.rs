@@ -233,7 +233,7 @@ fn values_are_set_appended_subtracted_and_deleted() {
         let found = values.and_then(|values| values.get(key)).map(String::as_str);
         assert_eq!(found, expected, "{key} {value:?} {operation}");
     }
-    // A value that is there already is not written again, except for brokers, which reload.
+    // An unchanged value is not written again, except for brokers, which reload it.
     assert_eq!(alter(&mut lab, (TOPIC, "t"), ("retention.ms", Some("9"), 0)).0.len(), 0);
     for _ in 0..2 {
         let change = ("log.retention.ms", Some("9"), 0);

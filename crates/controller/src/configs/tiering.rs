@@ -1,4 +1,5 @@
-//! Refusals about object storage: of tiered topics, in Kafka's words and order, and of tables.
+//! Validates topic settings that need object storage: tiered storage (with Kafka's messages and
+//! order of checks) and Iceberg tables.
 
 use ottla_metadata::config::tiering::{self, Retention, STORE_URL, SYSTEM_ENABLE};
 use ottla_metadata::config::{Layers, Values, list_items, resolve, topic};
@@ -10,7 +11,8 @@ use crate::refusal::Refusal;
 const TABLE_MODE: &str = "ottla.iceberg.mode";
 
 impl Controller {
-    /// Checks the own values that a topic would have, each valid by itself, against those that it has.
+    /// Validates a change of a topic's overrides from `before` to `after`. Each value has already
+    /// been validated individually.
     pub(crate) fn check_object_storage(
         &self,
         before: &Values,
@@ -39,7 +41,8 @@ impl Controller {
                 .to_owned());
         }
         check_tiered(&value)?;
-        // As a leader, such a broker would take the start of its disk for the start of the log.
+        // As a leader, such a broker would mistake its local log start offset for the log start
+        // offset.
         match self.image.brokers.values().find(|broker| broker.lacks_tiering()) {
             Some(broker) if !tiering::is_enabled(before) => Err(format!(
                 "remote.storage.enable cannot be set: broker {} has no tiered storage. Every registered broker must run \
@@ -57,8 +60,8 @@ impl Controller {
             return Ok(());
         }
         Err(format!(
-            "{TABLE_MODE}={wanted} needs a store for the table's files. Set {STORE_URL} on every node, controllers \
-             included, as s3://BUCKET/PREFIX or file:///FOLDER."
+            "{TABLE_MODE}={wanted} needs object storage for the table's files. Set {STORE_URL} \
+             on every node, controllers included, as s3://BUCKET/PREFIX or file:///FOLDER."
         ))
     }
 
@@ -67,14 +70,14 @@ impl Controller {
     }
 }
 
-/// Checks a change of the values that a broker gives its topics.
+/// Validates a change to a broker's topic defaults.
 pub(super) fn check_broker(now: Layers<'_>, then: Layers<'_>) -> Result<(), String> {
     let check = |layers| {
         let limits =
             ["ms", "bytes"].map(|unit| Retention::of(unit, "log.", in_force(None, layers)));
         check_limits(&limits)
     };
-    // A file may have had such limits all along; that is no reason against a change of other keys.
+    // A violation that already exists in the static configuration must not block unrelated changes.
     let after = check(then);
     if after == check(now) { Ok(()) } else { after }
 }
@@ -103,7 +106,7 @@ fn check_limits(limits: &[Retention]) -> Result<(), String> {
     all.map_err(|invalid| invalid.to_string())
 }
 
-/// The values in force of a topic's keys.
+/// Returns a function that looks up the effective value of a topic setting.
 fn in_force<'a>(own: Option<&'a Values>, layers: Layers<'a>) -> impl Fn(&str) -> String + 'a {
     move |name| resolve::topic_value(topic::find(name).expect("a key of topics"), own, layers)
 }

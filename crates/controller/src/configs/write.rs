@@ -1,4 +1,5 @@
-//! From wanted values to records, for AlterConfigs and IncrementalAlterConfigs.
+//! Turns requested configuration changes into records, for AlterConfigs and
+//! IncrementalAlterConfigs.
 
 use std::sync::Arc;
 
@@ -11,14 +12,14 @@ use super::rules;
 use crate::controller::Controller;
 use crate::refusal::Refusal;
 
-/// The longest value, in UTF-16 units.
+/// Maximum length of a value, in UTF-16 code units.
 const VALUE_LENGTH_MAX: usize = i16::MAX as usize;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 
 impl Controller {
-    /// The layers under a topic's own values, as this node sees them.
+    /// Returns the configuration layers beneath a topic's overrides, as seen by this node.
     pub(crate) fn layers(&self) -> Layers<'_> {
         let values = |resource: &ConfigResource| self.image.configs.get(resource).map(Arc::as_ref);
         Layers {
@@ -28,7 +29,7 @@ impl Controller {
         }
     }
 
-    /// The values that are set for a resource now.
+    /// Returns a resource's current overrides.
     pub(super) fn current(&self, resource: &ConfigResource) -> Values {
         self.image.configs.get(resource).map(|values| values.as_ref().clone()).unwrap_or_default()
     }
@@ -55,7 +56,8 @@ impl Controller {
             self.check_diskless(&resource.name, &before, &values)?;
             new_epochs = self.end_claims(&resource.name, &before, &values);
         }
-        // Other brokers have judged theirs: this node does not know their directories.
+        // Other brokers validate their own cordons, since this node does not know their
+        // directories.
         let is_elsewhere =
             !resource.name.is_empty() && resource.name != self.settings.node_id.to_string();
         if resource.kind == ResourceType::Broker && !is_elsewhere {
@@ -92,8 +94,8 @@ impl Controller {
                 self.image.brokers.values().find(|broker| !broker.serves_own_group_keys())
         {
             return invalid(&format!(
-                "{name} cannot be set: broker {} would ignore it. Every registered broker must run a release of \
-                 Ottla that has this key.",
+                "{name} cannot be set: broker {} would ignore it. Every registered broker must \
+                 run a release of Ottla that supports this setting.",
                 other.id
             ));
         }
@@ -143,7 +145,8 @@ impl Controller {
         }
     }
 
-    /// A new min.insync.replicas ends the eligibility of replicas.
+    /// Returns records that clear the eligible leader replicas wherever `min.insync.replicas`
+    /// changes.
     pub(super) fn clear_elr_records(&self, records: &[MetadataRecord]) -> Vec<MetadataRecord> {
         if !self.elr_enabled() {
             return Vec::new();

@@ -1,7 +1,22 @@
-//! One change of one partition: from the present and the wanted state to a record.
+//! Builds the record that takes one partition from its current state to a target state.
 //!
-//! A reassignment whose new replicas are in sync completes; eligible leader replicas (KIP-966) follow the
-//! in-sync set; a leader is elected when the present one may not stay. No change, no record.
+//! Building a change completes a reassignment whose new replicas are in sync, updates the eligible
+//! leader replicas, and elects a leader if the current leader cannot stay. If nothing changes, no
+//! record is produced.
+//!
+//! # Eligible leader replicas (KIP-966)
+//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A
+//! replica that leaves the ISR as it drops below that size, or while it is below, therefore still
+//! has every committed record and is added to the eligible leader replicas (ELR). A replica loses
+//! its eligibility if it may have lost data: after an unclean shutdown, or when a reassignment
+//! removes it. Once the ISR reaches the minimum size again, the high watermark can advance, so the
+//! ELR is cleared.
+//!
+//! An election chooses from the ISR, or from the ELR if the ISR is empty. Neither choice loses
+//! committed records. If both sets are empty, the last known leader is elected when it returns. Any
+//! other replica is elected only if unclean election is allowed or all replicas have lost their
+//! logs. These fallback elections are unclean: they reset the ISR to the new leader, clear the ELR,
+//! and mark the partition as recovering.
 
 use std::collections::BTreeMap;
 
@@ -13,25 +28,26 @@ use ottla_wire::messages::PartitionChangeRecord;
 use crate::controller::Controller;
 use crate::index::PartitionKey;
 
-/// The value of `leader` in a record that leaves the leader alone.
+/// The `leader` value in a record that does not change the leader.
 pub(crate) const NO_LEADER_CHANGE: i32 = -2;
-/// The value of `leader_recovery_state` in a record that leaves it alone.
+/// The `leader_recovery_state` value in a record that does not change that state.
 const NO_RECOVERY_CHANGE: i8 = -1;
 
 /// The kind of a leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Election {
-    /// The preferred replica if it is in sync, else the present leader, else another in-sync replica.
+    /// Elects the preferred replica if it is in sync, otherwise the current leader, otherwise
+    /// another in-sync replica.
     Preferred,
-    /// The present leader, else an in-sync replica.
+    /// Keeps the current leader if possible, otherwise elects an in-sync replica.
     Online,
-    /// Like `Online`, and in the last resort a replica that lacks records.
+    /// Like `Online`, but elects an out-of-sync replica as a last resort.
     Unclean,
-    /// This broker, which gets the records from the object store.
+    /// Elects this broker, which recovers the records from object storage.
     TakeOver(i32),
 }
 
-/// A change of a partition, before its record is built.
+/// A builder for a partition change record.
 pub(crate) struct PartitionChange<'a> {
     partition: &'a PartitionImage,
     key: PartitionKey,
@@ -57,7 +73,8 @@ pub(crate) struct PartitionChange<'a> {
 }
 
 impl Controller {
-    /// A change of a partition. `may_lead` excludes brokers that must not lead, though they be in sync.
+    /// Starts a partition change. `may_lead` excludes brokers that must not lead even if they are
+    /// in sync.
     pub(crate) fn change<'a>(
         &'a self,
         key: PartitionKey,
@@ -69,7 +86,7 @@ impl Controller {
         self.change_above(min_isr, key, partition, may_lead)
     }
 
-    /// The same, for a topic whose `min.insync.replicas` is known.
+    /// Like `change`, for a topic whose `min.insync.replicas` is already known.
     pub(super) fn change_above<'a>(
         &'a self,
         min_isr: usize,
@@ -111,7 +128,7 @@ impl Controller {
 }
 
 impl PartitionChange<'_> {
-    /// The record, unless nothing changes.
+    /// Builds the record, or returns `None` if nothing changes.
     pub fn build(mut self) -> Option<PartitionChangeRecord> {
         let mut record = PartitionChangeRecord {
             partition_id: self.key.1,
@@ -136,8 +153,8 @@ impl PartitionChange<'_> {
         (!is_no_change(&record)).then_some(record)
     }
 
-    /// Ends a reassignment once every new replica is in sync. A replica that one reassignment began to add and the next
-    /// one removes is in both lists, and is not waited for.
+    /// Completes a reassignment once every new replica is in sync. A replica added by one
+    /// reassignment and removed by the next appears in both lists and does not delay completion.
     fn complete_reassignment(&mut self) {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
@@ -160,7 +177,8 @@ impl PartitionChange<'_> {
         self.adding.clear();
     }
 
-    /// KIP-966: below min.insync.replicas, replicas that leave the in-sync set stay eligible.
+    /// Updates the ELR (KIP-966). While the ISR is below `min.insync.replicas`, replicas that leave
+    /// it remain eligible.
     fn follow_elr(&mut self) {
         if !self.elr_enabled {
             return;
@@ -175,7 +193,8 @@ impl PartitionChange<'_> {
         }
         let mut candidates = [self.elr.as_slice(), &self.partition.isr].concat();
         let is_out = |id: &i32, isr: &[i32]| !isr.contains(id);
-        // A broker that gives its replica up deletes the log: should it get one again, that begins empty.
+        // A broker deletes the log of a removed replica, so the replica starts empty if it is added
+        // back.
         let has_all = |id: &i32| self.replicas.contains(id) && self.unclean_shutdown != Some(*id);
         self.elr =
             candidates.iter().copied().filter(|id| is_out(id, &self.isr) && has_all(id)).collect();
@@ -209,7 +228,7 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// The leader, with `true` when the election is unclean.
+    /// Returns the new leader and whether the election is unclean.
     fn choose_leader(&self) -> (i32, bool) {
         let others = match self.election {
             Election::Preferred => {
@@ -237,7 +256,7 @@ impl PartitionChange<'_> {
         }
         if self.election == Election::Unclean {
             let is_lost = |id: &&i32| self.is_lost(**id) && (self.may_lead)(**id);
-            // A replica without its records is better than none.
+            // A leader without its records is better than no leader.
             let last = self.replicas.iter().find(|id| self.can_lead(**id));
             if let Some(unclean) = last.or_else(|| self.replicas.iter().find(is_lost)) {
                 return (*unclean, true);
@@ -246,8 +265,8 @@ impl PartitionChange<'_> {
         (NO_LEADER, false)
     }
 
-    /// True when the broker may lead and the replica's directory is online. The directory is the one after
-    /// this change, so that a replica that has moved away from a failed disk leads at once.
+    /// Returns true if the broker may lead and the replica's directory is online. Uses the
+    /// directory after this change, so that a replica moved off a failed disk can lead immediately.
     fn can_lead(&self, replica: i32) -> bool {
         let directory = self.directories.get(&replica);
         (self.may_lead)(replica)
@@ -255,12 +274,14 @@ impl PartitionChange<'_> {
             || self.is_lost(replica) && self.may_lead_lost(replica)
     }
 
-    /// True for a replica without its records: its broker came back with an empty disk.
+    /// Returns true if the replica lost its records because its broker came back with an empty
+    /// disk.
     fn is_lost(&self, replica: i32) -> bool {
         self.directories.get(&replica) == Some(&directory::LOST)
     }
 
-    /// A lost replica leads if all are lost. It stays the leader until its broker has named the new directory.
+    /// Returns true if a lost replica may lead, which requires that all replicas are lost. Once
+    /// elected, it stays leader while its broker has yet to report the new directory.
     fn may_lead_lost(&self, replica: i32) -> bool {
         (self.may_lead)(replica) && (self.partition.leader == replica || self.are_all_lost())
     }
@@ -269,7 +290,8 @@ impl PartitionChange<'_> {
         self.replicas.iter().all(|id| self.is_lost(*id))
     }
 
-    /// The first replica that may lead, if all are lost: nothing is left to keep, so none has to be waited for.
+    /// If all replicas are lost, returns the first that may lead. No data is left to preserve, so
+    /// there is no reason to wait.
     fn any_if_all_are_lost(&self) -> Option<i32> {
         let mut replicas = self.replicas.iter().copied().filter(|_| self.are_all_lost());
         replicas.find(|id| (self.may_lead)(*id))
@@ -281,7 +303,7 @@ impl PartitionChange<'_> {
         (in_sync || eligible) && self.can_lead(replica)
     }
 
-    /// The last known leader, when no replica is in sync or eligible and its broker is back.
+    /// Returns the last known leader if the ISR and ELR are both empty and its broker is available.
     fn last_known_leader(&self) -> Option<i32> {
         if !self.elr_enabled || !self.elr.is_empty() || !self.isr.is_empty() {
             return None;
@@ -292,7 +314,7 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// Removed replicas learn of their removal by a new leader epoch.
+    /// Bumps the leader epoch so that removed replicas learn of their removal.
     fn bump_epoch_for_removed_replicas(&self, record: &mut PartitionChangeRecord) {
         let lost = self.partition.replicas.iter().any(|id| !self.replicas.contains(id));
         if record.leader == NO_LEADER_CHANGE && lost {
@@ -300,7 +322,7 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// KAFKA-15021: before 3.6-IV0 every smaller in-sync set needed a new leader epoch.
+    /// Bumps the leader epoch when the ISR shrinks, as required before 3.6-IV0 (KAFKA-15021).
     fn bump_epoch_for_shrunk_isr(&self, record: &mut PartitionChangeRecord) {
         if self.version >= MetadataVersion(12) || record.leader != NO_LEADER_CHANGE {
             return;
@@ -323,7 +345,8 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// `last_known_elr` remembers the last leader, as long as there is none (balanced recovery).
+    /// Stores the last leader in `last_known_elr` while the partition is leaderless (balanced
+    /// recovery).
     fn record_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.elr_enabled {
             if !self.partition.last_known_elr.is_empty() {
@@ -343,7 +366,7 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// The present leader. Without one it is the last replica in sync, as far as there is a single one.
+    /// Returns the current leader or, for a leaderless partition, the sole ISR member.
     fn last_leader(&self) -> Option<i32> {
         match self.partition.isr.as_slice() {
             _ if self.partition.has_leader() => Some(self.partition.leader),
@@ -392,7 +415,7 @@ fn is_no_change(record: &PartitionChangeRecord) -> bool {
 }
 
 impl Controller {
-    /// The directory of a broker's new replica, as far as it is known beforehand.
+    /// Returns the directory for a broker's new replica, if it can be known in advance.
     pub(crate) fn default_directory(&self, broker: i32) -> Uuid {
         match self.image.broker(broker).map(|broker| broker.directories.as_slice()) {
             None => directory::UNASSIGNED,

@@ -1,4 +1,5 @@
-//! AssignReplicasToDirs: the log directories of a broker's replicas (KIP-858). Directories that go offline.
+//! AssignReplicasToDirs, which records each replica's log directory (KIP-858), and the handling of
+//! offline directories.
 
 use ottla_metadata::{BrokerImage, directory};
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData as WantedDirectory;
@@ -44,7 +45,7 @@ impl Controller {
         records: &mut Vec<MetadataRecord>,
     ) -> DirectoryData {
         let changed = match wanted.id {
-            // The log is gone, so the replica must not count as one with every record.
+            // The log is gone, so the replica can no longer be assumed to have every record.
             directory::LOST => BrokerChange { unclean: broker.id, ..BrokerChange::NONE },
             id if !broker.has_online_directory(id) => BrokerChange::leaving(broker.id),
             _ => BrokerChange::NONE,
@@ -86,7 +87,8 @@ impl Controller {
         Ok(())
     }
 
-    /// A broker's heartbeat names directories that failed: their replicas leave the in-sync sets.
+    /// Removes replicas from their ISRs when a heartbeat reports that their directories have
+    /// failed.
     pub(crate) fn directories_offline(
         &self,
         broker: &BrokerImage,

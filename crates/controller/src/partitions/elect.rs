@@ -22,7 +22,7 @@ impl Controller {
             result.map(|record| records.push(record))
         };
         match &request.topic_partitions {
-            // Of all partitions, those that need no election are left out.
+            // When electing for all partitions, omit those that need no election.
             None => {
                 for topic in self.image.topics.iter() {
                     let outcomes = topic.partitions.keys().map(|at| (*at, elect(&topic.name, *at)));
@@ -91,7 +91,7 @@ fn result(topic: &str, outcomes: Vec<(i32, Result<(), Refusal>)>) -> ReplicaElec
 fn unknown_type(request: &ElectLeadersRequest, election_type: i8) -> ElectLeadersResponse {
     let message = format!("Unknown election type {election_type}");
     let refusal = Refusal::invalid_request(message);
-    // Kafka refuses an unknown type only where partitions are named.
+    // Kafka does not reject an unknown type if the partition list is empty.
     let is_empty = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
     let code = if is_empty { ErrorCode::None } else { refusal.code };
     let topics = request.topic_partitions.iter().flatten().map(|topic| {

@@ -1,7 +1,7 @@
-//! AlterPartition: a leader changes its in-sync set.
+//! AlterPartition, with which a leader changes its ISR.
 //!
-//! v2: topics by id. v3: the epoch of each broker in the new set, so that a broker that restarted in
-//! between is not taken for in sync (KIP-903).
+//! Version 2 identifies topics by ID. Version 3 adds the broker epoch of each proposed ISR member,
+//! so that a broker that has restarted in the meantime is not considered in sync (KIP-903).
 
 use ottla_metadata::{LeaderRecovery, PartitionImage, TopicImage};
 use ottla_wire::ErrorCode;
@@ -52,7 +52,7 @@ impl Controller {
         TopicData { topic_id: wanted.topic_id, partitions, ..Default::default() }
     }
 
-    /// Appends the change, and returns the partition after it.
+    /// Appends the change record and returns the partition's new state.
     fn alter_isr(
         &self,
         broker: i32,
@@ -75,8 +75,8 @@ impl Controller {
         let leader = record.leader;
         records.push(MetadataRecord::PartitionChange(record));
         if leader != broker && leader != NO_LEADER_CHANGE {
-            // The new set completed a reassignment that took the leader away. The record stands;
-            // the error makes the broker read the metadata first.
+            // The new ISR completed a reassignment that removed the leader. The record is still
+            // written, and the error makes the broker wait for the new metadata.
             return Err(ErrorCode::NewLeaderElected);
         }
         Ok(altered)
@@ -88,7 +88,7 @@ impl Controller {
         partition: &PartitionImage,
         wanted: &Wanted,
     ) -> Result<LeaderRecovery, ErrorCode> {
-        // A newer epoch: another controller is active.
+        // A newer epoch means that another controller is active.
         if wanted.leader_epoch > partition.leader_epoch
             || wanted.partition_epoch > partition.partition_epoch
         {
@@ -123,7 +123,8 @@ impl Controller {
         Ok(recovery)
     }
 
-    /// True for an active broker with the right epoch, −1 in versions without epochs.
+    /// Returns true for an active broker whose epoch matches. Versions without broker epochs use
+    /// -1, which always matches.
     fn is_eligible(&self, state: &BrokerState) -> bool {
         self.image.broker(state.broker_id).is_some_and(|broker| {
             broker.is_active() && (state.broker_epoch == -1 || state.broker_epoch == broker.epoch)
@@ -144,7 +145,7 @@ fn without_epochs(isr: &[i32]) -> Vec<BrokerState> {
     states.collect()
 }
 
-/// The answer for a partition: its new state, or a refusal.
+/// Builds a partition's result from its new state or an error.
 pub(super) fn answer(index: i32, outcome: Result<PartitionImage, ErrorCode>) -> PartitionData {
     match outcome {
         Ok(partition) => accepted(index, &partition),

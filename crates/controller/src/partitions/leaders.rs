@@ -1,4 +1,5 @@
-//! Leaders and in-sync sets after a change of a broker, and the periodic leader elections.
+//! Updates leaders and ISRs when a broker's availability changes, and runs the periodic leader
+//! elections.
 
 use ottla_machine::{Decision, Millis};
 use ottla_metadata::config::resolve;
@@ -12,16 +13,16 @@ use super::change::{Election, PartitionChange};
 use crate::controller::{Controller, Touch};
 use crate::index::PartitionKey;
 
-/// The most elections of one step, and the most partitions that are looked at for them. The next step goes on from there
-/// at once.
+/// Limits on the elections performed and the partitions examined in one step. The next step resumes
+/// immediately.
 const ELECTIONS_PER_STEP_MAX: usize = 1_000;
 pub(super) const LOOKS_PER_STEP_MAX: usize = 5_000;
 
-/// The due time of a look at partitions, or of its next step.
+/// When a partition scan, or its next step, is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LookDue {
     pub(crate) at: Millis,
-    /// The last partition of the step before, unless the look begins.
+    /// The last partition of the previous step, or `None` at the start of a scan.
     after: Option<PartitionKey>,
 }
 
@@ -31,7 +32,7 @@ impl LookDue {
     }
 }
 
-/// Settings of a topic by which leaders are elected.
+/// The topic settings that affect leader election.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ElectionRules {
     /// `min.insync.replicas`, at most the replication factor.
@@ -40,7 +41,7 @@ pub(super) struct ElectionRules {
     allows_unclean: bool,
 }
 
-/// The topic of the last partition with its rules, for partitions that come in the order of their topics.
+/// Caches the most recent topic and its rules while iterating over partitions grouped by topic.
 #[derive(Clone, Copy, Default)]
 struct LastTopic<'a>(Option<(&'a TopicImage, ElectionRules)>);
 
@@ -58,14 +59,14 @@ impl<'a> LastTopic<'a> {
     }
 }
 
-/// The broker whose availability changes, in one of three ways; −1 in the other two.
+/// A change in one broker's availability. One field holds the broker ID, and the other two are -1.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BrokerChange {
-    /// May not lead, and leaves every in-sync set.
+    /// A broker that may no longer lead and leaves every ISR.
     pub leaving: i32,
-    /// May lead, although the image still has it as fenced.
+    /// A broker that may lead, although the image still shows it as fenced.
     pub coming: i32,
-    /// May have lost records: leaves in-sync and eligible sets.
+    /// A broker that may have lost records and leaves every ISR and ELR.
     pub unclean: i32,
 }
 
@@ -78,7 +79,7 @@ impl BrokerChange {
 }
 
 impl Controller {
-    /// The changes of partitions after a change of a broker.
+    /// Returns the partition changes that result from a broker change.
     pub(crate) fn follow(
         &self,
         changed: BrokerChange,
@@ -87,7 +88,7 @@ impl Controller {
         self.following(changed, partitions).collect()
     }
 
-    /// The same changes, one after the other.
+    /// Like `follow`, but computes the changes lazily.
     pub(crate) fn following(
         &self,
         changed: BrokerChange,
@@ -101,7 +102,7 @@ impl Controller {
         })
     }
 
-    /// The change of one partition after a change of a broker, before its record is built.
+    /// Prepares the change to one partition that results from a broker change.
     pub(super) fn change_after<'a>(
         &'a self,
         changed: BrokerChange,
@@ -125,12 +126,12 @@ impl Controller {
         change
     }
 
-    /// True when a broker is registered, unfenced and not in controlled shutdown.
+    /// Returns true if a broker is registered, unfenced and not in controlled shutdown.
     pub(crate) fn is_active(&self, broker: i32) -> bool {
         self.image.broker(broker).is_some_and(|broker| broker.is_active())
     }
 
-    /// True when eligible leader replicas are tracked (KIP-966).
+    /// Returns true if eligible leader replicas are enabled (KIP-966).
     pub(crate) fn elr_enabled(&self) -> bool {
         self.image.feature_level(ELR_VERSION) > 0
     }
@@ -140,14 +141,14 @@ impl Controller {
         ElectionRules { min_isr: self.effective_min_isr(topic), allows_unclean }
     }
 
-    /// `min.insync.replicas` of a topic, at most its replication factor.
+    /// Returns a topic's `min.insync.replicas`, capped at its replication factor.
     pub(crate) fn effective_min_isr(&self, topic: &TopicImage) -> usize {
         let wanted = self.topic_value("min.insync.replicas", &topic.name).parse().unwrap_or(1);
         let replicas = topic.partition(0).map_or(1, |partition| partition.replicas.len());
         replicas.min(wanted)
     }
 
-    /// `unclean.leader.election.enable` of a topic.
+    /// Returns a topic's `unclean.leader.election.enable`.
     pub(crate) fn unclean_election_enabled(&self, topic: &str) -> bool {
         self.topic_value("unclean.leader.election.enable", topic).eq_ignore_ascii_case("true")
     }
@@ -158,8 +159,7 @@ impl Controller {
         resolve::topic_value(entry, own, self.layers())
     }
 
-    /// Elects preferred leaders where others lead, every
-    /// `leader.imbalance.check.interval.seconds`.
+    /// Runs preferred leader elections every `leader.imbalance.check.interval.seconds`.
     pub(crate) fn balance_leaders(&self, now: Millis) -> Decision<Self> {
         let Some(due) = self.balance_due.filter(|due| due.at <= now) else {
             return Decision::nothing();
@@ -173,7 +173,7 @@ impl Controller {
         Decision { records, touches: vec![Touch::BalanceDue(next)], ..Decision::nothing() }
     }
 
-    /// Elects leaders uncleanly for topics that allow it, every
+    /// Runs unclean leader elections for topics that allow them, every
     /// `unclean.leader.election.interval.ms`.
     pub(crate) fn elect_unclean_leaders(&self, now: Millis) -> Decision<Self> {
         let Some(due) = self.unclean_election_due.filter(|due| due.at <= now) else {
@@ -188,15 +188,15 @@ impl Controller {
         Decision { records, touches: vec![Touch::UncleanElectionDue(next)], ..Decision::nothing() }
     }
 
-    /// The next step of the elections that [`Controller::elect_missing`] has begun.
+    /// Runs the next step of the elections started by [`Controller::elect_missing`].
     pub(crate) fn elect_missing_leaders(&self, now: Millis) -> Decision<Self> {
         let after = self.missing_leaders_due.and_then(|due| due.after);
         let (records, next) = self.elect_missing(BrokerChange::NONE, after, now);
         Decision { records, touches: vec![Touch::MissingLeadersDue(next)], ..Decision::nothing() }
     }
 
-    /// One step of elections where there is no leader, from the partition after `after` on. Returns the time of the next
-    /// step, unless all were looked at.
+    /// Runs one step of elections for leaderless partitions, resuming past `after`. Also returns
+    /// when the next step is due, unless the scan is complete.
     pub(crate) fn elect_missing(
         &self,
         changed: BrokerChange,
@@ -222,8 +222,8 @@ impl Controller {
         change
     }
 
-    /// One step of a look at partitions: makes the changes that `change` gives. Returns the time of the next step, unless
-    /// all were looked at.
+    /// Runs one step of a partition scan and builds the changes that `change` returns. Also returns
+    /// when the next step is due, unless the scan is complete.
     fn change_where<'a>(
         &'a self,
         partitions: impl Iterator<Item = PartitionKey>,

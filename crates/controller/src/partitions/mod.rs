@@ -1,4 +1,4 @@
-//! Partitions: leaders, in-sync sets, directories of replicas.
+//! Partition state: leaders, ISRs and replica directories.
 mod change;
 mod directories;
 mod elect;

@@ -12,7 +12,8 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::isr::answer;
 use crate::controller::{Controller, Outcome};
 
-/// The version of an AlterPartition that raises leader epochs. No connection accepts it.
+/// The internal AlterPartition version that raises leader epochs. It is never accepted over the
+/// network.
 pub const RAISE_EPOCHS_VERSION: i16 = -2;
 
 impl Controller {

@@ -1,8 +1,8 @@
 //! AlterPartitionReassignments and ListPartitionReassignments.
 //!
-//! A reassignment adds the new replicas, waits until they are in sync, then drops the old ones (the
-//! waiting ends in AlterPartition). `replicas: null` takes an open one back.
-//! v1: whether the replication factor may change.
+//! A reassignment adds the new replicas, waits until they are in sync, and then removes the old
+//! replicas. The AlterPartition request that expands the ISR completes it. `replicas: null` cancels
+//! a reassignment in progress. Version 1 adds a flag for whether the replication factor may change.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ impl Controller {
         }
         let response = AlterPartitionReassignmentsResponse {
             allow_replication_factor_change: allow_factor_change,
-            // Kafka answers a request for nothing before it thinks of a message.
+            // Kafka returns early for an empty request, leaving the default empty message.
             error_message: request.topics.is_empty().then(String::new),
             responses,
             ..Default::default()
@@ -205,7 +205,8 @@ impl Controller {
     }
 }
 
-/// The factor that counts is the one from before an open reassignment's removals.
+/// Rejects a change of the replication factor. Replicas that an ongoing reassignment is removing
+/// are not counted.
 fn check_factor(partition: &PartitionImage, target: &[i32]) -> Result<(), Refusal> {
     let current = partition.replicas.iter().filter(|id| !partition.removing.contains(id)).count();
     if current == target.len() {

@@ -1,8 +1,14 @@
-//! Take-over: a diskless partition without a leader goes to a broker that builds its log from the object store.
+//! Diskless failover: assigns a leaderless diskless partition to a broker that rebuilds the log
+//! from object storage.
 //!
-//! The node asks for it once it has read the partition's claim and [`is_whole_in_store`] holds. Its request has the shape
-//! of an AlterPartition in [`TAKE_OVER_VERSION`], and names partitions with the leader epochs that it has seen. The
-//! taker is the only replica in sync, and is RECOVERING until it serves.
+//! The state machine cannot read the bucket, so the node reads the partition's claim and requests a
+//! failover only if [`is_whole_in_store`] holds. The request is an AlterPartition with version
+//! [`TAKE_OVER_VERSION`]. It carries the leader epoch that the node checked for each partition, and
+//! a partition is rejected if its epoch has changed since.
+//!
+//! The new leader becomes the only ISR member and stays RECOVERING until it has rebuilt its log and
+//! starts serving. Existing replicas are preferred. Any other broker replaces a replica, so the
+//! replication factor does not change.
 
 use std::collections::BTreeMap;
 
@@ -20,20 +26,24 @@ use super::isr::answer;
 use crate::controller::{Controller, Outcome};
 use crate::index::PartitionKey;
 
-/// The version of an AlterPartition that asks for take-overs. No connection accepts it.
+/// The internal AlterPartition version that requests failovers. It is never accepted over the
+/// network.
 pub const TAKE_OVER_VERSION: i16 = -1;
 
-/// True if the store has every acknowledged record of a diskless partition without a leader, given that it had them
-/// in `claimed_epoch`.
+/// Returns true if object storage has every acknowledged record of a leaderless diskless partition,
+/// given that this was true in `claimed_epoch`.
 ///
-/// Records are acknowledged without the store only after diskless was switched off. Switching it off and on again begins
-/// two leader epochs. The loss of a leader by fencing, shutdown or a failed directory begins one, as does each election.
-/// The epochs since the claim must leave no room for the switches:
-/// - one epoch has begun, which is that of the loss;
-/// - or two or three, and the partition is RECOVERING. A topic cannot be switched off in that state, so the switches
-///   would have needed an election and a loss beside them, which makes four.
+/// Records are acknowledged without reaching object storage only while diskless mode is disabled.
+/// Disabling and re-enabling it bumps the leader epoch twice. Losing a leader (through fencing,
+/// shutdown or a failed directory) bumps it once, as does each election. The number of bumps since
+/// the claim must rule out that diskless mode was toggled:
+/// - One bump is safe, because it must be the loss of the leader.
+/// - Two or three bumps are safe if the partition is RECOVERING. Diskless mode cannot be disabled
+///   in that state, so toggling it would also have required an election and a leader loss, for a
+///   total of four.
 ///
-/// RECOVERING alone proves nothing: a leader that comes back from a crash is in that state too.
+/// RECOVERING by itself proves nothing, because a leader that returns from a crash is also in that
+/// state.
 #[must_use]
 pub fn is_whole_in_store(partition: &PartitionImage, claimed_epoch: i32) -> bool {
     let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
@@ -41,13 +51,13 @@ pub fn is_whole_in_store(partition: &PartitionImage, claimed_epoch: i32) -> bool
     !partition.has_leader() && (begun_since == 1 || (matches!(begun_since, 2 | 3) && is_recovering))
 }
 
-/// True for a broker that diskless partitions may be given to.
+/// Returns true if diskless partitions may fail over to this broker.
 #[must_use]
 pub fn may_take_over(broker: &BrokerImage) -> bool {
     broker.is_active() && !broker.is_cordoned() && broker.serves_diskless()
 }
 
-/// The relation of a broker to a partition that it may take over, the best first.
+/// How suitable a broker is as a failover target, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Standing {
     /// A replica that is out of sync.
@@ -85,7 +95,7 @@ impl Controller {
         Outcome::new(records, AlterPartitionResponse { topics, ..Default::default() })
     }
 
-    /// The change of one partition, and the partition after it.
+    /// Fails over one partition. Returns the change record and the partition's new state.
     fn give_away(
         &self,
         key: PartitionKey,
@@ -119,7 +129,7 @@ impl Controller {
         Ok((record, given))
     }
 
-    /// The broker with the best standing, and among those the least load.
+    /// Picks the most suitable broker, breaking ties by lowest load.
     fn taker(&self, partition: &PartitionImage, load: &Load) -> Option<&BrokerImage> {
         let brokers = self.image.brokers.values().filter(|broker| may_take_over(broker));
         let ranked = brokers.filter_map(|broker| {
@@ -129,8 +139,9 @@ impl Controller {
         ranked.min_by_key(|(rank, _)| *rank).map(|(_, broker)| broker)
     }
 
-    /// The replica whose place a taker gets, unless it has one. The target of a reassignment stays; a replica in the
-    /// taker's rack goes first, so that the partition keeps as many racks as it had.
+    /// Picks the replica that the new leader replaces, unless it is already a replica. Reassignment
+    /// targets are kept if possible. A replica in the new leader's rack is preferred, so that the
+    /// partition still spans as many racks.
     fn replaced_by(&self, taker: &BrokerImage, partition: &PartitionImage) -> Option<i32> {
         if partition.replicas.contains(&taker.id) {
             return None;
@@ -145,7 +156,8 @@ impl Controller {
     }
 }
 
-/// `None` for a replica in a directory that has failed: its broker can't begin another log of the partition.
+/// Ranks a broker. Returns `None` if its replica is in a failed directory, because it cannot create
+/// a second log for the partition.
 fn standing(broker: &BrokerImage, partition: &PartitionImage) -> Option<Standing> {
     match partition.directory_of(broker.id) {
         None => Some(Standing::NoReplica),

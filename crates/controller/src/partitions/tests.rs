@@ -17,7 +17,7 @@ fn state(lab: &Lab, broker_id: i32) -> BrokerState {
     BrokerState { broker_id, broker_epoch: lab.epoch(broker_id), ..Default::default() }
 }
 
-/// The leader of `t-0` asks for an in-sync set.
+/// Builds an ISR change request from the leader of `t-0`.
 pub(super) fn wanted(lab: &Lab, isr: &[i32]) -> PartitionData {
     let partition = lab.partition("t", 0);
     PartitionData {
@@ -76,7 +76,7 @@ fn elect(lab: &mut Lab, election_type: i8, topic: &str) -> (i16, Option<String>)
     (partition.error_code, partition.error_message.clone())
 }
 
-/// Lets a broker fall silent while the others live.
+/// Lets one broker's session expire while the other brokers keep sending heartbeats.
 pub(super) fn silence(lab: &mut Lab, broker: i32, others: &[i32]) {
     lab.now += 9_000;
     for other in others {
@@ -169,7 +169,7 @@ fn preferred_leaders_are_elected_on_request_and_periodically() {
     lab.heartbeat(1, false);
     let request = wanted(&lab, &[2, 1]);
     assert_eq!(alter(&mut lab, 2, request).0, 0);
-    // Without a request the controller elects every five minutes.
+    // The controller also runs the election automatically every five minutes.
     lab.now += 300_000;
     for _ in 0..20 {
         lab.heartbeat(1, false);
@@ -276,7 +276,7 @@ fn assign(lab: &mut Lab, broker_id: i32, directory: Uuid) {
     );
 }
 
-/// `t-0` on brokers 1 and 2, of which 1 leads and 2 has left in order: it is eligible.
+/// Sets up `t-0` with broker 1 as leader and broker 2 in the ELR after a clean shutdown.
 fn lab_with_eligible_replica() -> Lab {
     let mut lab = Lab::with_brokers(&[1, 2]);
     lab.topic("t", &[&[1, 2]]);
@@ -286,7 +286,7 @@ fn lab_with_eligible_replica() -> Lab {
     lab
 }
 
-/// Nothing proves that an unregistered broker has the disks, and the records, that it had.
+/// An unregistered broker may come back with different disks and without its records.
 #[test]
 fn unregistered_brokers_are_not_eligible_when_they_come_back() {
     let mut lab = lab_with_eligible_replica();
@@ -333,7 +333,7 @@ fn any_replica_leads_when_all_have_lost_their_log() {
     assert_eq!((lab.partition("t", 0).leader, lab.partition("t", 0).isr), (2, vec![2]));
 }
 
-/// A broker deletes the log of a replica that it gives up.
+/// A broker deletes the log of a removed replica.
 #[test]
 fn removed_replicas_are_not_eligible_when_they_are_added_again() {
     let mut lab = Lab::with_brokers(&[1, 2, 3, 4]);
@@ -351,7 +351,7 @@ fn removed_replicas_are_not_eligible_when_they_are_added_again() {
     );
 }
 
-/// The in-sync set of a partition without a leader empties only where eligible replicas were not tracked before.
+/// A leaderless partition's ISR can become empty only if ELR was disabled when it lost its leader.
 #[test]
 fn last_replica_in_sync_is_the_last_known_leader() {
     let mut lab = Lab::with_brokers(&[1]);

@@ -1,7 +1,8 @@
-//! The first step of a new active controller.
+//! Activates a newly elected controller.
 //!
-//! An empty log gets its first records, in one metadata transaction. A transaction that an earlier
-//! leader left open is aborted. Every unfenced broker gets a fresh session.
+//! Activation aborts any metadata transaction that a previous leader left open, writes the
+//! bootstrap records to an empty log in a single transaction, and gives every unfenced broker a
+//! fresh session.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
@@ -41,7 +42,7 @@ impl Controller {
         let unclean = LookDue::first(now + self.unclean_election_interval_ms());
         decision.touches.push(Touch::UncleanElectionDue(unclean));
         if self.index.leaderless(None).next().is_some() {
-            // The controller before this one may have ended between two steps of these elections.
+            // The previous controller may have stopped partway through these elections.
             decision.touches.push(Touch::MissingLeadersDue(Some(LookDue::first(now))));
         }
         let idle = self.no_op_interval_ms().map(|interval| Touch::NoOpDue(now + interval));
@@ -50,8 +51,8 @@ impl Controller {
         decision
     }
 
-    /// A no-op record every `metadata.max.idle.interval.ms`, which shows followers that the controller is
-    /// alive. Zero: never.
+    /// Writes a no-op record every `metadata.max.idle.interval.ms` to show followers that the
+    /// controller is alive. Zero disables this.
     pub(crate) fn write_no_op(&self, now: Millis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         if let Some(interval) = self.no_op_interval_ms()
@@ -68,7 +69,8 @@ impl Controller {
         (interval > 0).then_some(interval)
     }
 
-    /// True when the log has a metadata.version. Of an open transaction, which will be aborted, nothing counts.
+    /// Returns true if the log has a `metadata.version`, ignoring any open transaction, which will
+    /// be aborted.
     fn has_bootstrapped(&self) -> bool {
         match self.image_before_transaction() {
             Some(before) => before.metadata_version().is_some(),
@@ -76,7 +78,8 @@ impl Controller {
         }
     }
 
-    /// The records that `kafka-storage format` and Kafka's first controller write together.
+    /// Returns the bootstrap records, matching what `kafka-storage format` and Kafka's first
+    /// controller produce.
     fn first_records(&self) -> Vec<MetadataRecord> {
         let features = &self.settings.bootstrap_features;
         let level = |wanted: &str| {
@@ -99,7 +102,7 @@ impl Controller {
         }));
         records.extend(self.settings.bootstrap_records.iter().cloned());
         if level(ELR_VERSION) > 0 {
-            // Eligible leader replicas need one minimum for all brokers.
+            // Eligible leader replicas require a cluster-wide `min.insync.replicas`.
             records.push(MetadataRecord::Config(ConfigRecord {
                 resource_type: ResourceType::Broker.code(),
                 resource_name: String::new(),

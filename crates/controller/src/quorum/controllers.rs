@@ -1,5 +1,5 @@
-//! ControllerRegistration: the listeners of a controller and the feature levels it supports.
-//! UnregisterController: the end of a controller that has left the cluster.
+//! ControllerRegistration records a controller's listeners and supported feature levels.
+//! UnregisterController removes a controller that has left the cluster.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::register_controller_record::{ControllerEndpoint, ControllerFeature};

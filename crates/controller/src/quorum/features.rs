@@ -1,7 +1,7 @@
-//! UpdateFeatures: all of the changes, or none.
+//! UpdateFeatures, which applies all of its updates or none.
 //!
-//! v1: upgrade types (1 upgrade, 2 safe and 3 unsafe downgrade) and validate-only.
-//! v2: no results by feature.
+//! Version 1 adds upgrade types (1 for upgrade, 2 for safe downgrade, 3 for unsafe downgrade) and
+//! validate-only mode. Version 2 drops the per-feature results.
 
 use std::cmp::Ordering;
 
@@ -95,7 +95,7 @@ impl Controller {
             self.check_metadata_version(MetadataVersion(level), upgrade)?;
         }
         if name == KRAFT_VERSION {
-            // The quorum keeps this one in its own control records.
+            // Raft stores this feature in its own control records.
             return match level.cmp(&current) {
                 Ordering::Equal => Ok(()),
                 Ordering::Less => Err(invalid("Can't downgrade the version of this feature.")),
@@ -113,7 +113,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Refuses a level that a controller or broker does not support.
+    /// Rejects a level that any controller or broker does not support.
     fn check_supported(&self, name: &str, level: i16) -> Result<(), String> {
         let own =
             SUPPORTED_FEATURES.iter().find(|(known, _)| *known == name).map(|(_, range)| *range);
@@ -164,7 +164,8 @@ impl Controller {
         Ok(())
     }
 
-    /// Moves min.insync.replicas from single brokers to the cluster, which eligible leader replicas need.
+    /// Replaces per-broker `min.insync.replicas` with a cluster-wide value, as eligible leader
+    /// replicas require.
     fn min_isr_records(&self) -> Vec<MetadataRecord> {
         const KEY: &str = "min.insync.replicas";
         let has = |values: &Values| values.contains_key(KEY);
@@ -202,7 +203,7 @@ fn upgrade_of(update: &FeatureUpdateKey, version: i16) -> Direction {
 
 fn reason_against(range: Option<(i16, i16)>, level: i16, node: &str) -> Result<(), String> {
     match range {
-        // Level zero is the absence of a feature: a node without the feature supports it.
+        // Level zero disables a feature, so even a node without the feature supports it.
         None if level == 0 => Ok(()),
         None => Err(format!("{node} does not support this feature.")),
         Some((min, max)) if !(min..=max).contains(&level) => {

@@ -1,5 +1,4 @@
-//! The cluster as a whole: the log's first records, features, producer ids,
-//! controllers.
+//! Cluster-wide state: bootstrap records, features, producer IDs and controller registrations.
 mod activate;
 mod controllers;
 mod features;

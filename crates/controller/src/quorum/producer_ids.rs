@@ -1,4 +1,4 @@
-//! AllocateProducerIds: blocks of a thousand ids that no other broker gets.
+//! AllocateProducerIds, which gives a broker an exclusive block of 1,000 producer IDs.
 
 use ottla_machine::Millis;
 use ottla_wire::ErrorCode;
@@ -42,9 +42,12 @@ impl Controller {
         Outcome::new(vec![record], response)
     }
 
-    /// Diskless topics keep their records when the metadata is restored from a backup. A producer that received an ID
-    /// for the second time would have its first batches acknowledged as duplicates, and dropped. So in a cluster with
-    /// such topics the IDs also follow the wall clock, which no backup sets back.
+    /// Returns the first ID of the next block.
+    ///
+    /// Diskless topics keep their records when the metadata is restored from a backup. If a
+    /// producer ID were then reused, the new producer's first batches would be acknowledged as
+    /// duplicates and dropped. In a cluster with diskless topics, the IDs therefore also advance
+    /// with the wall clock, which a restore does not roll back.
     fn first_free_producer_id(&self, now: Millis) -> i64 {
         let next = self.image.next_producer_id;
         if self.image.diskless_topics().next().is_none() {

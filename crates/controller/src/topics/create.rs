@@ -1,8 +1,8 @@
 //! CreateTopics.
 //!
-//! Checks existing topics and names first, then configurations, then placement. The first error of a topic is
-//! its answer; the other topics are created all the same.
-//! v5: the topic's configuration in the response. v7: its id.
+//! Checks existence and name first, then configuration, then placement. A topic's first error
+//! becomes its result and does not prevent other topics from being created. The response includes
+//! the topic's configuration since version 5 and its ID since version 7.
 
 use ottla_metadata::config::topic;
 use ottla_metadata::config::{Values, resolve, tiering};
@@ -22,7 +22,7 @@ use crate::mutation_quota::Mutations;
 use crate::refusal::Refusal;
 use crate::repeated::repeated;
 
-/// The metadata log, whose name no topic may have.
+/// The name of the metadata log, which is reserved.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
 impl Controller {
@@ -66,7 +66,7 @@ impl Controller {
         Outcome::new(records, response)
     }
 
-    /// One request may not ask for more partitions than one batch of records can hold.
+    /// Rejects a request for more partitions than fit in one batch of records.
     fn check_size(&self, request: &CreateTopicsRequest) -> Result<(), Refusal> {
         let partitions = request.topics.iter().map(|topic| match topic.num_partitions {
             _ if !topic.assignments.is_empty() => topic.assignments.len(),
@@ -80,7 +80,7 @@ impl Controller {
         Ok(())
     }
 
-    /// `num.partitions`, which is at least 1.
+    /// Returns `num.partitions`, which is at least 1.
     fn partitions_default(&self) -> i64 {
         self.settings.server.whole("num.partitions")
     }
@@ -213,7 +213,7 @@ impl Controller {
             given => i64::from(given),
         };
         let factor = match topic.replication_factor {
-            // The store has the copies.
+            // Object storage provides the redundancy.
             -1 if tiering::is_diskless(configs) => 1,
             -1 => i16::try_from(server.whole("default.replication.factor")).unwrap_or(i16::MAX),
             given => given,
@@ -236,8 +236,8 @@ impl Controller {
             .collect()
     }
 
-    /// A partition with these replicas, of which the active ones are in sync.
-    /// `None` when none of them is active.
+    /// Builds a partition whose ISR consists of the active replicas. Returns `None` if no replica
+    /// is active.
     pub(crate) fn new_partition(&self, replicas: &[i32]) -> Option<PartitionImage> {
         let is_active = |id: &i32| self.image.broker(*id).is_some_and(|broker| broker.is_active());
         let isr: Vec<i32> = replicas.iter().copied().filter(is_active).collect();
@@ -265,7 +265,7 @@ impl Controller {
         }
     }
 
-    /// Every topic key with the value that a topic with these configurations would have.
+    /// Returns the effective value of every topic setting, given these overrides.
     fn effective_configs(&self, configs: &Values) -> Vec<CreatableTopicConfigs> {
         let entries = topic::told_of(Some(configs)).map(|entry| {
             let nearest = resolve::topic(entry, Some(configs), self.layers()).into_iter().next();

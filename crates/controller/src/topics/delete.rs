@@ -1,7 +1,7 @@
 //! DeleteTopics.
 //!
-//! Up to v5 by name, from v6 on by name or id. A topic that is named twice, even once by name and
-//! once by id, is not deleted at all.
+//! Topics are identified by name up to version 5, and by name or ID since version 6. A topic that
+//! is listed twice, even once by name and once by ID, is not deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
 use crate::mutation_quota::Mutations;
 use crate::refusal::Refusal;
 
-/// Names or ids, each with whether it came more than once; in the order in which they came.
+/// Requested names or IDs in request order, with duplicate tracking.
 struct Given<T> {
     order: Vec<T>,
     seen: BTreeSet<T>,
@@ -87,7 +87,7 @@ impl Controller {
         let mut records = Vec::new();
         for (topic_id, name) in chosen {
             if records.len() >= RECORDS_PER_REQUEST_MAX {
-                // Kafka's answer for topics beyond the bound of its list of records.
+                // Kafka returns this error for topics that exceed its record limit.
                 let refusal = Refusal::silent(ErrorCode::UnknownServerError);
                 responses.push(refused(Some(&name), topic_id, refusal));
                 continue;
@@ -111,7 +111,7 @@ impl Controller {
     }
 }
 
-/// Names and ids; entries with neither, or with both, are answered at once.
+/// Splits the request into names and IDs, rejecting entries that have neither or both.
 fn sort_out(
     request: DeleteTopicsRequest,
     responses: &mut Vec<DeletableTopicResult>,
@@ -148,7 +148,8 @@ fn refused(name: Option<&String>, topic_id: Uuid, refusal: Refusal) -> Deletable
     }
 }
 
-/// Before v3 there was no code for it.
+/// Builds the response for disabled topic deletion, which had no dedicated error code before
+/// version 3.
 fn deletion_disabled(request: &DeleteTopicsRequest, version: i16) -> DeleteTopicsResponse {
     let code =
         if version < 3 { ErrorCode::InvalidRequest } else { ErrorCode::TopicDeletionDisabled };

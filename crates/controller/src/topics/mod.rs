@@ -1,4 +1,4 @@
-//! Topics: creating, deleting, growing.
+//! Creates and deletes topics, and adds partitions to them.
 mod create;
 mod delete;
 mod partitions;

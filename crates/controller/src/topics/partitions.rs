@@ -43,7 +43,8 @@ impl Controller {
         Outcome::new(records, response)
     }
 
-    /// `before` records were made for this request already.
+    /// Builds the records for a topic's new partitions. `before` is the number of records that this
+    /// request has already produced.
     fn added_partitions(
         &self,
         topic: &CreatePartitionsTopic,
@@ -124,7 +125,7 @@ impl Controller {
     }
 }
 
-/// The number of partitions to add.
+/// Returns the number of partitions to add.
 fn additional(topic: &CreatePartitionsTopic, image: &TopicImage) -> Result<usize, Refusal> {
     let current = image.partitions.len();
     let count = i64::from(topic.count);

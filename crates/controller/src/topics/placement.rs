@@ -1,8 +1,8 @@
-//! The brokers of a new partition's replicas: Kafka's striped placement.
+//! Assigns the replicas of new partitions to brokers using Kafka's striped placement.
 //!
-//! Replicas of a partition go to different racks as far as there are racks; the leader is a broker
-//! that is up; the next partition begins one rack and one broker further on. Start offsets are
-//! drawn, so that small topics do not all begin at the same broker.
+//! A partition's replicas are spread over as many racks as possible, and its leader is an unfenced
+//! broker. Each subsequent partition starts one rack and one broker later. The starting positions
+//! are random, so that small topics do not all start on the same broker.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use ottla_wire::ErrorCode;
 use crate::draw::Draw;
 use crate::refusal::Refusal;
 
-/// Brokers of one kind in one rack, walked in a ring.
+/// The fenced or the unfenced brokers of one rack, visited round-robin.
 #[derive(Debug, Default)]
 struct Ring {
     brokers: Vec<i32>,
@@ -28,7 +28,8 @@ impl Ring {
         }
     }
 
-    /// The next broker for the partition of this epoch; `None` once each was named.
+    /// Returns the next broker for this epoch's partition, or `None` once every broker has been
+    /// returned.
     fn next(&mut self, epoch: usize) -> Option<i32> {
         let size = self.brokers.len();
         if size == 0 {
@@ -71,7 +72,7 @@ pub(crate) struct Placement {
 }
 
 impl Placement {
-    /// A placement over the brokers that take new replicas.
+    /// Creates a placement over the brokers that accept new replicas.
     pub fn new(image: &MetadataImage, draw: &mut Draw) -> Self {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         let (mut brokers, mut unfenced) = (0, 0);
@@ -94,7 +95,7 @@ impl Placement {
         Self { racks, brokers, unfenced, epoch: 0, offset }
     }
 
-    /// Refuses a replication factor that these brokers cannot give.
+    /// Rejects a replication factor that these brokers cannot satisfy.
     pub fn check(&self, replication_factor: i16) -> Result<usize, Refusal> {
         let refuse = |message: String| Refusal::new(ErrorCode::InvalidReplicationFactor, message);
         let wanted = usize::try_from(replication_factor).ok().filter(|wanted| *wanted > 0);
@@ -119,7 +120,8 @@ impl Placement {
         Ok(wanted)
     }
 
-    /// The replicas of the next partition, leader first. `wanted` comes from [`Placement::check`].
+    /// Returns the replicas of the next partition, leader first. `wanted` comes from
+    /// [`Placement::check`].
     pub fn next(&mut self, wanted: usize, draw: &mut Draw) -> Vec<i32> {
         if self.epoch == self.unfenced && self.unfenced > 1 {
             self.begin_again(draw);
@@ -130,7 +132,7 @@ impl Placement {
         let mut at = self.offset;
         while replicas.len() < wanted {
             if first_rack == Some(at) {
-                // The leader's rack has had its turn of the first round.
+                // Skip the leader's rack in the first round.
                 first_rack = None;
             } else if let Some(broker) = self.racks[at].next(self.epoch) {
                 replicas.push(broker);
@@ -167,13 +169,14 @@ impl Placement {
     }
 }
 
-/// A broker whose controlled shutdown has ended is like any other fenced broker, although its registration keeps the flag.
+/// Returns true if the broker accepts new replicas. After a completed controlled shutdown, it is
+/// treated like any other fenced broker, although its registration keeps the flag.
 fn takes_replicas(broker: &BrokerImage) -> bool {
     let is_shutting_down = broker.in_controlled_shutdown && !broker.fenced;
     !is_shutting_down && !broker.is_cordoned()
 }
 
-/// Refuses manual assignments with unknown or repeated brokers.
+/// Rejects manual assignments with unknown or duplicate brokers.
 pub(crate) fn validate_manual(
     image: &MetadataImage,
     replicas: &[i32],
@@ -218,7 +221,7 @@ mod tests {
     use super::*;
     use crate::fixture;
 
-    /// Id, rack, fenced.
+    /// Each broker's ID, rack and fenced flag.
     type Brokers<'a> = &'a [(i32, Option<&'a str>, bool)];
 
     fn image(brokers: Brokers<'_>) -> MetadataImage {

@@ -47,7 +47,7 @@ fn create(
     (records, *response)
 }
 
-/// Codes and words as Kafka 4.3.1 gave them to the same requests.
+/// The expected codes and messages are what Kafka 4.3.1 returned for the same requests.
 #[test]
 fn refused_topics_have_kafkas_messages() {
     use ErrorCode as E;
@@ -100,7 +100,7 @@ fn refused_topics_have_kafkas_messages() {
             "Excessively large number of partitions per request.",
         ),
         (
-            // The topic's own record is one too many.
+            // The topic record pushes the request over the limit.
             topic("big", 10_000, 1),
             E::PolicyViolation,
             "Unable to perform excessively large batch operation.",
@@ -207,7 +207,7 @@ fn created_topics_have_configuration_and_partitions() {
     };
     assert_eq!(value("retention.ms"), (Some("77"), 1));
     assert_eq!(value("cleanup.policy"), (Some("delete"), 5));
-    // The cluster's own minimum, written with the first records of the log.
+    // The cluster-wide value from the bootstrap records.
     assert_eq!(value("min.insync.replicas"), (Some("1"), 3));
     assert!(configs.windows(2).all(|pair| pair[0].name < pair[1].name));
     let partition = lab.partition("t", 2);

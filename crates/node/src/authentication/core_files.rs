@@ -1,8 +1,9 @@
-//! Core files, which would hold the keys and passwords of this process.
+//! Disables core dumps, which would contain this process's private keys and passwords.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Has the system write none if this process crashes. A debugger can still be attached.
+/// Prevents the operating system from writing a core dump if this process crashes. A debugger can
+/// still attach.
 pub(super) fn forbid() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Core);
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum }) {

@@ -1,5 +1,5 @@
-//! This node's credentials at other nodes. It is a client of the listener that they all have, and uses the login module
-//! of its own listener.
+//! Credentials for connections to other nodes. All nodes share a listener name, so this node
+//! authenticates with the login module of its own listener of that name.
 
 use std::fmt::Write as _;
 
@@ -15,24 +15,26 @@ use super::protocol::SecurityProtocol;
 use super::store_watch::StoreWatch;
 use crate::error::StartError;
 
-/// The mechanisms by which nodes log in at brokers, and at controllers.
+/// Settings that select the SASL mechanism for connections to brokers and to controllers.
 pub(crate) const BROKERS: &str = "sasl.mechanism.inter.broker.protocol";
 pub(crate) const CONTROLLERS: &str = "sasl.mechanism.controller.protocol";
 
-/// A listener of other nodes.
+/// A listener on other nodes that this node connects to.
 pub(crate) struct PeerListener<'a> {
-    /// In upper case.
+    /// Listener name, in uppercase.
     pub name: &'a str,
     pub protocol: SecurityProtocol,
-    /// The key that names the mechanism: [`BROKERS`] or [`CONTROLLERS`].
+    /// The setting that selects the SASL mechanism: [`BROKERS`] or [`CONTROLLERS`].
     pub mechanism_key: &'static str,
 }
 
 impl PeerListener<'_> {
-    /// TLS and login for the listener. `own` is this node's own listener of that name, which has the same settings.
+    /// Builds the TLS and SASL configuration for connecting to the listener. `own` is this node's
+    /// listener of the same name, which has the same settings.
     ///
     /// # Errors
-    /// A setting, a store or the login module can't be used, or nodes would refuse each other's certificates.
+    /// A setting, a key or trust store, or the login module is invalid, or nodes would reject each
+    /// other's certificates.
     pub(crate) fn security(
         &self,
         values: &ListenerValues<'_>,
@@ -44,7 +46,7 @@ impl PeerListener<'_> {
         }
         let Self { name, protocol, mechanism_key } = self;
         let failed = |error: &dyn std::error::Error| {
-            let primary = format!("cannot connect to listener {name} of other nodes by {protocol}");
+            let primary = format!("cannot connect to listener {name} of other nodes using {protocol}");
             StartError::caused(primary, error)
         };
         let mechanism = values.text(mechanism_key).unwrap_or_default();
@@ -57,7 +59,8 @@ impl PeerListener<'_> {
             if *mechanism_key == BROKERS && !is_enabled {
                 let detail = format!("{mechanism} is not among sasl.enabled.mechanisms of {name}");
                 return Err(StartError::config(mechanism_key, detail)
-                    .hint("nodes have one configuration: enable it, or name one that is"));
+                    .hint("all nodes share this configuration: enable the mechanism, or choose one \
+                         that is enabled"));
             }
             let found = own_module(name, known, values, file).map_err(|error| failed(&error))?;
             module = Some(text(&found));
@@ -79,7 +82,7 @@ impl PeerListener<'_> {
                 let detail = "A client SSLEngine created with the provided settings can't connect to a server SSLEngine \
                               created with those settings.";
                 StartError::new(
-                    format!("nodes would refuse each other at listener {name}"),
+                    format!("nodes would reject each other's certificates on listener {name}"),
                     format!("{detail} {failure}"),
                 )
             })?;
@@ -88,16 +91,17 @@ impl PeerListener<'_> {
     }
 }
 
-/// The stores of this node's connections to others.
+/// The key store and trust store for connections to other nodes.
 pub(crate) struct PeerStores {
-    /// The listener of the others, in upper case.
+    /// Name of the listener on the other nodes, in uppercase.
     pub listener: String,
     tls: ClientTls,
     stores: StoreWatch,
 }
 
 impl PeerStores {
-    /// Stores that were read with these values, if the connections use TLS.
+    /// Tracks stores that were loaded with `values`. Returns `None` if the connections do not use
+    /// TLS.
     pub(crate) fn new(
         listener: &str,
         security: &Security,
@@ -107,7 +111,8 @@ impl PeerStores {
         Some(Self { listener: listener.to_owned(), tls, stores: StoreWatch::new(values) })
     }
 
-    /// Reads the stores again if their settings or files have changed. Connections that are open go on.
+    /// Reloads the stores if their settings or files have changed. Open connections are not
+    /// affected.
     pub(crate) fn follow(&self, values: &ListenerValues<'_>) -> Option<String> {
         let reload = || self.tls.reload(&|key| values.text(key));
         let purpose = "connections to other nodes";
@@ -115,10 +120,12 @@ impl PeerStores {
     }
 }
 
-/// The value of `sasl.jaas.config` with which programs of this machine log in at a listener, as other nodes do.
+/// Returns the `sasl.jaas.config` value that lets local programs authenticate to a listener as
+/// other nodes do.
 ///
 /// # Errors
-/// The mechanism is not supported, or neither the configuration nor the JAAS file has a login module for it.
+/// The mechanism is not supported, or neither the configuration nor the JAAS file has a login
+/// module for it.
 pub fn node_login(
     config: &ServerConfig,
     listener: &str,
@@ -126,7 +133,7 @@ pub fn node_login(
     disk: &dyn Disk,
 ) -> Result<String, StartError> {
     let failed = |error: &dyn std::error::Error| {
-        StartError::caused(format!("cannot log in at listener {listener} by {mechanism}"), error)
+        StartError::caused(format!("cannot authenticate to listener {listener} using {mechanism}"), error)
     };
     let known = Mechanism::from_name(mechanism).map_err(|error| failed(&error))?;
     let file = login_file::read(disk)?;
@@ -134,7 +141,8 @@ pub fn node_login(
     module.map(|module| text(&module)).map_err(|error| failed(&error))
 }
 
-/// The login module whose name and password this node has for others. A JAAS file may have one for each mechanism.
+/// Returns the login module with the username and password that this node presents to other nodes.
+/// A JAAS file may define one module per mechanism.
 fn own_module(
     listener: &str,
     mechanism: Mechanism,
@@ -149,7 +157,7 @@ fn own_module(
     Ok(modules.swap_remove(own.unwrap_or(0)))
 }
 
-/// The module as `sasl.jaas.config` has it, without the users that a server knows.
+/// Formats the module as a `sasl.jaas.config` value, omitting the server-side `user_*` options.
 fn text(module: &LoginModule) -> String {
     let mut text = format!("{} required", module.class);
     for (name, value) in module.options.iter().filter(|(name, _)| !name.starts_with("user_")) {

@@ -1,4 +1,5 @@
-//! Has listeners, and connections to other nodes, follow changed settings and stores.
+//! Applies changes to TLS settings, key stores and trust stores, for listeners and for connections
+//! to other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use tokio::sync::Notify;
 use super::credentials::PeerStores;
 use super::listener::ListenerAuthentication;
 
-/// Interval at which the files of stores are checked for changes.
+/// How often key store and trust store files are checked for changes.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 const RELOAD: JobKind = JobKind {
@@ -20,7 +21,7 @@ const RELOAD: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// Everything that has stores.
+/// All users of key stores and trust stores.
 pub(crate) struct Followers {
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub peers: Vec<PeerStores>,
@@ -41,8 +42,8 @@ impl Followers {
     }
 }
 
-/// Starts the task, unless there are no stores. `values` gives this node's values at the time, `changed` is notified
-/// when they have changed.
+/// Starts the reload task, unless nothing uses TLS. `values` returns this node's current
+/// configuration, and `changed` is notified when it changes.
 pub(crate) fn follow_changes(
     mut followers: Followers,
     values: impl Fn() -> BrokerValues + Send + Sync + 'static,
@@ -57,10 +58,11 @@ pub(crate) fn follow_changes(
     let job = jobs.job(&RELOAD);
     tokio::spawn(async move {
         loop {
-            // Either is a reason to look.
+            // Check after a notification and after a timeout alike.
             let _ = tokio::time::timeout(FILE_CHECK_INTERVAL, changed.notified()).await;
             let (followers, values) = (Arc::clone(&followers), Arc::clone(&values));
-            // Stores are read from disk, and their passwords take processor time.
+            // Loading a store reads from disk, and deriving a key from its password is
+            // CPU-intensive.
             let looking = tokio::task::spawn_blocking(move || followers.follow(&values()));
             // Joining fails only while the runtime shuts down.
             let Ok(errors) = looking.await else { return };

@@ -1,4 +1,4 @@
-//! Authentication at one listener: TLS, a login, both, or neither.
+//! Authentication on one listener: TLS, SASL, both, or neither.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use crate::network::Endpoint;
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
-/// The protection of one listener.
+/// The TLS and SASL state of one listener.
 pub(crate) struct ListenerAuthentication {
-    /// In upper case.
+    /// Listener name, in uppercase.
     pub(crate) name: String,
     pub(crate) protocol: SecurityProtocol,
     pub(crate) tls: Option<ServerTls>,
@@ -26,10 +26,10 @@ pub(crate) struct ListenerAuthentication {
 }
 
 impl ListenerAuthentication {
-    /// Reads the settings of a listener, and its stores.
+    /// Loads a listener's settings, key store and trust store.
     ///
     /// # Errors
-    /// A setting or a store can't be used.
+    /// A setting or a store is invalid.
     pub(crate) fn load(
         endpoint: &Endpoint,
         values: &ListenerValues<'_>,
@@ -40,7 +40,7 @@ impl ListenerAuthentication {
             protocol.has_tls().then(|| ServerTls::load(&|key| setting(values, protocol, key)));
         let tls = tls.transpose().map_err(|error| {
             StartError::caused(format!("listener {name} can't serve TLS"), &error).hint(format!(
-                "correct the keys ssl.…, or listener.name.{}.ssl.…",
+                "correct the ssl.… or listener.name.{}.ssl.… settings",
                 name.to_lowercase()
             ))
         })?;
@@ -50,8 +50,8 @@ impl ListenerAuthentication {
         {
             tracing::warn!(
                 listener = name,
-                "{CLIENT_AUTH} counts for SSL listeners only, and this one is SASL_SSL: clients need no certificate; \
-                 hint: set listener.name.{}.{CLIENT_AUTH}",
+                "{CLIENT_AUTH} applies to SSL listeners only, and this listener is SASL_SSL: \
+                 clients do not need a certificate; hint: set listener.name.{}.{CLIENT_AUTH}",
                 name.to_lowercase()
             );
         }
@@ -61,7 +61,8 @@ impl ListenerAuthentication {
         Ok(Self { name, protocol, tls, logins, counts, stores: StoreWatch::new(values) })
     }
 
-    /// Reads the stores again if their settings or files have changed. Connections that are open go on.
+    /// Reloads the stores if their settings or files have changed. Open connections are not
+    /// affected.
     pub(crate) fn follow(&self, values: &ListenerValues<'_>) -> Option<String> {
         let tls = self.tls.as_ref()?;
         let reload = || tls.reload(&|key| setting(values, self.protocol, key));
@@ -74,10 +75,10 @@ impl ListenerAuthentication {
         )
     }
 
-    /// Checks the values that this node would have, and changes nothing.
+    /// Validates a proposed configuration without applying it.
     ///
     /// # Errors
-    /// Why a running node can't follow them, in Kafka's words.
+    /// Returns Kafka's error message if a running node cannot apply the change.
     pub(crate) fn check(&self, now: &BrokerValues, then: &BrokerValues) -> Result<(), String> {
         let prefix = format!("listener.name.{}.", self.name.to_lowercase());
         let mut names = now.names().into_iter().chain(then.names());
@@ -105,13 +106,14 @@ impl ListenerAuthentication {
     }
 }
 
-/// True for keys of a listener that may change while the node runs.
+/// Returns true for listener settings that can be updated dynamically.
 fn may_change(key: &str) -> bool {
     let of_connections = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
     AT_RUN_TIME.contains(&key) || of_connections.contains(&key)
 }
 
-/// A setting of TLS. Certificates of clients are asked for beside a login only where the listener itself says so.
+/// Looks up a TLS setting. A `SASL_SSL` listener requests client certificates only if
+/// `ssl.client.auth` is set with the listener's prefix.
 fn setting(values: &ListenerValues<'_>, protocol: SecurityProtocol, key: &str) -> Option<String> {
     match protocol {
         SecurityProtocol::SaslSsl if key == CLIENT_AUTH => values.own(key),

@@ -1,4 +1,5 @@
-//! Logins of a listener by their outcome, for the metrics. A handshake of TLS counts as one.
+//! Per-listener metrics that count authentication attempts by outcome. A TLS handshake counts as an
+//! attempt.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,45 +9,45 @@ use ottla_coordinator_runtime::metrics::Families;
 
 use super::listener::ListenerAuthentication;
 
-/// The outcome of a login.
+/// The outcome of an authentication attempt.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LoginOutcome {
     Successful,
     Failed,
     Renewed,
     RenewalFailed,
-    /// The client went on without a renewal.
+    /// The client kept using an expired session without reauthenticating.
     Expired,
 }
 
-/// Names as Kafka has them, without their beginning.
+/// Kafka's metric names, without their common prefix.
 const ALL: [(LoginOutcome, &str, &str); 5] = [
-    (LoginOutcome::Successful, "successful_authentication", "Connections whose clients are known"),
-    (LoginOutcome::Failed, "failed_authentication", "Connections that were refused at their login"),
-    (LoginOutcome::Renewed, "successful_reauthentication", "Renewed logins on open connections"),
+    (LoginOutcome::Successful, "successful_authentication", "Connections that authenticated successfully"),
+    (LoginOutcome::Failed, "failed_authentication", "Connections that failed to authenticate"),
+    (LoginOutcome::Renewed, "successful_reauthentication", "Successful reauthentications on open connections"),
     (
         LoginOutcome::RenewalFailed,
         "failed_reauthentication",
-        "Renewals of logins that were refused",
+        "Failed reauthentications",
     ),
     (
         LoginOutcome::Expired,
         "expired_connections_killed",
-        "Connections closed at the end of their session, which the client had not renewed",
+        "Connections closed because their session expired without reauthentication",
     ),
 ];
 
-/// The logins of one listener.
+/// Authentication counters for one listener.
 #[derive(Debug, Default)]
 pub(crate) struct LoginCounts([AtomicU64; ALL.len()]);
 
 impl LoginCounts {
-    /// Counts a login.
+    /// Counts an authentication attempt.
     pub(crate) fn add(&self, outcome: LoginOutcome) {
         self.0[outcome as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Writes the counts of those listeners that know their clients.
+    /// Writes the counters of the listeners that use TLS or SASL.
     pub(crate) fn write(
         metrics: &mut Families<'_>,
         listeners: &[Arc<ListenerAuthentication>],

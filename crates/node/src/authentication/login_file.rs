@@ -1,4 +1,5 @@
-//! The JAAS file that people name in `KAFKA_OPTS`, as Kafka's scripts pass it to Java.
+//! Reads the JAAS file specified in `KAFKA_OPTS`, the variable that Kafka's scripts pass to the
+//! JVM.
 
 use std::path::Path;
 
@@ -8,15 +9,15 @@ use ottla_world::disk::read_file;
 
 use crate::error::StartError;
 
-/// The property of Java that names the file.
+/// The Java system property that specifies the file.
 const PROPERTY: &str = "java.security.auth.login.config";
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Reads the file, if one is named.
+/// Reads the JAAS file, if one is specified.
 ///
 /// # Errors
-/// It can't be read, or has another format.
+/// The file cannot be read or parsed.
 pub(crate) fn read(disk: &dyn Disk) -> Result<Option<LoginFile>, StartError> {
     let options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     let Some(path) = system_property(&options, PROPERTY) else { return Ok(None) };
@@ -25,11 +26,12 @@ pub(crate) fn read(disk: &dyn Disk) -> Result<Option<LoginFile>, StartError> {
             .hint(format!("correct -D{PROPERTY} in KAFKA_OPTS, or remove it"))
     };
     let bytes = read_file(disk, Path::new(path), FILE_BYTES_MAX).map_err(|error| failed(&error))?;
-    let text = String::from_utf8(bytes).map_err(|_| failed(&"it is no text"))?;
+    let text = String::from_utf8(bytes).map_err(|_| failed(&"the file is not valid UTF-8"))?;
     LoginFile::parse(&text).map(Some).map_err(|error| failed(&error))
 }
 
-/// The value of `-Dname=value`. The last one counts, as in Java; a second `=` says that no other file does.
+/// Returns the value of `-Dname=value`. As in Java, the last occurrence wins, and `==` means that
+/// no other file is used.
 fn system_property<'a>(options: &'a str, name: &str) -> Option<&'a str> {
     let value_of =
         |option: &'a str| option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('=');

@@ -1,4 +1,5 @@
-//! The logins of a listener: its mechanisms, their users, and where clients' tokens and stored keys are looked up.
+//! The SASL configuration of a listener: its mechanisms, their users, and the lookup of tokens and
+//! stored credentials.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,15 +19,16 @@ use super::login_counts::LoginCounts;
 use super::token_keys::TokenCheck;
 use crate::error::StartError;
 
-/// Length of the reasons for refused tokens in the log.
+/// Maximum number of characters logged of the reason for rejecting a token.
 const REASON_LETTERS_MAX: usize = 200;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
-/// Looks up the accounts in the cluster's metadata as it is now; `None` before this node has any.
+/// Returns the accounts in the current cluster metadata, or `None` if this node has no metadata
+/// yet.
 pub(crate) type StoredAccountsSource = Arc<dyn Fn() -> Option<StoredAccounts> + Send + Sync>;
 
-/// The surroundings of logins.
+/// Dependencies of SASL authentication.
 #[derive(Clone)]
 pub(crate) struct LoginParts {
     pub clock: Arc<dyn Clock>,
@@ -34,11 +36,11 @@ pub(crate) struct LoginParts {
     pub disk: Arc<dyn Disk>,
     pub jobs: JobMonitor,
     pub stored: StoredAccountsSource,
-    /// The file that `java.security.auth.login.config` names.
+    /// The JAAS file specified by `java.security.auth.login.config`.
     pub file: Option<Arc<LoginFile>>,
 }
 
-/// The logins of one listener.
+/// The SASL configuration of one listener.
 pub(crate) struct Logins {
     pub(crate) settings: SessionSettings,
     /// `sasl.server.max.receive.size`
@@ -46,9 +48,9 @@ pub(crate) struct Logins {
     /// `connection.failed.authentication.delay.ms`
     pub(crate) failure_delay: Duration,
     pub(crate) counts: Arc<LoginCounts>,
-    /// Login modules of PLAIN, which hold its users.
+    /// The PLAIN login modules, which define the users.
     users: Vec<LoginModule>,
-    /// The check of tokens, with OAUTHBEARER.
+    /// The token validator, if OAUTHBEARER is enabled.
     tokens: Option<TokenCheck>,
     parts: LoginParts,
 }
@@ -122,17 +124,17 @@ impl Logins {
         }
         if logins.settings.mechanisms.is_empty() {
             return Err(StartError::config(&key, "No SASL mechanisms are enabled")
-                .hint("write PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"));
+                .hint("specify PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"));
         }
         Ok(logins)
     }
 
-    /// The time on the wall clock.
+    /// Returns the wall-clock time.
     pub(crate) fn now_ms(&self) -> i64 {
         self.parts.clock.now_ms()
     }
 
-    /// Random and printable text, for one login.
+    /// Returns a random printable nonce for one SASL exchange.
     pub(crate) fn nonce(&self) -> String {
         format!("{:016x}{:016x}", self.parts.random.next_u64(), self.parts.random.next_u64())
     }
@@ -158,13 +160,14 @@ impl Accounts for Logins {
     fn validate_token(&self, token: &str, now_ms: i64) -> Result<Token, TokenError> {
         let checked = match &self.tokens {
             Some(check) => check.validate(token, now_ms),
-            // No exchange of OAUTHBEARER begins without it.
+            // An OAUTHBEARER exchange never starts without a validator.
             None => Err(TokenError::Invalid("OAUTHBEARER is off".to_owned())),
         };
         if let Err(error) = &checked {
-            // The response does not have the reason. Parts of it are chosen by the client, so its length is limited.
+            // Log the reason, which the response omits. The client controls parts of it, so limit
+            // its length.
             let reason: String = error.to_string().chars().take(REASON_LETTERS_MAX).collect();
-            tracing::info!(reason, "token refused");
+            tracing::info!(reason, "token rejected");
         }
         checked
     }

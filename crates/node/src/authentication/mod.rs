@@ -1,15 +1,17 @@
-//! The security of this node's listeners, and of its own connections to other nodes.
+//! TLS and SASL for this node's listeners and for its connections to other nodes.
 //!
 //! # Layout
 //! - [`protocol`]: the security protocol of each listener
-//! - `listener`: TLS and logins of one listener; `logins`: its mechanisms and users
-//! - `login_counts`: logins by their outcome
-//! - `token_keys`: the keys that signed tokens are checked by
-//! - `credentials`: TLS and login at other nodes
-//! - `node`: all listeners of a node; `follow`: has listeners follow changed settings and stores
-//! - `core_files`: forbids core files of a process that holds keys
-//! - `store_watch`: reads stores again once they have changed
-//! - `login_file`: the JAAS file that `KAFKA_OPTS` names
+//! - `listener`: TLS and SASL on one listener
+//! - `logins`: a listener's SASL mechanisms and users
+//! - `login_counts`: authentication metrics
+//! - `token_keys`: the keys that verify signed tokens
+//! - `credentials`: TLS and SASL for connections to other nodes
+//! - `node`: all listeners of a node
+//! - `follow`: the task that applies changes to TLS settings and files
+//! - `core_files`: disables core dumps in a process that holds keys
+//! - `store_watch`: reloads key stores and trust stores that have changed
+//! - `login_file`: the JAAS file specified in `KAFKA_OPTS`
 mod core_files;
 mod credentials;
 mod follow;

@@ -1,4 +1,4 @@
-//! All that protects the listeners of a node, from its start on.
+//! Sets up authentication for all listeners of a node at startup and keeps it up to date.
 
 use std::sync::{Arc, OnceLock};
 
@@ -27,21 +27,21 @@ use crate::metadata_log::Publish;
 use crate::network::{Bound, Endpoints, SecuredListeners};
 use crate::node::NodeContext;
 
-/// The cluster's metadata as this node has it now.
+/// Returns this node's current metadata image.
 pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
-/// TLS and login of this node's connections to others.
+/// TLS and SASL configuration for connections to other nodes.
 #[derive(Default)]
 pub(crate) struct Peers {
-    /// At the listener that brokers use among each other.
+    /// For the inter-broker listener.
     pub brokers: Security,
-    /// At controllers.
+    /// For the controller listener.
     pub controllers: Security,
-    /// The stores of both.
+    /// The key stores and trust stores for both listeners.
     pub stores: Vec<PeerStores>,
 }
 
-/// The protection of a node's listeners.
+/// The authentication state of all listeners of a node.
 pub(crate) struct NodeAuthentication {
     node_id: i32,
     login_file: Option<Arc<LoginFile>>,
@@ -49,16 +49,16 @@ pub(crate) struct NodeAuthentication {
     listeners: Vec<Arc<ListenerAuthentication>>,
     /// Set once the metadata log is open.
     image: Arc<OnceLock<ImageSource>>,
-    /// Notified when this node's values have changed.
+    /// Notified when this node's configuration changes.
     changed: Arc<Notify>,
     jobs: JobMonitor,
 }
 
 impl NodeAuthentication {
-    /// Reads the settings of every listener, and their stores.
+    /// Loads the settings, key store and trust store of every listener.
     ///
     /// # Errors
-    /// A setting or a store can't be used.
+    /// A setting or a store is invalid.
     pub(crate) fn load(node: &NodeContext<'_>, endpoints: &Endpoints) -> Result<Self, StartError> {
         let NodeContext { config, environment, node_id, .. } = *node;
         let file = Arc::new(config.values().clone());
@@ -101,10 +101,11 @@ impl NodeAuthentication {
         })
     }
 
-    /// Reads this node's own credentials for other nodes. A node by itself starts without them, too.
+    /// Loads the credentials that this node presents to other nodes. A standalone node can start
+    /// without them.
     ///
     /// # Errors
-    /// They are needed, and can't be used.
+    /// The credentials are required but invalid.
     pub(crate) fn peers(
         &self,
         config: &ServerConfig,
@@ -114,7 +115,7 @@ impl NodeAuthentication {
         let mut stores = Vec::new();
         let mut security_at = |listener: PeerListener<'_>| {
             let (name, values) = (listener.name, config.listener(listener.name));
-            // Controllers may have settings of their own; brokers are all alike.
+            // Controllers may be configured differently, but all brokers share the same settings.
             let mut alike = self.listeners.iter().filter(|_| listener.mechanism_key == BROKERS);
             let own = alike.find(|own| own.name == name).and_then(|own| own.tls.as_ref());
             match listener.security(&values, self.login_file.as_deref(), own) {
@@ -122,7 +123,7 @@ impl NodeAuthentication {
                     tracing::info!(
                         listener = name,
                         reason = error.detail,
-                        "this node could not connect to others"
+                        "this node would be unable to connect to other nodes"
                     );
                     Ok(Security::default())
                 }
@@ -149,7 +150,8 @@ impl NodeAuthentication {
         Ok(peers)
     }
 
-    /// Has logins look up their accounts in the metadata, and everything with stores follow their changes.
+    /// Makes SASL look up accounts in the metadata, and starts watching key stores and trust stores
+    /// for changes.
     pub(crate) fn follow(&self, image: ImageSource, peers: Vec<PeerStores>) {
         // A node has one metadata log.
         let _ = self.image.set(Arc::clone(&image));
@@ -159,12 +161,13 @@ impl NodeAuthentication {
         follow_changes(followers, values, Arc::clone(&self.changed), &self.jobs);
     }
 
-    /// The protection of each listener.
+    /// Returns the authentication state of each listener.
     pub(crate) fn listeners(&self) -> Vec<Arc<ListenerAuthentication>> {
         self.listeners.clone()
     }
 
-    /// The way to the certificates that the listeners show, which may be replaced while the node runs.
+    /// Returns a function that lists the listeners' current certificates, which can be replaced at
+    /// runtime.
     pub(crate) fn certificates(&self) -> CertificateSource {
         let listeners = self.listeners();
         Box::new(move || {
@@ -176,16 +179,16 @@ impl NodeAuthentication {
         })
     }
 
-    /// Applies values that were set at run time, before clients come.
+    /// Applies the dynamic configuration before clients connect.
     pub(crate) fn apply(&self, image: &MetadataImage) {
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, image);
         for listener in &self.listeners {
-            // The task that follows changes reports a failure.
+            // The reload task reports any failure.
             listener.follow(&values.listener(&listener.name));
         }
     }
 
-    /// The check of changes that an administrator wants to make to this node's values.
+    /// Returns the validator for dynamic changes to this node's configuration.
     pub(crate) fn check(&self) -> ValuesCheck {
         let (file, node_id) = (Arc::clone(&self.file), self.node_id);
         let (image, changed) = (Arc::clone(&self.image), Arc::clone(&self.changed));
@@ -194,13 +197,13 @@ impl NodeAuthentication {
             let Some(image) = image.get() else { return Ok(()) };
             let now = BrokerValues::new(Arc::clone(&file), node_id, &image());
             listeners.iter().try_for_each(|listener| listener.check(&now, then))?;
-            // The same path again means a changed file.
+            // Setting the same path again signals that the file has changed.
             changed.notify_one();
             Ok(())
         })
     }
 
-    /// Has listeners apply changed values at once, after `publish`.
+    /// Wraps `publish` so that listeners apply configuration changes as soon as they are published.
     pub(crate) fn noticing(&self, mut publish: Publish) -> Publish {
         let changed = Arc::clone(&self.changed);
         Box::new(move |image, delta| {
@@ -211,7 +214,7 @@ impl NodeAuthentication {
         })
     }
 
-    /// Gives each bound listener its protection.
+    /// Pairs each bound listener with its authentication state.
     pub(crate) fn protect(&self, bound: Vec<Bound>) -> SecuredListeners {
         let protected = bound.into_iter().map(|bound| {
             let own = self.listeners.iter().find(|security| security.name == bound.endpoint.name);

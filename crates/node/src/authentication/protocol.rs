@@ -1,4 +1,4 @@
-//! Pure. Security protocols, and `listener.security.protocol.map`.
+//! Security protocols and the parsing of `listener.security.protocol.map`. Performs no I/O.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use crate::error::StartError;
 
 const MAP: &str = "listener.security.protocol.map";
 
-/// The security protocol of a listener. The numbers are Kafka's.
+/// The security protocol of a listener. The discriminants are Kafka's protocol IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i16)]
 pub enum SecurityProtocol {
@@ -21,13 +21,13 @@ pub enum SecurityProtocol {
 impl SecurityProtocol {
     const ALL: [Self; 4] = [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl];
 
-    /// The protocol of that name; upper and lower case are the same.
+    /// Looks up a protocol by name, ignoring case.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|protocol| protocol.name().eq_ignore_ascii_case(name.trim()))
     }
 
-    /// The name in configurations.
+    /// Returns the name used in configuration.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -38,19 +38,19 @@ impl SecurityProtocol {
         }
     }
 
-    /// The number in requests and in the metadata.
+    /// Returns the ID used in requests and in the metadata.
     #[must_use]
     pub const fn code(self) -> i16 {
         self as i16
     }
 
-    /// True with TLS.
+    /// Returns true if the protocol uses TLS.
     #[must_use]
     pub const fn has_tls(self) -> bool {
         matches!(self, Self::Ssl | Self::SaslSsl)
     }
 
-    /// True if clients log in by SASL.
+    /// Returns true if clients authenticate with SASL.
     #[must_use]
     pub const fn has_login(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
@@ -68,27 +68,27 @@ impl fmt::Display for SecurityProtocol {
 pub struct ProtocolMap {
     mapped: Vec<(String, SecurityProtocol)>,
     controllers: Vec<String>,
-    /// True while no listener has anything but PLAINTEXT.
+    /// True if every listener uses PLAINTEXT.
     is_plaintext: bool,
 }
 
 impl ProtocolMap {
-    /// Reads the map.
+    /// Parses the map.
     ///
     /// # Errors
-    /// An entry is malformed or names no protocol.
+    /// An entry is malformed or has an unknown protocol.
     pub fn new(config: &ServerConfig) -> Result<Self, StartError> {
         let upper = |name: &str| name.trim().to_ascii_uppercase();
         let mut mapped = Vec::new();
         for entry in list_items(config.text(MAP).unwrap_or_default()) {
             let Some((name, protocol)) = entry.split_once(':') else {
-                return Err(StartError::config(MAP, format!("{entry} is no NAME:PROTOCOL"))
-                    .hint("write pairs, for example EXTERNAL:SSL,INTERNAL:SASL_PLAINTEXT"));
+                return Err(StartError::config(MAP, format!("{entry} is not in the form NAME:PROTOCOL"))
+                    .hint("specify pairs, for example EXTERNAL:SSL,INTERNAL:SASL_PLAINTEXT"));
             };
             let Some(known) = SecurityProtocol::of_name(protocol) else {
                 let detail = format!("Invalid security protocol `{}`", protocol.trim());
                 return Err(StartError::config(MAP, detail)
-                    .hint("write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"));
+                    .hint("specify PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"));
             };
             mapped.push((upper(name), known));
         }
@@ -107,11 +107,11 @@ impl ProtocolMap {
         self.mapped.iter().find(|(mapped, _)| mapped == name).map(|(_, protocol)| *protocol)
     }
 
-    /// The protocol of a listener, whose name is in upper case. A controller's is PLAINTEXT without an entry, as long
-    /// as all others are.
+    /// Returns the protocol for an uppercase listener name. A controller listener without an entry
+    /// defaults to PLAINTEXT, provided that all other listeners use PLAINTEXT.
     ///
     /// # Errors
-    /// The map lacks it.
+    /// The map has no entry for the listener.
     pub fn of(&self, name: &str) -> Result<SecurityProtocol, StartError> {
         let is_controller = self.controllers.iter().any(|controller| controller == name);
         match self.mapped(name) {

@@ -1,10 +1,11 @@
-//! The settings that stores were last read with, and reading them again once those or the files have changed.
+//! Remembers the settings that a key store and trust store were loaded with, and reloads the stores
+//! when the settings or the files change.
 
 use ottla_metadata::config::ListenerValues;
 use ottla_tls::TlsError;
 use parking_lot::Mutex;
 
-/// Keys of TLS that may change while the node runs.
+/// TLS settings that can be updated dynamically.
 pub(super) const AT_RUN_TIME: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
@@ -18,28 +19,29 @@ pub(super) const AT_RUN_TIME: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-/// The state of a listener's stores, or of those by which this node connects to others.
+/// Tracks the stores of a listener, or the stores used for connections to other nodes.
 pub(super) struct StoreWatch(Mutex<Seen>);
 
 struct Seen {
-    /// The values that the stores were last read with, or that were refused.
+    /// The settings of the last load attempt, whether or not it succeeded.
     values: Vec<Option<String>>,
     refusal: Option<String>,
 }
 
 impl StoreWatch {
-    /// Stores that were read with these values.
+    /// Tracks stores that were loaded with `values`.
     pub(super) fn new(values: &ListenerValues<'_>) -> Self {
         Self(Mutex::new(Seen { values: at_run_time(values), refusal: None }))
     }
 
-    /// True if these are the values that the stores were last read with.
+    /// Returns true if the last load attempt used these settings.
     pub(super) fn has_seen(&self, values: &ListenerValues<'_>) -> bool {
         self.0.lock().values == at_run_time(values)
     }
 
-    /// Reads the stores again if their settings or files have changed. `purpose` is their use, for the log.
-    /// Returns the error of the last reload, for as long as the previous certificates stay in use.
+    /// Reloads the stores if their settings or files have changed. `purpose` describes their use in
+    /// log messages. Returns the error of the last reload for as long as the previous certificates
+    /// stay in use.
     pub(super) fn follow(
         &self,
         listener: &str,
@@ -60,7 +62,8 @@ impl StoreWatch {
                 tracing::info!(listener, purpose, "certificates reloaded");
             }
             Err(error) => {
-                // A file may be half written: it is read again, and each error is logged once.
+                // The file may be partially written, so keep retrying, but log each distinct error
+                // only once.
                 let refusal = error.to_string();
                 if has_new_values || seen.refusal.as_ref() != Some(&refusal) {
                     tracing::warn!(

@@ -1,6 +1,7 @@
-//! The check of tokens (OAUTHBEARER), and the key set of their issuer, which a task keeps current.
+//! Validates OAUTHBEARER tokens. A background task keeps the issuer's key set (JWKS) up to date.
 //!
-//! A token with an unknown key has the set fetched again. The login fails meanwhile; clients try again.
+//! A token signed with an unknown key triggers a refresh. Authentication fails until the refresh
+//! completes, and clients retry.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -31,25 +32,26 @@ const FETCH: JobKind = JobKind {
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
-/// The handler by which Kafka takes signed tokens only.
+/// The callback handler that makes Kafka accept only signed tokens.
 const SIGNED_TOKENS_HANDLER: &str = "OAuthBearerValidatorCallbackHandler";
 
-/// Pause between two fetches for unknown keys, since any client can send a token with one.
+/// Minimum interval between fetches triggered by unknown keys, since any client can send such a
+/// token.
 const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(2);
 
-/// Time for one fetch.
+/// Timeout for one fetch.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The check of a listener's tokens.
+/// The token validator of a listener.
 pub(super) enum TokenCheck {
-    /// Unsigned tokens, which Kafka takes if no handler is configured.
+    /// Unsigned tokens, which Kafka accepts if no handler is configured.
     Unsecured(UnsecuredSettings),
     Signed(TokenSettings, Arc<Keys>),
 }
 
-/// A key set that is fetched again and again.
+/// A key set that is refreshed periodically.
 pub(super) struct Keys {
     current: ArcSwap<KeySet>,
     wanted: Arc<Notify>,
@@ -65,7 +67,7 @@ impl Drop for Keys {
 }
 
 impl TokenCheck {
-    /// Reads the settings, and begins to fetch keys if signed tokens are asked for.
+    /// Reads the settings and, if signed tokens are required, starts fetching keys.
     pub(super) fn load(
         values: &ListenerValues<'_>,
         modules: &[LoginModule],
@@ -127,20 +129,20 @@ impl Keys {
                         tracing::debug!(
                             url = source.url,
                             keys = set.len(),
-                            "keys of tokens fetched"
+                            "token signing keys fetched"
                         );
                         keys.current.store(Arc::new(set));
                         drop(keys);
                         pause = source.pause_min;
                         sleep(UNKNOWN_KEY_PAUSE).await;
-                        // Either is a reason to fetch again.
+                        // Fetch again after a notification and after a timeout alike.
                         let _ = timeout(source.refresh, wanted.notified()).await;
                     }
                     Err(error) => {
                         tracing::warn!(
                             url = source.url,
                             error,
-                            "cannot fetch the keys of tokens, will retry"
+                            "cannot fetch the token signing keys, will retry"
                         );
                         drop(keys);
                         sleep(pause).await;
@@ -155,7 +157,7 @@ impl Keys {
     }
 }
 
-/// The place of a key set.
+/// The location of a key set and its refresh schedule.
 struct KeySource {
     url: String,
     place: Place,
@@ -211,7 +213,7 @@ impl KeySource {
                 let read = tokio::task::spawn_blocking(reading).await;
                 let bytes = read.map_err(|error| error.to_string())?;
                 String::from_utf8(bytes.map_err(|error| error.to_string())?)
-                    .map_err(|_| "the file is no text".to_owned())?
+                    .map_err(|_| "the file is not valid UTF-8".to_owned())?
             }
             Place::Http(endpoint) => {
                 let response = endpoint.get().await?;

@@ -1,7 +1,9 @@
-//! The controller's machine, while this node is the active controller.
+//! Runs the controller state machine while this node is the active controller.
 //!
-//! It decides on everything that its log holds, committed or not, and answers once that is committed. It is dropped
-//! when another controller becomes active; what was not committed by then is read from the log, if it is still there.
+//! The state machine makes decisions based on the entire log, including uncommitted records, and
+//! responds only after those records are committed. It is dropped when another controller becomes
+//! active. Records that were uncommitted at that point are later replayed from the log, unless they
+//! have been truncated.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -17,20 +19,21 @@ use tokio::sync::oneshot;
 use crate::metadata_log::log::encode_batch;
 use crate::metadata_log::{LogError, Now, Publisher};
 
-/// Time that a commit may take before it counts as held up, and a turn of the thread.
+/// A commit or an iteration of the quorum thread that takes longer than this counts as a stall.
 pub(crate) const HICCUP_MS: i64 = 500;
 
-/// Time after a stall of this process in which no session ends: heartbeats or their answers were delayed as well.
+/// Grace period after a stall during which no broker session expires, because heartbeats or their
+/// responses were delayed too.
 const CATCHING_UP_MS: i64 = 1_500;
 
-/// The longest time in which no session ends, however many hiccups follow each other: a broker that is gone must not stay
-/// a leader because a disk is slow.
+/// Upper limit on the grace period across consecutive stalls. A slow disk must not let a dead
+/// broker remain a leader.
 const CATCHING_UP_MAX_MS: i64 = 6_000;
 
-/// Answers that may wait for a commit.
+/// Maximum number of responses that can wait for a commit.
 const PARKED_MAX: usize = 100_000;
 
-/// The caller of a request.
+/// The channel that receives the response to a request.
 pub(crate) type Caller = oneshot::Sender<Result<Response, ErrorCode>>;
 
 /// The active controller of an epoch.
@@ -44,12 +47,12 @@ pub(crate) struct ActiveController {
     /// Batches that are not in the log yet.
     batches: Vec<Bytes>,
     uncommitted: VecDeque<UncommittedBatch>,
-    /// End of the first decision, by which the controller becomes active.
+    /// End offset of the activation records.
     activated_at: Option<i64>,
     hiccups: Option<Hiccups>,
 }
 
-/// Hiccups that follow each other closely; steady times.
+/// A series of stalls in quick succession, in monotonic time.
 #[derive(Clone, Copy, Debug)]
 struct Hiccups {
     first: i64,
@@ -57,13 +60,13 @@ struct Hiccups {
 }
 
 impl Hiccups {
-    /// The same row with another one, or a new row.
+    /// Extends the series with a stall at `now`, or starts a new series.
     fn and(row: Option<Self>, now: i64) -> Self {
         let row = row.filter(|row| now - row.last <= 2 * CATCHING_UP_MS);
         Self { first: row.map_or(now, |row| row.first), last: now }
     }
 
-    /// The time before which nothing expires.
+    /// Returns the time before which nothing expires.
     fn catching_up_until(self) -> i64 {
         (self.last + CATCHING_UP_MS).min(self.first + CATCHING_UP_MAX_MS)
     }
@@ -73,12 +76,13 @@ struct UncommittedBatch {
     records: Vec<MetadataRecord>,
     provenance: Provenance,
     bytes: u64,
-    /// On the steady clock.
+    /// Monotonic time of the decision.
     decided_ms: i64,
 }
 
 impl ActiveController {
-    /// A controller over the committed metadata. Nothing but records of the quorum may follow it in the log.
+    /// Creates a controller from the committed metadata. Only Raft control records may follow that
+    /// metadata in the log.
     pub fn new(
         settings: Settings,
         image: MetadataImage,
@@ -87,7 +91,8 @@ impl ActiveController {
     ) -> Self {
         let mut runner = Runner::new(Controller::from_image(settings, image), PARKED_MAX);
         if is_in_transaction {
-            // Its records are in the log and not in the image. The controller aborts the transaction.
+            // The open transaction's records are in the log but not in the image. The controller
+            // will abort it.
             let begin = MetadataRecord::BeginTransaction(BeginTransactionRecord::default());
             runner.replay(position.offset - 1, &begin);
         }
@@ -105,12 +110,13 @@ impl ActiveController {
         }
     }
 
-    /// Notes that this thread, or the disks of a majority, did nothing for a while.
+    /// Records a stall of this thread or of the disks of a majority of voters.
     pub fn note_hiccup(&mut self, now: Now) {
         self.hiccups = Some(Hiccups::and(self.hiccups, now.steady_ms));
     }
 
-    /// Begins to decide: writes the first records of an empty log, and gives every broker a fresh session.
+    /// Activates the controller: writes the bootstrap records if the log is empty, and gives every
+    /// broker a fresh session.
     pub fn activate(&mut self, seed: [u64; 2], now: Now) -> Result<(), LogError> {
         let (answer, _) = oneshot::channel();
         self.decide(Request::activate(seed), answer, now)?;
@@ -118,17 +124,18 @@ impl ActiveController {
         Ok(())
     }
 
-    /// True if [`ActiveController::activate`] was called.
+    /// Returns true if [`ActiveController::activate`] has been called.
     pub fn has_begun(&self) -> bool {
         self.activated_at.is_some()
     }
 
-    /// True once the controller's first records are committed.
+    /// Returns true once the activation records are committed.
     pub fn is_active(&self, committed: i64) -> bool {
         self.activated_at.is_some_and(|end| end <= committed)
     }
 
-    /// Notes where the log and its committed part end: the quorum appends records of its own.
+    /// Updates the log end offset and the committed offset, which also advance when Raft appends
+    /// control records.
     pub fn go_on_from(&mut self, position: AppendPosition, committed: i64) {
         if position.offset > self.end {
             self.runner.passed_over(position.offset);
@@ -137,10 +144,10 @@ impl ActiveController {
         self.answer_before(committed);
     }
 
-    /// Decides a request.
+    /// Processes a request.
     ///
     /// # Errors
-    /// The records can't be written.
+    /// The records cannot be written.
     pub fn decide(&mut self, request: Request, caller: Caller, now: Now) -> Result<(), LogError> {
         let token = Token(self.next_token);
         self.next_token += 1;
@@ -151,17 +158,17 @@ impl ActiveController {
                 self.take(step, now)
             }
             Err(_) => {
-                // A caller that has gone away needs no answer.
+                // The caller may no longer be waiting.
                 let _ = caller.send(Err(ErrorCode::RequestTimedOut));
                 Ok(())
             }
         }
     }
 
-    /// Decides what is due by now.
+    /// Processes expired deadlines.
     ///
     /// # Errors
-    /// As [`ActiveController::decide`].
+    /// See [`ActiveController::decide`].
     pub fn expire(&mut self, now: Now) -> Result<(), LogError> {
         let oldest = self.uncommitted.front();
         if oldest.is_some_and(|batch| now.steady_ms - batch.decided_ms > HICCUP_MS) {
@@ -175,14 +182,14 @@ impl ActiveController {
         self.take(step, now)
     }
 
-    /// The next time on the steady clock at which [`ActiveController::expire`] has something to do.
+    /// Returns the next monotonic time at which [`ActiveController::expire`] has work to do.
     pub fn next_deadline(&self) -> Option<i64> {
         let next = self.runner.next_deadline().filter(|_| self.has_begun());
         let catching_up_until = self.hiccups.map_or(i64::MIN, Hiccups::catching_up_until);
         next.map(|at| at.max(catching_up_until))
     }
 
-    /// The batches for the log that were decided since the last call.
+    /// Takes the batches produced since the last call, to be appended to the log.
     pub fn take_batches(&mut self) -> Option<Bytes> {
         let batches = std::mem::take(&mut self.batches);
         match batches.as_slice() {
@@ -196,10 +203,10 @@ impl ActiveController {
         }
     }
 
-    /// Publishes the decisions before `end`, and returns their size in the log.
+    /// Publishes the batches before offset `end` and returns their size in bytes.
     ///
     /// # Errors
-    /// A record does not fit.
+    /// A record cannot be applied to the image.
     pub fn publish_before(&mut self, end: i64, publisher: &mut Publisher) -> Result<u64, LogError> {
         let mut bytes = 0;
         while let Some(batch) = self.uncommitted.pop_front_if(|batch| batch.provenance.offset < end)
@@ -214,13 +221,13 @@ impl ActiveController {
         Ok(bytes)
     }
 
-    /// Answers the requests whose decisions are committed.
+    /// Responds to the requests whose records are committed.
     pub fn answer_before(&mut self, end: i64) {
         let answers = self.runner.committed(end);
         self.answer(answers);
     }
 
-    /// Ends the term: the outcome of open requests is unknown to this controller.
+    /// Ends the term and fails pending requests, whose outcome this controller cannot know.
     pub fn end(self, code: ErrorCode) {
         for caller in self.callers.into_values() {
             let _ = caller.send(Err(code));
@@ -292,7 +299,7 @@ mod tests {
         let first = active.take_batches().expect("the first records of a log");
         assert_eq!(offsets(&first), [(4, 1)]);
         let end = active.end;
-        // A voter has joined: a record of the quorum.
+        // Raft appends a control record for a new voter.
         active.go_on_from(AppendPosition { epoch: 4, offset: end + 1 }, 1);
         let (caller, mut answered) = oneshot::channel();
         let topic = CreatableTopic { name: "t".to_owned(), ..CreatableTopic::default() };
@@ -321,7 +328,7 @@ mod tests {
         assert_eq!(active.take_batches(), None, "the first records are not committed yet");
         let catching_up_until = late.steady_ms + CATCHING_UP_MS;
         assert_eq!(active.next_deadline(), Some(catching_up_until));
-        // Each commit takes long: not for ever.
+        // Even if every commit is slow, the grace period eventually ends.
         let mut now = late;
         while active.take_batches().is_none() {
             now.steady_ms += HICCUP_MS;

@@ -1,8 +1,9 @@
-//! The APIs on a controller's listeners.
+//! Serves the APIs on the controller listeners.
 //!
-//! The quorum answers its own, and the controller those of brokers. What brokers forward for clients comes in
-//! envelopes, or directly, as topics that Apache Kafka's brokers create for themselves. The broker in this process
-//! answers that, since it knows configurations; without one the controller decides.
+//! Raft requests go to the quorum, and broker requests go to the controller. Client requests arrive
+//! in envelopes from a forwarding broker, or directly, for example when an Apache Kafka broker
+//! creates its internal topics. Direct requests go to the broker in this process, which knows the
+//! configurations. On a controller-only node, the controller handles them.
 
 use std::sync::{Arc, OnceLock};
 
@@ -29,19 +30,19 @@ use crate::membership::Liveness;
 use crate::membership::envelope::{UnsealError, unseal};
 use crate::quorum::QuorumHandle;
 
-/// The memory that the elements of one request's arrays may take.
+/// Memory limit for the decoded array elements of one request.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
 
 /// `EndpointType` code of controllers.
 const CONTROLLERS: i8 = 2;
 
-/// Answers the requests on a controller's listeners.
+/// Handles requests on the controller listeners.
 pub(crate) struct ControllerApis {
     pub cluster_id: String,
     pub node_id: i32,
     pub jobs: JobMonitor,
     pub quorum: Arc<QuorumHandle>,
-    /// The permissions of those who send requests.
+    /// Authorizes requests.
     pub gate: Arc<Gate>,
     /// `unstable.api.versions.enable`.
     pub has_unstable_versions: bool,
@@ -54,10 +55,11 @@ pub(crate) struct ControllerApis {
 type Frame = Bytes;
 
 impl ControllerApis {
-    /// Answers one request frame; `None` if the quorum has ended here, for the peer to ask another node.
+    /// Handles one request frame. Returns `None` if the quorum has shut down on this node, so that
+    /// the peer tries another node.
     ///
     /// # Errors
-    /// The reason why the request is refused, and the connection with it.
+    /// Returns the reason for rejecting the request and closing the connection.
     pub(crate) async fn answer(
         &self,
         connection: &Arc<Connection>,
@@ -76,9 +78,10 @@ impl ControllerApis {
                 };
                 return Address { version: 0, ..address }.reply(&refused.into()).map(Some);
             }
-            return Err(format!("version {version} of {api} is not served"));
+            return Err(format!("version {version} of {api} is not supported"));
         }
-        // Without a broker here the controller decides alone, as on what comes in envelopes.
+        // Without a local broker, the controller handles the request as it would a forwarded
+        // request.
         if let Some(broker) = self.broker.get().filter(|_| !is_answered_here(api)) {
             return ask_broker(broker, connection, frame.clone(), api).await.map(Some);
         }
@@ -118,14 +121,14 @@ impl ControllerApis {
                     Err((ErrorCode::NotController, None)) => return Ok(None),
                     Err((code, None)) => {
                         let code = code.name();
-                        return Err(format!("the controller did not decide {api}: {code}"));
+                        return Err(format!("the controller could not process {api}: {code}"));
                     }
                 }
             }
         };
         if asks_for_jobs && let ResponseBody::BrokerHeartbeat(heartbeat) = &mut response {
             let failures = job_failures(&self.jobs, self.node_id);
-            // Its texts are short, so it can be encoded.
+            // The strings are short, so encoding cannot fail.
             heartbeat.unknown_tagged_fields.extend(failures.field().ok());
         }
         address.reply(&response).map(Some)
@@ -144,7 +147,8 @@ impl ControllerApis {
         controller_api_versions(&self.quorum.image(), version, self.has_unstable_versions)
     }
 
-    /// The registered controllers, with their addresses on the listener of the request.
+    /// Lists the registered controllers with their endpoints for the listener that received the
+    /// request.
     fn describe_cluster(
         &self,
         request: &DescribeClusterRequest,
@@ -185,8 +189,8 @@ impl ControllerApis {
         }
     }
 
-    /// Has the controller decide a request that a broker forwards. An error other than `NOT_CONTROLLER` ends the
-    /// client's connection.
+    /// Passes a forwarded request to the controller. Any error other than `NOT_CONTROLLER` closes
+    /// the client's connection.
     async fn unseal(&self, request: &EnvelopeRequest) -> Result<EnvelopeResponse, String> {
         let error = |code: ErrorCode| EnvelopeResponse {
             error_code: code.code(),
@@ -212,7 +216,7 @@ impl ControllerApis {
     }
 }
 
-/// Has the broker in this process answer.
+/// Passes a request to the broker in this process.
 pub(crate) async fn ask_broker(
     broker: &Broker,
     connection: &Arc<Connection>,
@@ -220,7 +224,7 @@ pub(crate) async fn ask_broker(
     api: ApiKey,
 ) -> Result<Frame, String> {
     let Answer::Now(outcome) = broker.handle(connection, frame).await else {
-        return Err(format!("{api} is not served on {}", connection.listener));
+        return Err(format!("{api} is not supported on {}", connection.listener));
     };
     match outcome {
         Outcome::Reply { size, pieces } => {
@@ -229,7 +233,7 @@ pub(crate) async fn ask_broker(
             for piece in pieces {
                 match piece {
                     Piece::Bytes(bytes) => framed.extend_from_slice(&bytes),
-                    Piece::File(_) => return Err(format!("{api} has no records here")),
+                    Piece::File(_) => return Err(format!("{api} cannot return records on a controller listener")),
                 }
             }
             Ok(framed.freeze())
@@ -239,7 +243,7 @@ pub(crate) async fn ask_broker(
     }
 }
 
-/// True for the APIs of the quorum and of brokers.
+/// Returns true for the Raft APIs and the APIs that nodes call on their own behalf.
 fn is_answered_here(api: ApiKey) -> bool {
     SERVED_APIS.contains(&api)
         || matches!(

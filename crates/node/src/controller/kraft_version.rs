@@ -1,5 +1,6 @@
-//! Pure. The upgrade of `kraft.version` in a request for feature levels: the quorum keeps that level in its own records,
-//! and the controller's machine has only the others.
+//! Extracts a `kraft.version` upgrade from an UpdateFeatures request. Raft stores this feature in
+//! its control records, while the controller state machine manages all other features. Performs no
+//! I/O.
 
 use ottla_controller::{Request, RequestBody, Response};
 use ottla_metadata::version::KRAFT_VERSION;
@@ -7,21 +8,21 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::{RequestBody as WireRequest, UpdateFeaturesResponse};
 
-/// The level that voters in the log need (KIP-853), and the highest one.
+/// The level required for a dynamic quorum (KIP-853), which is also the highest level.
 const VOTERS_IN_LOG: i16 = 1;
 
 /// `FeatureUpdate.UpgradeType` code.
 const UPGRADE: i8 = 1;
 
-/// An upgrade that a request asks for.
+/// A requested `kraft.version` upgrade.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Upgrade {
     pub level: i16,
     pub is_only_checked: bool,
 }
 
-/// Takes the upgrade out of a request. All else that a request may want of this level is left to the machine, which
-/// refuses it.
+/// Removes the upgrade from the request and returns it. Any other change to `kraft.version` is left
+/// for the state machine to reject.
 pub(crate) fn take_upgrade(request: &mut Request, current: i16) -> Option<Upgrade> {
     let RequestBody::Call { body: WireRequest::UpdateFeatures(wanted), .. } = &mut request.body
     else {
@@ -39,7 +40,7 @@ pub(crate) fn take_upgrade(request: &mut Request, current: i16) -> Option<Upgrad
     Some(Upgrade { level, is_only_checked: wanted.validate_only })
 }
 
-/// The response when the quorum can't do it.
+/// Builds the response for an upgrade that the quorum cannot perform.
 pub(crate) fn refused(reason: &str) -> Response {
     let response = UpdateFeaturesResponse {
         error_code: ErrorCode::InvalidUpdateVersion.code(),

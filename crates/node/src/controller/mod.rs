@@ -1,13 +1,15 @@
-//! The controller in this process: active, or ready to become it.
+//! The controller in this process, either active or on standby.
 //!
-//! The quorum's thread ([`crate::quorum`]) runs it, since it decides on top of the metadata log.
+//! It runs on the quorum thread ([`crate::quorum`]), because its decisions build on the metadata
+//! log.
 //!
 //! # Layout
-//! - [`active`]: the machine while this node is the active controller
-//! - `apis`: the APIs on the controllers' listeners
-//! - `kraft_version`: the one feature that the quorum raises itself
-//! - `mutation_quotas`: partitions that clients may create and delete
-//! - `settings`: its settings; [`bootstrap`]: the files that formatting leaves for the first start
+//! - [`active`]: runs the state machine while this node is the active controller
+//! - `apis`: the APIs on the controller listeners
+//! - `kraft_version`: the only feature that the quorum upgrades itself
+//! - `mutation_quotas`: quotas on creating and deleting partitions
+//! - `settings`: controller settings
+//! - [`bootstrap`]: the files that formatting writes for the first startup
 pub(crate) mod active;
 pub(crate) mod apis;
 pub mod bootstrap;

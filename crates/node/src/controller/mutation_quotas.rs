@@ -1,4 +1,5 @@
-//! Quotas for partitions that clients create and delete: kept by the controller that decides, for all brokers.
+//! Quotas on the rate at which clients create and delete partitions. The active controller enforces
+//! them for the whole cluster.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,20 +19,20 @@ use ottla_world::SteadyClock;
 pub(crate) struct ControllerMutationQuotas {
     clients: Arc<Mutex<MutationQuotas>>,
     limits: Mutex<KnownLimits>,
-    /// The clock by which the controller decides.
+    /// The clock that the controller uses.
     clock: SteadyClock,
 }
 
-/// The quotas that were looked at last.
+/// The most recently loaded quota configuration.
 #[derive(Default)]
 struct KnownLimits {
     security: Security,
-    /// True if any client has a quota for partitions.
+    /// True if any client has a mutation quota.
     is_set: bool,
 }
 
 impl ControllerMutationQuotas {
-    /// Quotas over the windows that the configuration gives.
+    /// Creates quotas with the configured sample windows.
     pub fn new(config: &ServerConfig, clock: SteadyClock) -> Self {
         let windows = Windows {
             count: config.whole("controller.quota.window.num").try_into().unwrap_or(u32::MAX),
@@ -44,7 +45,7 @@ impl ControllerMutationQuotas {
         }
     }
 
-    /// Writes what clients have left, by the names that Kafka's metrics have.
+    /// Writes each client's remaining tokens under Kafka's metric names.
     pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
         let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         let report = clients.report(self.clock.now_ms());
@@ -60,7 +61,7 @@ impl ControllerMutationQuotas {
         metrics.gauges("kafka_server_quota_tokens", help, left)
     }
 
-    /// The quota that a request is decided under.
+    /// Returns the quota that applies to a request.
     pub fn of(
         &self,
         api: ApiKey,
@@ -70,14 +71,15 @@ impl ControllerMutationQuotas {
     ) -> MutationQuota {
         let is_counted =
             matches!(api, ApiKey::CreateTopics | ApiKey::DeleteTopics | ApiKey::CreatePartitions);
-        // Internal topics are no client's wish.
+        // Internal topics are not charged to any client.
         if !is_counted || requester.is_node || !self.is_set(image) {
             return MutationQuota::default();
         }
         MutationQuota::new(Arc::clone(&self.clients), principal.name(), requester.client_id)
     }
 
-    /// Takes over the quotas of the image, if they are others than before.
+    /// Reloads the quotas from the image if they have changed, and returns true if any quota is
+    /// set.
     fn is_set(&self, image: &MetadataImage) -> bool {
         let quotas = &image.security.client_quotas;
         let mut known = self.limits.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! The controller's settings, from the node's configuration and what formatting has left in its metadata directory.
+//! Builds the controller settings from the node's configuration and the bootstrap records.
 
 use ottla_controller::Settings;
 use ottla_metadata::config::tiering::STORE_URL;
@@ -10,11 +10,12 @@ use crate::metadata_source::SourceParts;
 use crate::node::NodeContext;
 use crate::remote_storage::store_url;
 
-/// The controller's settings. A node by itself formats a new metadata directory first. A new cluster begins with the
-/// formatted levels, or with the newest ones.
+/// Returns the controller settings. A standalone node first formats its metadata directory if it is
+/// new. A new cluster starts with the feature levels chosen at format time, or else the latest
+/// levels.
 ///
 /// # Errors
-/// The metadata directory can't be used.
+/// The metadata directory is unusable.
 pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, StartError> {
     let SourceParts { node, storage, .. } = *parts;
     let NodeContext { config, environment, node_id, membership } = node;
@@ -31,10 +32,11 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
     let formatted = BootstrapRecords::read(environment.disk.as_ref(), &storage.metadata_directory)?;
     let mut server = config.clone();
     if membership.is_by_itself {
-        // Idle records show followers that the leader is alive, and a quorum of one has no followers.
+        // No-op records show followers that the leader is alive, and a single-node quorum has no
+        // followers.
         server.set_default("metadata.max.idle.interval.ms", "0");
     }
-    // The controller knows only Ottla's own key for the store.
+    // The controller recognizes only Ottla's own setting for the object storage URL.
     if let Some(url) = store_url(config) {
         server.set_default(STORE_URL, &url);
     }
@@ -42,7 +44,7 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
     if formatted.levels.iter().any(|(name, _)| name == METADATA_VERSION) {
         settings.bootstrap_features = formatted.levels;
     }
-    // Eligible leader replicas are of no use where each partition has one replica.
+    // Eligible leader replicas serve no purpose when every partition has a single replica.
     if membership.is_by_itself {
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
     }
@@ -104,7 +106,7 @@ mod tests {
         fn set(&self, _target: &str, _level: Option<&str>) {}
     }
 
-    /// An environment whose disk has a formatted directory `/data`.
+    /// Returns an environment with a formatted `/data` directory.
     fn formatted(checkpoint: &[u8]) -> Environment {
         let disk = MemoryDisk::new(1);
         let log = Path::new("/data").join(METADATA_LOG);
@@ -121,7 +123,7 @@ mod tests {
         }
     }
 
-    /// Starts the controller of a node by itself.
+    /// Starts the controller of a standalone node.
     async fn start(
         environment: &Environment,
     ) -> Result<(MetadataSource, Arc<MetadataImage>), StartError> {
@@ -206,7 +208,7 @@ mod tests {
         };
         controller.subscribe(Box::new(publish)).await.expect("no thread is needed");
         clock.step(60 * 60 * 1000);
-        // Between two requests the controller looks for sessions that have ended.
+        // The controller checks for expired sessions between requests.
         for _ in 0..100 {
             ask(&controller, DescribeQuorumRequest::default(), 2).await;
         }

@@ -1,4 +1,4 @@
-//! Pure. Checks that this version can be a member of a cluster, before it registers.
+//! Checks that this node is compatible with a cluster before it registers. Performs no I/O.
 
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
@@ -9,11 +9,12 @@ use crate::network::Endpoint;
 
 const REFUSED: &str = "cannot join the cluster";
 
-/// Refuses a cluster whose metadata requires more than this node supports: a broker that ignores ACLs would let all
-/// clients read topics that the others protect.
+/// Rejects a cluster whose metadata requires something that this node does not support. For
+/// example, a broker that ignores ACLs would let any client read topics that the other brokers
+/// protect.
 ///
 /// # Errors
-/// The reason, with a hint.
+/// Returns the incompatibility, with a hint.
 pub(crate) fn check_cluster(image: &MetadataImage, has_authorizer: bool) -> Result<(), StartError> {
     let levels = image.features.iter().map(|(name, level)| (name.as_str(), *level));
     if let Some(level) = first_unsupported(levels) {
@@ -31,10 +32,11 @@ pub(crate) fn check_cluster(image: &MetadataImage, has_authorizer: bool) -> Resu
     Ok(())
 }
 
-/// Checks that every other unfenced broker has the inter-broker listener `own`, with the same security protocol.
+/// Checks that every other unfenced broker has the inter-broker listener `own`, with the same
+/// security protocol.
 ///
 /// # Errors
-/// The first broker that does not, with a hint.
+/// Returns the first mismatch, with a hint.
 pub(super) fn check_listeners(
     image: &MetadataImage,
     node_id: i32,
@@ -46,16 +48,17 @@ pub(super) fn check_listeners(
         let Some(endpoint) = broker.endpoint(listener) else {
             let detail = format!("broker {} has no listener {listener}", broker.id);
             return Err(StartError::new(REFUSED, detail).hint(
-                "set inter.broker.listener.name to the listener that the brokers use among each other",
+                "set inter.broker.listener.name to the listener that is used between brokers",
             ));
         };
         if endpoint.security_protocol != own.protocol.code() {
             let detail = format!(
-                "listener {listener} of broker {} has another security protocol than {}",
+                "listener {listener} of broker {} uses a security protocol other than {}",
                 broker.id, own.protocol
             );
             return Err(StartError::new(REFUSED, detail)
-                .hint("give it the same one in listener.security.protocol.map on every broker"));
+                .hint("map the listener to the same protocol in listener.security.protocol.map on \
+                     every broker"));
         }
     }
     Ok(())

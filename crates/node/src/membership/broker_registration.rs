@@ -1,4 +1,4 @@
-//! Registration of the broker with the controller, its heartbeats, and controlled shutdown.
+//! Broker registration, heartbeats and controlled shutdown.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,29 +27,31 @@ const HEARTBEAT_VERSION: i16 = 2;
 const ASSIGNMENT_VERSION: i16 = 0;
 const IN_SYNC_VERSION: i16 = 3;
 
-/// Interval of heartbeats while the broker starts or shuts down.
+/// Heartbeat interval during startup and shutdown.
 const FAST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Longest interval of heartbeats while the broker shuts down.
+/// Maximum heartbeat interval during shutdown.
 const SHUTDOWN_PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Time for which a broker stays fenced after its disks had no room: they would be full again at once.
+/// How long a broker stays fenced after a disk was full, since the disk would otherwise fill up
+/// again immediately.
 const ROOM_HOLD: Duration = Duration::from_secs(5);
 
-/// Time for which a broker that shuts down waits for a controller to be active.
+/// How long a broker waits for an active controller during shutdown.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// First pause before a broker tries again to register. Each further one is twice as long, up to a longest one.
+/// Initial backoff between registration attempts. It doubles after each attempt, up to the maximum.
 const REGISTRATION_PAUSE: Duration = Duration::from_millis(50);
 const REGISTRATION_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Times for which a starting broker tries again.
+/// Retry timeouts for a starting broker.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// While no controller is active.
+    /// Applies while no controller is active.
     pub for_controller: Duration,
-    /// While its id counts as in use: a process that was just killed still has its session, or the controller takes that
-    /// process out of its partitions in steps. A node by itself meets the latter, too. Also applies while requests time out.
+    /// Applies while the broker ID is still considered in use: a process that was just killed still
+    /// has a session, or the controller is removing that process from its partitions in batches.
+    /// The latter also happens on a standalone node. Also applies while requests time out.
     pub for_id: Duration,
 }
 
@@ -78,7 +80,7 @@ pub struct BrokerRegistration {
     is_ready: AtomicBool,
     /// True once the controller has unfenced the broker for the first time.
     has_started: AtomicBool,
-    /// The end of a handover for want of disk space.
+    /// When the broker stops asking to be fenced for lack of disk space.
     without_room_until: Mutex<Option<Instant>>,
     /// The failing background jobs in the controller's last heartbeat response.
     controller_jobs: Mutex<Vec<JobFailure>>,
@@ -95,7 +97,8 @@ impl BrokerRegistration {
     /// Registers the broker.
     ///
     /// # Errors
-    /// The controller refuses: the id is taken, or the cluster is another one.
+    /// The controller rejects the registration, for example because the broker ID is in use or the
+    /// cluster ID does not match.
     pub async fn register(
         controller: Arc<dyn ControllerChannel>,
         partitions: Arc<ReplicaManager>,
@@ -110,7 +113,7 @@ impl BrokerRegistration {
             let failed = StartError::new(primary, format!("{}: {}", code.name(), code.message()));
             match code {
                 ErrorCode::DuplicateBrokerRegistration => {
-                    failed.hint("another broker has this id: set node.id to a free one")
+                    failed.hint("another broker has this id: set node.id to an unused id")
                 }
                 ErrorCode::ClusterAuthorizationFailed => failed.hint(NODE_WITHOUT_PERMISSION),
                 ErrorCode::UnsupportedVersion => failed.hint(
@@ -154,22 +157,22 @@ impl BrokerRegistration {
         })
     }
 
-    /// The epoch of this registration.
+    /// Returns the broker epoch.
     #[must_use]
     pub fn epoch(&self) -> i64 {
         self.epoch
     }
 
-    /// Notes that the broker has read the metadata log up to `offset`.
+    /// Records that the broker has read the metadata log up to `offset`.
     pub fn read_up_to(&self, offset: i64) {
         let mut known = self.metadata_offset.lock();
         *known = offset.max(*known);
     }
 
-    /// Reports to the controller in which directories replicas are.
+    /// Reports replica-to-directory assignments to the controller.
     ///
     /// # Errors
-    /// The controller can't be asked, or rejects the request or a replica that still exists.
+    /// The controller is unreachable, or it rejects the request or a replica that still exists.
     pub async fn assign_replicas(&self, directories: Vec<DirectoryData>) -> Result<(), ErrorCode> {
         let request = assignment_request(self.node_id, self.epoch, directories);
         let request = RequestBody::from(request);
@@ -190,10 +193,10 @@ impl BrokerRegistration {
         }
     }
 
-    /// Proposes in-sync sets of partitions that this broker leads.
+    /// Proposes ISR changes for partitions that this broker leads.
     ///
     /// # Errors
-    /// The controller can't be asked, or refuses the request as a whole.
+    /// The controller is unreachable or rejects the entire request.
     pub async fn alter_partitions(
         &self,
         topics: Vec<TopicData>,
@@ -217,7 +220,7 @@ impl BrokerRegistration {
     /// Sends heartbeats until the controller unfences the broker.
     ///
     /// # Errors
-    /// The controller refuses the registration's epoch.
+    /// The controller rejects the broker epoch.
     pub async fn unfenced(&self) -> Result<(), StartError> {
         self.is_ready.store(true, Ordering::Release);
         let begun = Instant::now();
@@ -233,7 +236,7 @@ impl BrokerRegistration {
                 }
                 Err(code) => {
                     return Err(StartError::new(
-                        format!("the controller refused the heartbeat of broker {}", self.node_id),
+                        format!("the controller rejected the heartbeat of broker {}", self.node_id),
                         format!("{}: {}", code.name(), code.message()),
                     ));
                 }
@@ -241,25 +244,27 @@ impl BrokerRegistration {
         }
     }
 
-    /// Asks for a controlled shutdown; returns when the controller has moved the leaderships away, or after
-    /// `wait_max`.
+    /// Requests a controlled shutdown. Returns when the controller has moved partition leadership
+    /// to other brokers, or after `wait_max`.
     pub async fn shut_down(&self, wait_max: Duration) {
         let shutting_down = async {
             let (mut pause, mut answered) = (FAST_HEARTBEAT_INTERVAL, Instant::now());
             loop {
-                // A controller that hangs answers nothing at all.
+                // A hung controller never responds.
                 let left = CONTROLLER_TIMEOUT.saturating_sub(answered.elapsed());
                 let answer = tokio::time::timeout(left, self.heartbeat(true)).await;
                 match answer.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
                     Ok(response) if response.should_shut_down => return,
-                    // In a cluster the other brokers take over the leaderships first.
+                    // In a cluster, other brokers must take over leadership first.
                     Ok(_) => answered = Instant::now(),
-                    // A busy controller answers later. There may also be none left: the whole cluster stops.
+                    // The controller may just be busy, or the whole cluster may be shutting down
+                    // with no controller left.
                     Err(ErrorCode::RequestTimedOut) if answered.elapsed() < CONTROLLER_TIMEOUT => {}
                     Err(code) => {
                         tracing::warn!(
                             code = code.name(),
-                            "controlled shutdown failed: refused, or no active controller"
+                            "controlled shutdown failed: the request was rejected, or there is \
+                             no active controller"
                         );
                         return;
                     }
@@ -269,12 +274,12 @@ impl BrokerRegistration {
             }
         };
         if tokio::time::timeout(wait_max, shutting_down).await.is_err() {
-            tracing::warn!("controlled shutdown failed: no agreement of the controller in time");
+            tracing::warn!("controlled shutdown failed: timed out waiting for the controller's approval");
         }
     }
 
-    /// True while a disk is full and other brokers can replace this one: it then asks to be fenced, so that they lead its
-    /// partitions, and no commit waits for it.
+    /// Returns true while a disk is full and other brokers can take over. This broker then asks to
+    /// be fenced, so that other brokers lead its partitions and commits do not wait for it.
     fn is_fenced_for_room(&self) -> bool {
         if !self.has_started.load(Ordering::Acquire) {
             return false;
@@ -284,16 +289,17 @@ impl BrokerRegistration {
         if self.partitions.is_replaceable_while_full() {
             if until.replace(now + ROOM_HOLD).is_none() {
                 tracing::warn!(
-                    "a disk is full: this broker asks to be fenced, so that others lead its partitions until there is room"
+                    "a disk is full: this broker asks to be fenced, so that other brokers lead \
+                     its partitions until space is available"
                 );
             }
         } else if until.take_if(|until| *until <= now).is_some() {
-            tracing::info!("the disks have room again: this broker is no longer fenced");
+            tracing::info!("disk space is available again: this broker is no longer fenced");
         }
         until.is_some()
     }
 
-    /// The background jobs that keep failing on the active controller.
+    /// Returns the background jobs that keep failing on the active controller.
     pub fn controller_jobs(&self) -> Vec<JobFailure> {
         self.controller_jobs.lock().clone()
     }
@@ -301,13 +307,13 @@ impl BrokerRegistration {
     /// Sends one heartbeat.
     ///
     /// # Errors
-    /// The controller can't be asked, or refuses.
+    /// The controller is unreachable or rejects the heartbeat.
     pub async fn heartbeat(
         &self,
         want_shut_down: bool,
     ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
-        // The controller unfences a broker that has caught up. A heartbeat that reports the state of a directory during the
-        // start must not have that effect.
+        // The controller unfences a broker that has caught up. A heartbeat that only reports
+        // directory state during startup must not have that effect.
         let is_ready = self.is_ready.load(Ordering::Acquire);
         let current_metadata_offset = if is_ready { *self.metadata_offset.lock() } else { -1 };
         let request = BrokerHeartbeatRequest {
@@ -336,8 +342,8 @@ impl BrokerRegistration {
     }
 }
 
-/// Sends heartbeats until it is stopped. On a thread of its own: a runtime that is busy with requests must not
-/// get the broker fenced.
+/// Sends heartbeats until stopped. It uses a dedicated thread so that a runtime busy with requests
+/// cannot get the broker fenced.
 pub struct Heartbeats {
     stop: Sender<()>,
     thread: JoinHandle<()>,
@@ -347,7 +353,7 @@ impl Heartbeats {
     /// Starts the thread.
     ///
     /// # Errors
-    /// No thread can be started.
+    /// The thread cannot be spawned.
     pub fn start(
         registration: Arc<BrokerRegistration>,
         interval: Duration,
@@ -361,8 +367,8 @@ impl Heartbeats {
                 let was_failing = std::mem::replace(&mut is_failing, outcome.is_err());
                 match outcome {
                     Err(ErrorCode::StaleBrokerEpoch) if !was_failing => tracing::error!(
-                        "this broker was unregistered, or another process has its id; hint: restart the node, and it \
-                         registers again"
+                        "this broker was unregistered, or another process has its id; hint: \
+                         restart the node to register it again"
                     ),
                     Err(code) if !was_failing => tracing::warn!(
                         code = code.name(),
@@ -382,7 +388,7 @@ impl Heartbeats {
         Ok(Self { stop, thread })
     }
 
-    /// Ends the thread; blocks until its last heartbeat is answered.
+    /// Stops the thread, blocking until its last heartbeat completes.
     pub fn stop(self) {
         drop(self.stop);
         if self.thread.join().is_err() {
@@ -391,7 +397,8 @@ impl Heartbeats {
     }
 }
 
-/// True if the replica was deleted or reassigned. The metadata of this broker will show that soon.
+/// Returns true if the replica was deleted or reassigned. This broker's metadata will soon reflect
+/// that.
 fn is_replica_gone(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -401,7 +408,7 @@ fn is_replica_gone(code: ErrorCode) -> bool {
     )
 }
 
-/// True while no controller is active or reachable.
+/// Returns true if the error means that no controller is active or reachable.
 pub(super) fn is_transient(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
 }

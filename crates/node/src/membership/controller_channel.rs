@@ -1,7 +1,8 @@
 //! The channel to the active controller, in this process or on another node.
 //!
-//! This broker's own requests are sent to another node unchanged, those of clients in envelopes. A request that reaches
-//! no active controller, or whose connection breaks, is sent again to the next one, as Apache Kafka's brokers do.
+//! This broker's own requests are sent as they are, and client requests are wrapped in envelopes.
+//! As in Apache Kafka, a request is retried against the next active controller if it reaches an
+//! inactive controller or its connection breaks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +19,14 @@ use tokio::time::Instant;
 use super::envelope::{self, Sender};
 use crate::quorum::{ControllerAddress, QuorumHandle};
 
-/// Time for a request of a client or a background task, with all attempts.
+/// Timeout for a request from a client or a background task, including retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Pause before a controller that has refused or failed is asked again.
+/// Backoff before retrying a rejected or failed request.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Time for the answer of a controller that another one has replaced: it may have been on its way.
+/// How long to keep waiting for a controller after it has been replaced, since its response may be
+/// in flight.
 const LAST_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The channel to the active controller.
@@ -35,16 +37,16 @@ pub struct ActiveControllerChannel {
     /// The controller in this process.
     here: Arc<dyn ControllerChannel>,
     network: Arc<dyn Network>,
-    /// TLS and login of connections to the controllers' listener.
+    /// TLS and SASL configuration for the controller listener.
     security: Security,
-    /// Time for a registration or heartbeat, with all attempts.
+    /// Timeout for a registration or heartbeat, including retries.
     heartbeat_timeout: Duration,
     connections: Connections,
-    /// The APIs of the controller that was reached last.
+    /// The API versions of the most recently connected controller.
     versions: ArcSwapOption<(ControllerAddress, ApiVersionsResponse)>,
 }
 
-/// A connection for each type of request, so that heartbeats never wait behind others.
+/// One connection per request type, so that other requests never block heartbeats.
 #[derive(Default)]
 struct Connections {
     heartbeats: Slot,
@@ -53,16 +55,16 @@ struct Connections {
     assignments: Slot,
 }
 
-/// An open connection, and the controller that it leads to.
+/// An open connection and the address of its controller.
 type Slot = Mutex<Option<(ControllerAddress, Connection)>>;
 
-/// A request of a client, for controllers on this node and elsewhere.
+/// A client request, prepared for both a local and a remote controller.
 struct Forwarded {
     sender: Sender,
     envelope: EnvelopeRequest,
 }
 
-/// The reason why an attempt has brought no answer.
+/// Why an attempt produced no response.
 enum Failure {
     /// Another attempt may succeed.
     Transient(String),
@@ -83,8 +85,8 @@ impl From<Error> for Failure {
 }
 
 impl ActiveControllerChannel {
-    /// A channel to the controller that the quorum names, which is behind `here` while it is in this process. Heartbeats
-    /// give up after `heartbeat_timeout`.
+    /// Creates a channel to the quorum's active controller. `here` is used while that controller is
+    /// in this process. Heartbeats time out after `heartbeat_timeout`.
     #[must_use]
     pub fn new(
         node_id: i32,
@@ -123,7 +125,7 @@ impl ActiveControllerChannel {
         loop {
             let controller = tokio::select! {
                 controller = self.active(deadline) => controller,
-                // The whole cluster stops, and no controller is left that could take over.
+                // The whole cluster is shutting down, and no controller is left to take over.
                 () = self.without_majority(), if is_last => return Err(ErrorCode::NotController),
             };
             let Some(controller) = controller else { return Err(ErrorCode::RequestTimedOut) };
@@ -145,7 +147,7 @@ impl ActiveControllerChannel {
                         }
                         let data = response.response_data.unwrap_or_default();
                         envelope::open(api, version, &data).map_err(|error| {
-                            tracing::warn!(%api, %error, "unreadable response of the controller");
+                            tracing::warn!(%api, %error, "cannot decode the controller's response");
                             Failure::Refused(ErrorCode::UnknownServerError)
                         })
                     }
@@ -154,7 +156,7 @@ impl ActiveControllerChannel {
             };
             let attempt = tokio::select! {
                 outcome = attempt => outcome,
-                // The former one may hang, and never answer.
+                // The previous controller may be hung and never respond.
                 () = self.replaced(&controller) => Err(not_active(&controller)),
                 () = self.without_majority(), if is_last => return Err(ErrorCode::NotController),
             };
@@ -162,7 +164,7 @@ impl ActiveControllerChannel {
                 Ok(response) => return Ok(response),
                 Err(Failure::Refused(code)) => return Err(code),
                 Err(Failure::Transient(detail)) => {
-                    tracing::debug!(%api, controller = controller.id, detail, "asking the controller again");
+                    tracing::debug!(%api, controller = controller.id, detail, "retrying the request to the controller");
                     *slot.lock().await = None;
                 }
             }
@@ -173,7 +175,7 @@ impl ActiveControllerChannel {
         }
     }
 
-    /// Has the controller in this process decide.
+    /// Sends the request to the controller in this process.
     async fn decide_here(
         &self,
         request: &RequestBody,
@@ -185,7 +187,7 @@ impl ActiveControllerChannel {
         match tokio::time::timeout(time, asked).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(ErrorCode::NotController)) => {
-                Err(Failure::Transient("the controller here is not active".to_owned()))
+                Err(Failure::Transient("the local controller is not active".to_owned()))
             }
             Ok(Err(code)) => Err(Failure::Refused(code)),
             Err(_) => Err(Failure::Refused(ErrorCode::RequestTimedOut)),
@@ -203,7 +205,7 @@ impl ActiveControllerChannel {
         }
     }
 
-    /// The active controller, once one is known.
+    /// Waits until an active controller is known, or until the deadline.
     async fn active(&self, deadline: Instant) -> Option<ControllerAddress> {
         let mut state = self.quorum.state();
         let known = state.wait_for(|state| state.controller.is_some());
@@ -211,7 +213,8 @@ impl ActiveControllerChannel {
         state.controller.clone()
     }
 
-    /// Waits until another controller is active, and `controller` has had time for its last answers.
+    /// Waits until another controller is active and the last responses from `controller` have had
+    /// time to arrive.
     async fn replaced(&self, controller: &ControllerAddress) {
         let mut state = self.quorum.state();
         let is_newer =
@@ -223,7 +226,7 @@ impl ActiveControllerChannel {
         tokio::time::sleep(LAST_ANSWER_TIMEOUT).await;
     }
 
-    /// Waits until so many controllers are gone that nothing can be decided.
+    /// Waits until the quorum has lost its majority.
     async fn without_majority(&self) {
         let mut state = self.quorum.state();
         if state.wait_for(|state| state.has_lost_majority).await.is_err() {
@@ -291,7 +294,7 @@ fn not_active(controller: &ControllerAddress) -> Failure {
     Failure::Transient(format!("controller {} is not active", controller.id))
 }
 
-/// Sends a request of this node.
+/// Sends one of this node's own requests, without an envelope.
 async fn own(
     connection: &Connection,
     request: &RequestBody,
@@ -326,10 +329,10 @@ async fn own(
         }
         RequestBody::CreateTopics(request) => {
             let response = call(connection, request.as_ref(), version, time).await?;
-            // A controller that is not active says so of each topic.
+            // An inactive controller reports the error for each topic.
             (response.topics.first().map_or(0, |topic| topic.error_code), response.into())
         }
-        other => unreachable!("{} is no request of a node", other.api_key()),
+        other => unreachable!("{} is not a request that nodes send", other.api_key()),
     };
     match code == ErrorCode::NotController.code() {
         true => Err(not_active(controller)),

@@ -1,4 +1,5 @@
-//! Keeps this controller registered with the active one, so that others know its addresses and versions (KIP-919).
+//! Keeps this controller registered with the active controller, so that other nodes know its
+//! endpoints and supported versions (KIP-919).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +11,11 @@ use tokio::task::JoinHandle;
 
 use crate::quorum::QuorumHandle;
 
-/// Pauses after failures: the first, and the longest.
+/// Initial and maximum retry backoff.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(120);
 
-/// Registers the controller whenever the metadata lacks this process.
+/// Registers the controller whenever the metadata does not list this incarnation.
 pub(crate) fn keep_registered(
     request: ControllerRegistrationRequest,
     quorum: Arc<QuorumHandle>,
@@ -28,7 +29,7 @@ pub(crate) fn keep_registered(
             state.mark_unchanged();
             if is_registered(&quorum, node_id, incarnation_id) {
                 pause = PAUSE_MIN;
-                // The quorum's thread says when the registered controllers change.
+                // The quorum thread signals changes to the registered controllers.
                 if state.changed().await.is_err() {
                     return;
                 }
@@ -45,7 +46,7 @@ pub(crate) fn keep_registered(
             if code != ErrorCode::None {
                 tracing::debug!(code = code.name(), "controller not registered yet, will retry");
             }
-            // The record comes back with the metadata.
+            // Wait for the registration record to appear in the metadata.
             if let Ok(Err(_)) = tokio::time::timeout(pause, state.changed()).await {
                 return;
             }
@@ -54,7 +55,7 @@ pub(crate) fn keep_registered(
     })
 }
 
-/// True when the metadata has this process, or can't have it.
+/// Returns true if the metadata lists this incarnation or does not support controller registration.
 fn is_registered(quorum: &QuorumHandle, node_id: i32, incarnation_id: Uuid) -> bool {
     let image = quorum.image();
     let level = image.metadata_version();

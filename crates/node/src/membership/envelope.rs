@@ -1,5 +1,6 @@
-//! Pure. Requests of clients on their way to the controller (KIP-590): the request as it came, its principal and the
-//! client's address. Brokers seal them, controllers unseal them.
+//! Envelopes for forwarding client requests to the controller (KIP-590). An envelope holds the
+//! original request, the principal and the client's address. Brokers wrap requests, and controllers
+//! unwrap them. Performs no I/O.
 
 use std::net::IpAddr;
 
@@ -14,10 +15,10 @@ use ottla_wire::header::{
 use ottla_wire::messages::{DefaultPrincipalData, EnvelopeRequest, RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
 
-/// Memory that the elements of a request's arrays may take.
+/// Memory limit for the decoded array elements of one request.
 const ELEMENT_BYTES_MAX: usize = 64 << 20;
 
-/// Version of `DefaultPrincipalData`, which precedes it.
+/// Version of `DefaultPrincipalData`, written as a prefix.
 const PRINCIPAL_VERSION: i16 = 0;
 
 /// The client whose request is forwarded.
@@ -26,9 +27,9 @@ pub(crate) struct Sender {
     pub principal: Principal,
     /// The client's address as Kafka prints it: `/127.0.0.1`.
     pub host: String,
-    /// True after a login by delegation token.
+    /// True if the client authenticated with a delegation token.
     pub is_delegated: bool,
-    /// Empty when the client gave none.
+    /// Empty if the client sent no ID.
     pub client_id: String,
 }
 
@@ -45,7 +46,7 @@ impl From<Requester<'_>> for Sender {
 }
 
 impl Sender {
-    /// The same, borrowed.
+    /// Returns a borrowed view of the sender.
     pub(crate) fn requester(&self) -> Requester<'_> {
         Requester {
             principal: self.principal.as_str(),
@@ -57,7 +58,7 @@ impl Sender {
     }
 }
 
-/// The request that carries another one.
+/// Wraps a request in an envelope.
 pub(crate) fn seal(
     request: &RequestBody,
     version: i16,
@@ -90,7 +91,7 @@ pub(crate) fn seal(
     })
 }
 
-/// The response that an envelope carries.
+/// Decodes the response inside an envelope response.
 pub(crate) fn open(
     api: ApiKey,
     version: i16,
@@ -116,13 +117,13 @@ pub(crate) enum UnsealError {
     Header(#[from] HeaderError),
     #[error(transparent)]
     Body(#[from] DecodeError),
-    #[error("version {version} of {api} is not served")]
+    #[error("version {version} of {api} is not supported")]
     Version { api: ApiKey, version: i16 },
     #[error("the client's principal or address is missing or malformed ({0:?})")]
     Sender(ErrorCode),
 }
 
-/// The request in an envelope.
+/// Decodes the request inside an envelope.
 pub(crate) fn unseal(envelope: &EnvelopeRequest) -> Result<Unsealed, UnsealError> {
     let mut reader = Reader::bounded(&envelope.request_data, ELEMENT_BYTES_MAX);
     let start = decode_request_header(&mut reader)?;
@@ -156,7 +157,7 @@ fn address(octets: &[u8]) -> Option<IpAddr> {
 }
 
 impl Unsealed {
-    /// The response for the envelope's.
+    /// Encodes the response to embed in the envelope response.
     pub(crate) fn answer(&self, response: &ResponseBody) -> Result<Bytes, EncodeError> {
         let mut writer = Writer::contiguous(256);
         let api = self.body.api_key();

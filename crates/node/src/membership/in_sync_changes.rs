@@ -1,4 +1,4 @@
-//! Has the controller decide changes of in-sync sets: AlterPartition, one request at a time.
+//! Sends ISR changes to the controller, one AlterPartition request at a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,18 +12,18 @@ use tokio::task::JoinHandle;
 
 use crate::membership::BrokerRegistration;
 
-/// Pause before a request is sent again that failed as a whole.
+/// Backoff before retrying after a top-level error.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Proposed changes, each with its partition.
 pub(crate) type Proposals = Vec<(Arc<Partition>, InSyncProposal)>;
 
-/// The running task. It ends with this value.
+/// Handle to the task, which is aborted on drop.
 #[derive(Debug)]
 pub(crate) struct InSyncChanges(JoinHandle<()>);
 
 impl InSyncChanges {
-    /// Starts the task on the present runtime.
+    /// Starts the task on the current runtime.
     pub(crate) fn start(
         partitions: Arc<ReplicaManager>,
         registration: Arc<BrokerRegistration>,
@@ -56,7 +56,7 @@ async fn propose(
         Err(code) => {
             tracing::warn!(
                 code = code.name(),
-                "the controller did not decide on in-sync sets, will retry"
+                "the controller did not process the ISR changes, will retry"
             );
             proposals.iter().for_each(|(partition, _)| partitions.propose_again(partition));
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -75,14 +75,14 @@ pub(crate) fn settle(
         let decision = decisions.get(&(partition.topic_id(), partition.index())).cloned();
         let decision = decision.unwrap_or(InSyncDecision::Refused(ErrorCode::UnknownServerError));
         let (topic, index) = (partition.topic(), partition.index());
-        tracing::debug!(%topic, partition = index, ?decision, "in-sync set decided");
+        tracing::debug!(%topic, partition = index, ?decision, "controller responded to ISR change");
         if partition.in_sync_decided(proposal, decision) {
             partitions.propose_again(partition);
         }
     }
 }
 
-/// The part of a request that asks for the changes.
+/// Builds the topic list of an AlterPartition request.
 pub(crate) fn topics(proposals: &Proposals) -> Vec<TopicData> {
     let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
     for (partition, proposal) in proposals {

@@ -1,14 +1,19 @@
-//! Notices brokers whose process has ended or hangs, long before their sessions do.
+//! Detects crashed or hung brokers long before their sessions expire.
 //!
-//! The system closes the connections of a process that ends, and refuses new ones to its ports. So a broker whose
-//! connection for heartbeats has closed, and none of whose listeners takes a connection, is gone. A new active controller
-//! has no such connections yet: it opens one to every broker, for the time until the first heartbeat. The broker on the
-//! host of the controller before it has to answer, too: that process may have stopped without an end.
+//! When a process exits, the operating system closes its connections and refuses new connections to
+//! its ports. A broker is therefore considered dead if its heartbeat connection has closed and none
+//! of its listeners accepts a connection. A newly active controller has no heartbeat connections
+//! yet, so it connects to every broker and watches that connection until the first heartbeat
+//! arrives. The broker that is co-located with the previous controller must also respond to a
+//! request, because that process may have hung without exiting.
 //!
-//! A broker whose heartbeats stop is asked at its listeners. Without an answer there it hangs or is cut off. If it answers
-//! clients but sends no heartbeats for a longer time, it is stuck as well, perhaps on a disk that stalls. A configured `broker.session.timeout.ms` holds for it all the same.
+//! When a broker's heartbeats stop, its listeners are probed. If they do not respond, the broker is
+//! hung or partitioned from the network. A broker that responds to clients but sends no heartbeats
+//! for a longer period is also considered stuck, perhaps on a stalled disk. If
+//! `broker.session.timeout.ms` is set explicitly, a silent broker gets that full timeout instead.
 //!
-//! An error is harmless: a broker that was fenced leads and follows again after its next heartbeat.
+//! A false positive is harmless: a fenced broker can lead and follow again after its next
+//! heartbeat.
 
 mod listeners;
 
@@ -25,55 +30,56 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use self::listeners::{Sign, connection_to, ended, gives};
 use crate::quorum::QuorumHandle;
 
-/// Pause between two checks of the listeners of a broker whose connection has closed: they may outlast it. It grows up
-/// to the second value.
+/// Initial and maximum backoff between probes of a broker whose connection has closed. Its
+/// listeners may outlive the connection.
 const CHECK_PAUSE: Duration = Duration::from_millis(20);
 const CHECK_PAUSE_MAX: Duration = Duration::from_millis(320);
 
-/// Time for the answer of a broker that has been silent as the controller for a while.
+/// Probe timeout for the previous controller's broker, which has already been silent for a while.
 const SHORT_ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Silence after which a broker is asked, if its heartbeats do not come at longer intervals, and the time for its answer.
-/// A machine that is merely busy answers in it.
+/// Minimum heartbeat silence before a broker is probed (more if its heartbeat interval is long),
+/// and the probe timeout. A machine that is merely busy responds within the timeout.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Silence after which a broker is stuck even if its listeners answer, unless its heartbeats come at much longer
-/// intervals.
+/// Minimum heartbeat silence before a broker is considered stuck even though its listeners respond
+/// (more if its heartbeat interval is long).
 const STUCK_SILENCE_MIN: Duration = Duration::from_secs(3);
 
-/// Pause before a silent broker is asked again.
+/// Interval between probes of a silent broker.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 const HEARTBEAT_VERSION: i16 = 1;
 
-/// The connections of brokers to the active controller in this process.
+/// Tracks the brokers' connections to the active controller in this process.
 pub(crate) struct Liveness {
     node_id: i32,
     quorum: Arc<QuorumHandle>,
-    /// True if silent brokers are asked: the configuration gives no time for which they may be silent.
+    /// True if silent brokers are probed, which is the case unless `broker.session.timeout.ms` is
+    /// set.
     asks: bool,
-    /// By broker.
+    /// Keyed by broker ID.
     pulses: Mutex<BTreeMap<i32, Pulse>>,
 }
 
-/// The connection that ends with a broker's process.
+/// A connection that closes when the broker's process exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Link {
-    /// The one that brought the last heartbeat.
+    /// The connection that carried the last heartbeat.
     Heartbeats(u64),
-    /// One from here, until the first heartbeat to the active controller of this epoch.
+    /// A connection opened by the active controller of this epoch, used until the first heartbeat.
     Own(i32),
 }
 
-/// The last sign of a broker.
+/// The last sign of life from a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Pulse {
     link: Link,
     epoch: i64,
     is_closed: bool,
     heard: Instant,
-    /// Time between the last two heartbeats, and between those before.
+    /// The last two intervals between heartbeats.
     intervals: [Option<Duration>; 2],
 }
 
@@ -87,13 +93,14 @@ impl Pulse {
         Self { epoch, heard, intervals: [Some(heard - self.heard), self.intervals[0]], ..self }
     }
 
-    /// The time at which the broker has been silent for too long. A single heartbeat that came late changes nothing.
+    /// Returns when the broker should be probed. A single late heartbeat does not extend the
+    /// allowed silence.
     fn due(&self) -> Instant {
         self.heard + SILENCE_MIN.max(2 * self.interval().unwrap_or_default())
     }
 
-    /// The time at which the broker is stuck, whatever it answers. None before its second heartbeat: the first ones may still
-    /// go to another controller.
+    /// Returns when the broker is considered stuck regardless of probes. Returns `None` before its
+    /// second heartbeat, because early heartbeats may still go to another controller.
     fn stuck(&self) -> Option<Instant> {
         Some(self.heard + STUCK_SILENCE_MIN.max(4 * self.interval()?))
     }
@@ -104,7 +111,8 @@ impl Pulse {
 }
 
 impl Liveness {
-    /// Watches the brokers whenever this node is the active controller, until the quorum's thread ends.
+    /// Monitors the brokers whenever this node is the active controller, until the quorum thread
+    /// exits.
     pub fn start(node_id: i32, quorum: Arc<QuorumHandle>, config: &ServerConfig) -> Arc<Self> {
         let asks = !config.is_given("broker.session.timeout.ms");
         let liveness = Arc::new(Self { node_id, quorum, asks, pulses: Mutex::default() });
@@ -112,7 +120,8 @@ impl Liveness {
         liveness
     }
 
-    /// Notes the sender of a heartbeat. The registration of another process ends the session of one that is gone.
+    /// Records a heartbeat. A registration from a new incarnation fences the previous incarnation
+    /// if its connection has closed.
     pub async fn heard(self: &Arc<Self>, connection: u64, request: &RequestBody) {
         match request {
             RequestBody::BrokerHeartbeat(request) => self.note(connection, request),
@@ -143,7 +152,7 @@ impl Liveness {
         self.begin(broker, Pulse::new(link, epoch));
     }
 
-    /// Goes over to another connection of a broker, if there is such a broker.
+    /// Starts tracking a new connection for a broker, if the broker is registered.
     fn begin(self: &Arc<Self>, broker: i32, pulse: Pulse) {
         let image = self.quorum.image();
         if image.broker(broker).is_none() {
@@ -157,16 +166,17 @@ impl Liveness {
         }
     }
 
-    /// The last sign of a broker, if it came by this connection.
+    /// Returns the broker's last sign of life, if it arrived on this connection.
     fn pulse(&self, broker: i32, link: Link) -> Option<Pulse> {
         self.pulses.lock().get(&broker).copied().filter(|pulse| pulse.link == link)
     }
 
-    /// Asks a broker whenever its heartbeats stay away, for as long as they come by one connection.
+    /// Probes a broker whenever its heartbeats are overdue, for as long as `link` is its current
+    /// connection.
     async fn watch(self: Arc<Self>, broker: i32, link: Link) {
         let image = self.quorum.image();
-        // Brokers reach each other, to replicate. A controller without that role may be in another network, and then has
-        // nothing but the session of a broker.
+        // Brokers must reach each other to replicate. A controller-only node may be on another
+        // network, in which case it can rely only on the broker's session.
         let is_within_reach = image.broker(self.node_id).is_some()
             || match image.broker(broker) {
                 Some(known) => gives(known, Sign::Answer(ANSWER_TIMEOUT)).await,
@@ -188,14 +198,14 @@ impl Liveness {
         }
     }
 
-    /// True while this node is the active controller.
+    /// Returns true while this node is the active controller.
     fn is_active(&self) -> bool {
         let state = self.quorum.state();
         let controller = state.borrow().controller.as_ref().map(|controller| controller.id);
         controller == Some(self.node_id)
     }
 
-    /// Checks the brokers whose heartbeats came by a connection that has closed.
+    /// Probes the brokers whose heartbeat connection has just closed.
     pub fn closed(self: &Arc<Self>, connection: u64) {
         let link = Link::Heartbeats(connection);
         for (broker, pulse) in self.pulses.lock().iter_mut() {
@@ -203,7 +213,7 @@ impl Liveness {
         }
     }
 
-    /// Checks a broker if this was its connection.
+    /// Probes a broker if `link` was its current connection.
     fn lost(self: &Arc<Self>, broker: i32, pulse: &mut Pulse, link: Link) {
         if pulse.link == link {
             pulse.is_closed = true;
@@ -255,7 +265,7 @@ impl Liveness {
         }
     }
 
-    /// Checks a broker, and holds a connection to it until its first heartbeat comes.
+    /// Probes a broker and keeps a connection to it open until its first heartbeat arrives.
     async fn take_over(self: Arc<Self>, broker: i32, sign: Sign, link: Link) {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker) else { return };
@@ -276,7 +286,8 @@ impl Liveness {
         }
     }
 
-    /// Fences a broker none of whose listeners gives a sign, if one would help. Returns true if the broker is fenced.
+    /// Fences a broker unless one of its listeners passes the probe `sign`. With `None`, fences it
+    /// without probing. Returns true if the broker is fenced.
     async fn fence_unless(&self, broker: i32, sign: Option<Sign>) -> bool {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker).filter(|known| !known.fenced) else { return true };
@@ -285,12 +296,12 @@ impl Liveness {
         {
             return false;
         }
-        tracing::info!(broker, "the process of a broker has ended or hangs: fencing it");
+        tracing::info!(broker, "a broker has exited or is unresponsive: fencing it");
         self.fence(broker, known.epoch).await
     }
 
-    /// Has the controller fence a broker that can't ask for it any more. Another registration of the broker is not
-    /// affected. Returns true if the controller has decided.
+    /// Requests fencing on behalf of a broker that can no longer do so. A registration with a
+    /// different epoch is not affected. Returns true if the controller processed the request.
     async fn fence(&self, broker_id: i32, broker_epoch: i64) -> bool {
         let request = BrokerHeartbeatRequest {
             broker_id,
@@ -301,7 +312,7 @@ impl Liveness {
         };
         let decided = self.quorum.decide(request.into(), HEARTBEAT_VERSION).await;
         if let Err(code) = decided {
-            tracing::debug!(broker_id, code = code.name(), "a broker that is gone was not fenced");
+            tracing::debug!(broker_id, code = code.name(), "could not fence a dead broker");
         }
         decided.is_ok()
     }

@@ -1,28 +1,29 @@
-//! Writes down where logs start after their leaders have deleted records (DeleteRecords).
+//! Checkpoints log start offsets after DeleteRecords advances them.
 //!
-//! The leader answers once every live replica has done so: after a loss of power any of them may lead.
+//! The leader responds only after every live replica has written its checkpoint, because any
+//! replica may become the leader after a power failure.
 
 use std::sync::Arc;
 
 use ottla_replicas::ReplicaManager;
 use tokio::task::JoinHandle;
 
-/// The running task. It ends with this value.
+/// Handle to the task, which is aborted on drop.
 #[derive(Debug)]
 pub(crate) struct LogStarts(JoinHandle<()>);
 
 impl LogStarts {
-    /// Starts the task on the present runtime.
+    /// Starts the task on the current runtime.
     pub(crate) fn start(partitions: Arc<ReplicaManager>) -> Self {
         Self(tokio::spawn(async move {
             loop {
                 partitions.log_start_raised().await;
                 let partitions = Arc::clone(&partitions);
-                // Deletions that come meanwhile share the next checkpoint.
+                // Deletions that arrive in the meantime share the next checkpoint.
                 let written =
                     tokio::task::spawn_blocking(move || partitions.checkpoint_log_starts()).await;
                 if let Err(error) = written {
-                    tracing::error!(%error, "writing the starts of logs panicked");
+                    tracing::error!(%error, "checkpointing log start offsets panicked");
                 }
             }
         }))

@@ -1,4 +1,4 @@
-//! Reports the replicas whose logs are gone, before the controller may elect this broker.
+//! Reports replicas whose logs are missing, before this broker becomes eligible for leadership.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ const FAILED: &str = "cannot report lost replicas to the controller";
 /// Interval at which the metadata is checked for the controller's decision.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The most partitions that a message names.
+/// Maximum number of partitions listed in a message.
 const NAMED_MAX: usize = 5;
 
 /// Returns once the metadata marks every lost replica. This needs the active controller and no other broker.
@@ -32,7 +32,7 @@ pub(crate) async fn report_lost_replicas(
 ) -> Result<(), StartError> {
     let mut reported = Vec::new();
     let mut changed_at = Instant::now();
-    // The response may arrive before the metadata that has the change.
+    // The response may arrive before the metadata reflects the change.
     loop {
         let image = quorum.image();
         let lost = partitions.lost_replicas(&image);
@@ -57,7 +57,7 @@ pub(crate) async fn report_lost_replicas(
         }
         let waiting = || format!("the controller to mark replicas as lost: {names}");
         match announced(waiting, registration.assign_replicas(lost)).await {
-            // Metadata of that version has no directories.
+            // This metadata version does not track directories.
             Err(ErrorCode::UnsupportedVersion) => return Ok(()),
             Err(code) if !is_transient(code) => {
                 return Err(StartError::new(
@@ -70,7 +70,7 @@ pub(crate) async fn report_lost_replicas(
     }
 }
 
-/// The first few partitions, and the number of the others.
+/// Lists the first few partitions and counts the rest.
 fn names(image: &MetadataImage, replicas: &[DirectoryData]) -> String {
     let mut names = Vec::new();
     for topic in replicas.iter().flat_map(|directory| &directory.topics) {

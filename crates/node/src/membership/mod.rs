@@ -1,16 +1,17 @@
-//! This node as a member of its cluster.
+//! This node's membership in its cluster.
 //!
 //! # Layout
-//! - `roles`: the roles of a node, and its place among the nodes that its configuration names
-//! - `admission`: refuses clusters that this version can't be a member of
-//! - `peer_listeners`, `lost_replicas`: the waits of a starting broker before and after its registration
-//! - `registration`: addresses and features, as both kinds of registration have them
-//! - `broker_registration`: registration with the controller, heartbeats, controlled shutdown; `controller_registration`:
-//!   makes this controller known to the others
-//! - [`controller_channel`]: requests to the active controller; `envelope`: requests that are forwarded for clients
-//! - `liveness`: notices brokers whose process has ended
-//! - `in_sync_changes`: has the controller decide changes of in-sync sets
-//! - `log_starts`: writes down where logs start after their leaders have deleted records
+//! - `roles`: the node's roles and its relation to the other configured nodes
+//! - `admission`: rejects clusters that this node is incompatible with
+//! - `peer_listeners`, `lost_replicas`: startup steps before and after broker registration
+//! - `registration`: endpoints and features, shared by broker and controller registration
+//! - `broker_registration`: broker registration, heartbeats and controlled shutdown
+//! - `controller_registration`: registers this controller with the active controller
+//! - [`controller_channel`]: sends requests to the active controller
+//! - `envelope`: wraps forwarded client requests
+//! - `liveness`: detects crashed or hung brokers
+//! - `in_sync_changes`: sends ISR changes to the controller
+//! - `log_starts`: checkpoints log start offsets after DeleteRecords
 mod admission;
 mod broker_registration;
 pub mod controller_channel;

@@ -17,10 +17,11 @@ use crate::quorum::QuorumHandle;
 /// Interval at which the registrations are checked again.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns the first metadata in which no unfenced broker contradicts `own`.
+/// Returns the first image in which no unfenced broker conflicts with `own`.
 ///
 /// # Errors
-/// Such a broker has stayed unfenced under one active controller for `session_expiry`, so it is running.
+/// A conflicting broker stayed unfenced under the same active controller for `session_expiry`, so
+/// it must be running.
 pub(crate) async fn wait_for_matching_listeners(
     quorum: &QuorumHandle,
     node_id: i32,

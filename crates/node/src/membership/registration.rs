@@ -1,7 +1,7 @@
-//! Addresses and features of this node, which brokers and controllers register alike. The messages have types of their
-//! own for them, so a macro fills in both.
+//! The endpoints and features that both brokers and controllers register. The two requests use
+//! distinct types for the same fields, so a macro builds both.
 
-/// A registration request with listeners for `$endpoints`, and with these features.
+/// Builds a registration request from `$endpoints` and `$features`.
 macro_rules! registration_request {
     ($module:ident::$request:ident, $endpoints:expr, $features:expr) => {{
         use ottla_wire::messages::$module::{Feature, Listener};

@@ -1,4 +1,4 @@
-//! The roles of a node, and its place among the nodes that its configuration names.
+//! The roles of a node and its relation to the other configured nodes.
 
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 
@@ -12,23 +12,25 @@ const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const LISTENERS: &str = "controller.listener.names";
 
-/// The place of a node in its cluster.
+/// How a node participates in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Membership {
-    /// True with the role of a broker.
+    /// True if the node has the broker role.
     pub is_broker: bool,
-    /// True for a node with the role of a controller.
+    /// True if the node has the controller role.
     pub is_controller: bool,
-    /// True if the configuration names no other node. Its directories are formatted at the first start.
+    /// True for a standalone node, whose configuration lists no other node. Its directories are
+    /// formatted on first startup.
     pub is_by_itself: bool,
-    /// True if there may be other brokers: they have the controllers in common, or can reach this one.
+    /// True if other brokers may exist, because they share the controllers or can reach this node's
+    /// controller.
     pub may_have_peers: bool,
 }
 
-/// `node.id`; 1 if it is not set.
+/// Returns `node.id`, or 1 if it is not set.
 ///
 /// # Errors
-/// It is too large.
+/// The ID is too large.
 pub fn node_id(config: &ServerConfig) -> Result<i32, StartError> {
     let id = config.number("node.id").filter(|id| *id >= 0).unwrap_or(1);
     i32::try_from(id).map_err(|_| {
@@ -36,7 +38,7 @@ pub fn node_id(config: &ServerConfig) -> Result<i32, StartError> {
     })
 }
 
-/// True for a node with a role. Without `process.roles` it has both.
+/// Returns true if the node has the role. Without `process.roles`, a node has both roles.
 #[must_use]
 pub fn has_role(config: &ServerConfig, role: &str) -> bool {
     let roles = config.list("process.roles");
@@ -44,10 +46,10 @@ pub fn has_role(config: &ServerConfig, role: &str) -> bool {
 }
 
 impl Membership {
-    /// Reads the place from the configuration.
+    /// Derives the membership from the configuration.
     ///
     /// # Errors
-    /// The node can't speak to the controllers that the configuration names.
+    /// The node cannot communicate with the configured controllers.
     pub fn of(
         config: &ServerConfig,
         node_id: i32,
@@ -67,7 +69,7 @@ impl Membership {
         let (voters, servers) = (config.list(VOTERS), config.list(SERVERS));
         let own = format!("{node_id}@");
         let is_by_itself = match voters.as_slice() {
-            // Without a listener for other controllers one server can only be this node.
+            // Without a controller listener, a single bootstrap server can only be this node.
             [] if !has_listener => servers.len() <= 1,
             [] => servers.iter().all(|server| is_own(server, &endpoints.controller)),
             voters => voters.iter().all(|voter| voter.starts_with(&own)),
@@ -76,7 +78,7 @@ impl Membership {
             let (key, named) =
                 if voters.is_empty() { (SERVERS, servers) } else { (VOTERS, voters) };
             let detail = format!(
-                "{} are several controllers, and this one has no listener",
+                "{} lists several controllers, but this node has no controller listener",
                 named.join(",")
             );
             return Err(StartError::config(key, detail)
@@ -84,7 +86,7 @@ impl Membership {
         }
         if !voters.is_empty() && !voters.iter().any(|voter| voter.starts_with(&own)) {
             let detail =
-                format!("{} does not name node {node_id}, which is a controller", voters.join(","));
+                format!("{} does not include node {node_id}, which is a controller", voters.join(","));
             return Err(StartError::config(VOTERS, detail).hint(format!(
                 "add {node_id}@HOST:PORT on every node, or set process.roles=broker"
             )));
@@ -93,7 +95,7 @@ impl Membership {
     }
 }
 
-/// True if `host:port` is one of this node's listeners.
+/// Returns true if `host:port` is one of this node's listeners.
 fn is_own(server: &str, listeners: &[Endpoint]) -> bool {
     let Some((host, port)) = server.trim().rsplit_once(':') else { return false };
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -103,7 +105,7 @@ fn is_own(server: &str, listeners: &[Endpoint]) -> bool {
     })
 }
 
-/// True if a name leads to the host that a listener binds.
+/// Returns true if `name` resolves to the address that a listener binds.
 fn is_same_host(name: &str, bound: &str) -> bool {
     let addresses = |host: &str| -> Vec<IpAddr> {
         let found = (host, 0).to_socket_addrs();
@@ -117,23 +119,24 @@ fn is_same_host(name: &str, bound: &str) -> bool {
     }
 }
 
-/// Refuses a broker that can't find its controllers, or does not know how to speak to them.
+/// Rejects a broker configuration that lacks the controllers' addresses, listener name or security
+/// protocol.
 pub(crate) fn require_controllers(config: &ServerConfig) -> Result<(), StartError> {
     if has_role(config, "controller") {
         return Ok(());
     }
     if config.list(SERVERS).is_empty() && config.list(VOTERS).is_empty() {
-        return Err(StartError::config(SERVERS, "a broker needs controllers, and none are named")
-            .hint("write the addresses of the controllers, for example controller-1:9093"));
+        return Err(StartError::config(SERVERS, "a broker needs controllers, but none are configured")
+            .hint("specify the addresses of the controllers, for example controller-1:9093"));
     }
     let names = config.list(LISTENERS);
     let Some(name) = names.first() else {
         let detail = "a broker needs the name of the controllers' listener";
         return Err(StartError::config(LISTENERS, detail).hint(
-            "write controller.listener.names=CONTROLLER, or the name that the controllers use",
+            "set controller.listener.names=CONTROLLER, or the name that the controllers use",
         ));
     };
-    // The map must have it, if any listener has TLS or a login.
+    // The map needs an entry for this listener if any listener uses TLS or SASL.
     ProtocolMap::new(config)?.of(&name.trim().to_ascii_uppercase()).map(drop)
 }
 

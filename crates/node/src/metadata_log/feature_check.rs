@@ -36,14 +36,14 @@ impl fmt::Display for UnsupportedLevel {
 impl std::error::Error for UnsupportedLevel {}
 
 impl UnsupportedLevel {
-    /// The arguments of `kafka-features.sh` that make the log usable.
+    /// Returns the `kafka-features.sh` arguments that make the log usable.
     pub fn downgrade(&self) -> String {
         let level = self.supported.map_or(0, |range| range.max);
         format!("downgrade --feature {}={level}", self.feature)
     }
 }
 
-/// The first level that is not supported. Level 0 means that a feature is not in use.
+/// Returns the first unsupported level. Level 0 means that a feature is disabled.
 pub fn first_unsupported<'a>(
     levels: impl IntoIterator<Item = (&'a str, i16)>,
 ) -> Option<UnsupportedLevel> {
@@ -55,7 +55,7 @@ pub fn first_unsupported<'a>(
     })
 }
 
-/// The feature levels among records.
+/// Extracts the feature levels from records.
 pub fn levels_of<'a>(
     records: impl IntoIterator<Item = &'a MetadataRecord>,
 ) -> impl Iterator<Item = (&'a str, i16)> {

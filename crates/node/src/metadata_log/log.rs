@@ -1,7 +1,7 @@
-//! `__cluster_metadata-0`: the metadata log on disk, with Kafka's record schemas and batches.
+//! The metadata log on disk (`__cluster_metadata-0`), in Kafka's record and batch formats.
 //!
-//! Each decision of a controller is one batch, so that it is in the log whole or not at all. Records that a snapshot
-//! contains may be deleted from the log.
+//! Each controller decision is a single batch, so it is appended atomically. Records covered by a
+//! snapshot may be deleted from the log.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ use crate::error::StartError;
 /// The log's directory in `metadata.log.dir`.
 pub const DIRECTORY: &str = "__cluster_metadata-0";
 
-/// File with epoch, leader and vote of this replica.
+/// The file that stores this replica's epoch, leader and vote.
 const QUORUM_STATE: &str = "quorum-state";
 
 /// Far more than the line of JSON that the file holds.
@@ -35,13 +35,13 @@ const QUORUM_STATE_BYTES_MAX: u64 = 64 * 1024;
 /// Bytes read at a time while loading.
 const READ_BYTES: usize = 1024 * 1024;
 
-/// Decompressed size that a batch may have.
+/// Maximum decompressed size of a batch.
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Largest batch of metadata records, as in Kafka.
 const APPEND_BYTES_MAX: i32 = 8 * 1024 * 1024;
 
-/// The time on the wall clock, for timestamps, and on the steady one, for deadlines.
+/// The current wall-clock time, for timestamps, and monotonic time, for deadlines.
 #[derive(Clone, Copy, Debug)]
 pub struct Now {
     pub wall_ms: i64,
@@ -68,7 +68,7 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Classifies a failed write: worth another attempt, or not.
+    /// Classifies a write failure as retriable or fatal.
     fn of(error: &ottla_log::Error) -> Self {
         let detail = error.to_string();
         if error.blames_disk() { Self::Broken(detail) } else { Self::Write(detail) }
@@ -94,11 +94,11 @@ pub struct StartingImage {
 }
 
 impl MetadataLog {
-    /// Opens the log, truncating what a crash left incomplete. [`MetadataLog::replay`] goes on from the returned
-    /// image.
+    /// Opens the log and truncates any incomplete write left by a crash. [`MetadataLog::replay`]
+    /// continues from the returned image.
     ///
     /// # Errors
-    /// The directory can't be used, the log is damaged, or a newer version of Kafka has written it.
+    /// The directory is unusable, the log is corrupt, or a newer version of Kafka wrote it.
     pub fn open(
         disk: &Arc<dyn Disk>,
         directory: &Path,
@@ -137,10 +137,10 @@ impl MetadataLog {
         Ok((Self { log, snapshots, directory, disk }, starting_image))
     }
 
-    /// Reads `quorum-state`; `None` without the file.
+    /// Reads `quorum-state`. Returns `None` if the file does not exist.
     ///
     /// # Errors
-    /// The disk fails, or the content is not Kafka's.
+    /// An I/O error occurs, or the file is not in Kafka's format.
     pub fn election(&self) -> Result<Option<Election>, LogError> {
         let path = self.directory.join(QUORUM_STATE);
         let failed = |error: &dyn std::fmt::Display| LogError::Read {
@@ -166,13 +166,13 @@ impl MetadataLog {
             .map_err(|error| LogError::Write(error.to_string()))
     }
 
-    /// Offset of the next record.
+    /// Returns the log end offset.
     #[must_use]
     pub fn end(&self) -> i64 {
         self.log.log_end_offset()
     }
 
-    /// Offset of the first record that is still in the log.
+    /// Returns the log start offset.
     pub(crate) fn start(&self) -> i64 {
         self.log.log_start_offset()
     }
@@ -183,18 +183,19 @@ impl MetadataLog {
         self.snapshots.finish();
     }
 
-    /// Size of the log.
+    /// Returns the size of the log in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.log.size()
     }
 
-    /// Appends batches that have their offsets and epochs, and returns the log's end.
+    /// Appends batches whose offsets and epochs are already assigned, and returns the log end
+    /// offset.
     ///
     /// # Errors
-    /// The batches can't be written, or do not follow the end of the log.
+    /// The batches cannot be written or do not start at the log end offset.
     pub fn append(&mut self, batches: Bytes, now_ms: i64) -> Result<i64, LogError> {
-        // The quorum decides which epochs follow each other: none is too new.
+        // Raft validates the sequence of epochs, so accept any epoch here.
         match self.log.append_as_follower(batches, i32::MAX, now_ms) {
             Ok(_) => Ok(self.end()),
             Err(AppendError::Fault(fault)) => Err(LogError::of(&fault)),
@@ -202,10 +203,10 @@ impl MetadataLog {
         }
     }
 
-    /// Removes the records from an offset on.
+    /// Removes the records at and after `offset`.
     ///
     /// # Errors
-    /// The disk fails.
+    /// An I/O error occurs.
     pub fn truncate(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
         self.log.truncate_to(offset, now_ms).map(drop).map_err(|error| LogError::of(&error))
     }
@@ -218,7 +219,8 @@ impl MetadataLog {
         self.log.flush(now_ms).map_err(|error| LogError::of(&error))
     }
 
-    /// Counts the records before an offset as committed: only those may be deleted in favour of a snapshot.
+    /// Marks the records before `end` as committed. Only committed records may be replaced by a
+    /// snapshot.
     ///
     /// # Errors
     /// The log is offline.
@@ -226,8 +228,8 @@ impl MetadataLog {
         self.log.update_high_watermark(end).map(drop).map_err(|error| LogError::of(&error))
     }
 
-    /// Notes `bytes` more in the log, and begins a snapshot of `image` if one is due by size or time. `index` has the
-    /// control records about the quorum.
+    /// Accounts for `bytes` of newly committed records, and starts a snapshot of `image` if one is
+    /// due by size or time. `index` supplies the quorum's control records.
     pub fn committed(
         &mut self,
         bytes: u64,
@@ -239,10 +241,11 @@ impl MetadataLog {
         self.snapshots.committed(bytes, image, quorum, steady_ms);
     }
 
-    /// Deletes snapshots beyond their retention, and the log before the oldest one that stays.
+    /// Deletes snapshots that exceed retention, and the part of the log before the oldest remaining
+    /// snapshot.
     ///
     /// # Errors
-    /// The disk fails; the log must then be closed and opened again.
+    /// An I/O error occurs. The log must then be closed and reopened.
     pub fn clean(&mut self, now_ms: i64, steady_ms: i64) -> Result<(), LogError> {
         self.snapshots.collect();
         if !self.snapshots.is_time_to_clean(steady_ms) {
@@ -256,17 +259,17 @@ impl MetadataLog {
         self.log.remove_deleted_files(now_ms).map_err(|error| LogError::of(&error))
     }
 
-    /// The next time on the steady clock at which [`MetadataLog::clean`] has something to do.
+    /// Returns the next monotonic time at which [`MetadataLog::clean`] has work to do.
     #[must_use]
     pub fn next_deadline(&self, steady_ms: i64) -> Option<i64> {
         self.snapshots.next_deadline(steady_ms)
     }
 
-    /// Positions, epochs and voters of the log, for a replica of the quorum. `static_voters` are those of
-    /// `controller.quorum.voters`.
+    /// Builds the index of offsets, epochs and voters that the Raft replica needs. `static_voters`
+    /// comes from `controller.quorum.voters`.
     ///
     /// # Errors
-    /// The log or its newest snapshot can't be read.
+    /// The log or its latest snapshot cannot be read.
     pub fn index(&self, static_voters: VoterSet) -> Result<LogIndex, LogError> {
         let (start, end) = (self.log.log_start_offset(), self.end());
         let (mut epochs, mut offset) = (Vec::new(), start);
@@ -303,16 +306,16 @@ impl MetadataLog {
                 }
             }
             if next == before {
-                return Err(damaged(next, &"no whole batch was found"));
+                return Err(damaged(next, &"no complete batch was found"));
             }
         }
         Ok(index)
     }
 
-    /// Writes a piece of another replica's snapshot at `position`. Position 0 begins a new file.
+    /// Writes a chunk of a fetched snapshot at `position`. Position 0 starts a new file.
     ///
     /// # Errors
-    /// The disk fails.
+    /// An I/O error occurs.
     pub fn write_snapshot(
         &mut self,
         id: LogPosition,
@@ -322,10 +325,10 @@ impl MetadataLog {
         self.snapshots.write_piece(id.into(), position, bytes)
     }
 
-    /// Replaces the log with a snapshot of another replica, and returns its records.
+    /// Replaces the log with a fetched snapshot and returns the snapshot's records.
     ///
     /// # Errors
-    /// The snapshot is damaged or from a newer version of Kafka, or the disk fails.
+    /// The snapshot is corrupt or from a newer version of Kafka, or an I/O error occurs.
     pub(crate) fn install_snapshot(
         &mut self,
         id: LogPosition,
@@ -338,15 +341,15 @@ impl MetadataLog {
         Ok(snapshot)
     }
 
-    /// The newest snapshot, with its size.
+    /// Returns the latest snapshot's ID and size.
     pub(crate) fn newest_snapshot(&self) -> Option<(SnapshotId, u64)> {
         self.snapshots.newest()
     }
 
-    /// Reads a part of a snapshot, for another replica.
+    /// Reads a chunk of a snapshot for another replica.
     ///
     /// # Errors
-    /// The snapshot can't be read: it may have been deleted.
+    /// The snapshot cannot be read, possibly because it was deleted.
     pub fn read_snapshot(
         &self,
         id: LogPosition,
@@ -363,10 +366,11 @@ impl MetadataLog {
             })
     }
 
-    /// Reads batches from an offset on: up to a size, but at least one. The last may be cut off.
+    /// Reads up to `bytes_max` bytes starting at `offset`, but at least one batch. The last batch
+    /// may be partial.
     ///
     /// # Errors
-    /// The log can't be read.
+    /// The log cannot be read.
     pub fn read(&self, offset: i64, bytes_max: usize) -> Result<Bytes, LogError> {
         let failed = |detail: String| LogError::Read { offset, detail };
         let options = ReadOptions {
@@ -379,11 +383,11 @@ impl MetadataLog {
         read.slice.read().map_err(|error| failed(error.to_string()))
     }
 
-    /// Calls `replay` with every batch of records from the offset `next` on and before `end`, in order. Returns their
+    /// Calls `replay` for each batch in the offset range `next..end`, in order. Returns the total
     /// size in bytes.
     ///
     /// # Errors
-    /// The log can't be read, or has a record that is unknown or does not fit.
+    /// The log cannot be read, or contains a record that is unknown or cannot be applied.
     pub fn replay(
         &self,
         mut next: i64,
@@ -417,7 +421,7 @@ impl MetadataLog {
                 next = header.last_offset() + 1;
             }
             if next == before {
-                return Err(failed("no whole batch was found".to_owned()));
+                return Err(failed("no complete batch was found".to_owned()));
             }
         }
         Ok(replayed_bytes)
@@ -434,10 +438,10 @@ impl MetadataLog {
     }
 }
 
-/// Encodes the records of a decision as one batch of a leader epoch.
+/// Encodes the records of one decision as a single batch at `position`.
 ///
 /// # Errors
-/// A record can't be written in the version that `version_of` gives it.
+/// A record cannot be encoded in the version that `version_of` selects.
 pub(crate) fn encode_batch(
     records: &[MetadataRecord],
     version_of: impl Fn(&MetadataRecord) -> i16,
@@ -459,7 +463,7 @@ pub(crate) fn encode_batch(
     Ok(batch.freeze())
 }
 
-/// Loads the image of the newest snapshot; an empty one if there is none.
+/// Loads the image from the latest snapshot, or returns an empty image if there is no snapshot.
 fn starting_image(
     log: &mut Log,
     newest: Option<(SnapshotId, Snapshot)>,
@@ -467,7 +471,8 @@ fn starting_image(
 ) -> Result<StartingImage, LogError> {
     let log_start = log.log_start_offset();
     let (id, snapshot) = match newest {
-        // The first snapshot holds the bootstrap records, which the controller appends to an empty log.
+        // The initial snapshot holds the bootstrap records, which the controller appends to an
+        // empty log.
         Some((id, first)) if id.offset == 0 && log_start == 0 => {
             (id, Snapshot { records: Vec::new(), ..first })
         }
@@ -476,7 +481,7 @@ fn starting_image(
             return Ok(StartingImage { image: MetadataImage::empty(), next_offset: 0 });
         }
         _ => {
-            let detail = "the records before the start of the log are in no snapshot".to_owned();
+            let detail = "no snapshot covers the records before the start of the log".to_owned();
             return Err(LogError::Read { offset: log_start, detail });
         }
     };
@@ -501,7 +506,7 @@ fn starting_image(
     Ok(StartingImage { image, next_offset: id.offset })
 }
 
-/// The error for a log that only a newer version of Kafka can read.
+/// Builds the error for a log that only a newer version of Kafka can read.
 pub(crate) fn unsupported(level: &UnsupportedLevel) -> StartError {
     StartError::new("cannot use a metadata log of a newer version of Kafka", level).hint(format!(
         "start that version of Apache Kafka on the directory and run \
@@ -510,7 +515,7 @@ pub(crate) fn unsupported(level: &UnsupportedLevel) -> StartError {
     ))
 }
 
-/// The readable records of a batch in which a newer version of Kafka may have written others.
+/// Decodes the known records of a batch, skipping any that a newer version of Kafka introduced.
 pub(super) fn decode_known(batch: &ottla_wire::records::Batch) -> Vec<MetadataRecord> {
     let records = batch.records(BATCH_BYTES_MAX);
     let values = records.iter().flat_map(|records| records.iter().flatten());
@@ -518,7 +523,7 @@ pub(super) fn decode_known(batch: &ottla_wire::records::Batch) -> Vec<MetadataRe
     decoded.map(|(record, _)| record).collect()
 }
 
-/// The records of a batch with their offsets.
+/// Decodes the records of a batch, with their offsets.
 pub(crate) fn decode(
     batch: &ottla_wire::records::Batch,
 ) -> Result<Vec<(i64, MetadataRecord)>, String> {

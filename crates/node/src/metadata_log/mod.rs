@@ -1,13 +1,14 @@
 //! The metadata log on disk, and the publication of its committed records to the broker.
 //!
-//! Every node has one. The controller in this process writes it, or it is a copy of the one that other controllers
-//! write.
+//! Every node has a metadata log. The active controller writes its log directly, and all other
+//! nodes replicate it.
 //!
 //! # Layout
-//! - [`log`]: `__cluster_metadata-0`: append, commit, truncate, replay
-//! - `snapshot_file`: one snapshot of the metadata image; `snapshot_store`: when they are written and deleted
-//! - `feature_check`: refuses the log of a newer version
-//! - [`publisher`]: applies committed records to the image, and publishes it
+//! - [`log`]: appends to, commits, truncates and replays `__cluster_metadata-0`
+//! - `snapshot_file`: the file format of a metadata snapshot
+//! - `snapshot_store`: decides when to write and delete snapshots
+//! - `feature_check`: rejects a log written by a newer version
+//! - [`publisher`]: applies committed records to the image and publishes it
 pub(crate) mod feature_check;
 pub mod log;
 pub mod publisher;

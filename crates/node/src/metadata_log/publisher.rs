@@ -1,11 +1,11 @@
-//! Committed records on their way to the broker: applied to the image, which is then published.
+//! Applies committed records to the metadata image and publishes the image to the broker.
 
 use std::sync::Arc;
 
 use ottla_metadata::{ApplyError, MetadataDelta, MetadataImage, Provenance, Replayer};
 use ottla_wire::messages::MetadataRecord;
 
-/// Receives every new image, in order, with its difference to the one before.
+/// Receives each new image in order, along with the delta from the previous image.
 pub type Publish = Box<dyn FnMut(&Arc<MetadataImage>, &MetadataDelta) + Send>;
 
 /// The committed image, and its subscriber.
@@ -22,28 +22,28 @@ impl std::fmt::Debug for Publisher {
 }
 
 impl Publisher {
-    /// A publisher that goes on from an image and has no subscriber.
+    /// Creates a publisher that starts from `image` and has no subscriber.
     #[must_use]
     pub fn new(image: MetadataImage) -> Self {
         Self { replayer: Replayer::new(image), publish: None }
     }
 
-    /// The committed image.
+    /// Returns the committed image.
     #[must_use]
     pub fn image(&self) -> &MetadataImage {
         self.replayer.image()
     }
 
-    /// True while a metadata transaction is open, whose records the image does not have.
+    /// Returns true while a metadata transaction is open. Its records are not in the image yet.
     #[must_use]
     pub fn is_in_transaction(&self) -> bool {
         self.replayer.is_in_transaction()
     }
 
-    /// Applies the records of one committed batch, and publishes the image unless a metadata transaction is open.
+    /// Applies one committed batch and publishes the image, unless a metadata transaction is open.
     ///
     /// # Errors
-    /// A record does not fit: the log can't be followed any further.
+    /// A record cannot be applied, so replay cannot continue.
     pub fn commit<'a>(
         &mut self,
         records: impl IntoIterator<Item = &'a MetadataRecord>,
@@ -56,10 +56,10 @@ impl Publisher {
         Ok(())
     }
 
-    /// Replaces everything by the records of a snapshot, and publishes the difference.
+    /// Replaces the image with the contents of a snapshot and publishes the delta.
     ///
     /// # Errors
-    /// A record does not fit: the snapshot is damaged.
+    /// A record cannot be applied, which means that the snapshot is corrupt.
     pub fn load<'a>(
         &mut self,
         records: impl IntoIterator<Item = &'a MetadataRecord>,
@@ -72,7 +72,7 @@ impl Publisher {
         Ok(())
     }
 
-    /// Notes the level of kraft.version, which comes from control records. It is published with the next batch.
+    /// Sets `kraft.version`, which comes from control records. It is published with the next batch.
     pub fn set_kraft_version(&mut self, level: i16) {
         self.replayer.set_kraft_version(level);
     }
@@ -82,7 +82,7 @@ impl Publisher {
         self.resume(MetadataImage::empty(), Some(publish));
     }
 
-    /// Goes on for a subscriber that has got `known`.
+    /// Resumes publishing to a subscriber whose last image was `known`.
     pub fn resume(&mut self, known: MetadataImage, publish: Option<Publish>) {
         self.publish = publish;
         if let Some(publish) = &mut self.publish {
@@ -91,7 +91,7 @@ impl Publisher {
         }
     }
 
-    /// The image and the subscriber.
+    /// Returns the image and the subscriber.
     #[must_use]
     pub fn into_parts(self) -> (MetadataImage, Option<Publish>) {
         (self.replayer.image().clone(), self.publish)

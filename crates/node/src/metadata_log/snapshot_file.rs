@@ -1,7 +1,8 @@
-//! One snapshot of the metadata image as a file: `<offset>-<epoch>.checkpoint`, in KRaft's format.
+//! Reads and writes metadata snapshot files (`<offset>-<epoch>.checkpoint`) in KRaft's format.
 //!
-//! A header batch with control records, batches of metadata records from offset 0 on, a footer batch.
-//! The file gets its final name when it is complete and synced.
+//! A snapshot consists of a header batch with control records, batches of metadata records, and a
+//! footer batch, with offsets starting at 0. The file is renamed to its final name once it is
+//! complete and synced.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
@@ -22,20 +23,21 @@ use ottla_world::{Disk, OpenMode};
 use super::feature_check::{first_unsupported, levels_of};
 use super::log::{BATCH_BYTES_MAX, LogError, decode, decode_known};
 
-/// A batch of a snapshot is closed at this size.
+/// Target size of a snapshot batch.
 const BATCH_BYTES: usize = 1024 * 1024;
 
-/// Size that a snapshot may have.
+/// Maximum size of a snapshot.
 const FILE_BYTES_MAX: u64 = 4 << 30;
 
-/// Size that a header batch may have.
+/// Maximum size of a header batch.
 const HEADER_BYTES: usize = 64 * 1024;
 
 const SUFFIX: &str = ".checkpoint";
 const PART_SUFFIX: &str = ".checkpoint.part";
 const DELETED_SUFFIX: &str = ".checkpoint.deleted";
 
-/// Identifies a snapshot: it contains everything before `offset`, whose last record was appended in `epoch`.
+/// Identifies a snapshot that covers all records before `offset`, the last of which was appended in
+/// `epoch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
     pub offset: i64,
@@ -61,13 +63,13 @@ impl From<SnapshotId> for LogPosition {
 }
 
 impl SnapshotId {
-    /// The id of a snapshot of an image.
+    /// Returns the snapshot ID for an image with this provenance.
     #[must_use]
     pub fn of(provenance: Provenance) -> Self {
         Self { offset: provenance.offset + 1, epoch: provenance.epoch.max(0) }
     }
 
-    /// Reads the name of a snapshot's file.
+    /// Parses a snapshot file name.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let (offset, epoch) = name.strip_suffix(SUFFIX)?.split_once('-')?;
         if offset.len() != 20 || epoch.len() != 10 {
@@ -81,7 +83,7 @@ impl SnapshotId {
     }
 }
 
-/// Control records about the quorum, the newest of each type; they are part of a snapshot's header.
+/// The latest quorum control record of each type. These records are part of a snapshot's header.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct QuorumRecords {
     version: Option<Bytes>,
@@ -89,7 +91,7 @@ pub(crate) struct QuorumRecords {
 }
 
 impl QuorumRecords {
-    /// The records as of a snapshot that ends at `end`. There are none while the configuration names the voters.
+    /// Returns the records for a snapshot that ends at `end`. A static quorum has none.
     pub(crate) fn as_of(index: &LogIndex, end: i64) -> Self {
         let level = index.kraft_version_before(end);
         let version = KRaftVersionRecord { k_raft_version: level, ..KRaftVersionRecord::default() };
@@ -105,7 +107,7 @@ impl QuorumRecords {
         }
     }
 
-    /// kraft.version; 0 without a record, and then the configuration names the voters.
+    /// Returns `kraft.version`. Without a record it is 0, which means a static quorum.
     pub(crate) fn kraft_version(&self) -> i16 {
         let record = self.version.as_ref().map(|value| KRaftVersionRecord::decode_exact(value, 0));
         record.and_then(Result::ok).map_or(0, |record| record.k_raft_version)
@@ -130,7 +132,8 @@ pub(crate) struct Snapshot {
     pub(crate) timestamp_ms: i64,
 }
 
-/// Lists the snapshots of a directory, the oldest first, and removes unfinished and deleted ones.
+/// Lists the snapshots in a directory, oldest first, and removes partial and deleted snapshot
+/// files.
 pub(super) fn list(disk: &dyn Disk, directory: &Path) -> io::Result<Vec<SnapshotId>> {
     let mut found = Vec::new();
     for entry in disk.read_dir(directory)? {
@@ -171,7 +174,7 @@ pub(crate) fn write(
     Ok(bytes)
 }
 
-/// An image as the content of a snapshot that names no voters.
+/// Encodes an image as a snapshot without a voter set.
 pub(crate) fn to_bytes(image: &MetadataImage) -> Result<Bytes, LogError> {
     let mut bytes = Vec::new();
     for_each_batch(image, &QuorumRecords::default(), |batch| {
@@ -181,7 +184,7 @@ pub(crate) fn to_bytes(image: &MetadataImage) -> Result<Bytes, LogError> {
     Ok(bytes.into())
 }
 
-/// The batches of a snapshot, in order.
+/// Calls `take` with each batch of the snapshot, in order.
 fn for_each_batch(
     image: &MetadataImage,
     quorum: &QuorumRecords,
@@ -226,7 +229,7 @@ fn for_each_batch(
     take(batch.freeze())
 }
 
-/// Writes a piece of a copied snapshot into its unfinished file, which position 0 begins.
+/// Writes a chunk of a fetched snapshot to its partial file. Position 0 starts a new file.
 pub(super) fn write_piece(
     disk: &dyn Disk,
     directory: &Path,
@@ -239,7 +242,7 @@ pub(super) fn write_piece(
     write_all_at(file.as_ref(), &mut [IoSlice::new(bytes)], u64::try_from(position).unwrap_or(0))
 }
 
-/// Syncs a copied snapshot and gives it its final name.
+/// Syncs a fetched snapshot and renames it to its final name.
 pub(super) fn complete(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io::Result<()> {
     let part = id.path(directory, PART_SUFFIX);
     disk.open(&part, OpenMode::Write)?.sync_all()?;
@@ -255,7 +258,7 @@ pub(super) fn remove_part(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> 
     }
 }
 
-/// The start of a snapshot file, with its first batch.
+/// Reads the beginning of a snapshot file, which includes the header batch.
 pub(super) fn start(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> Result<Bytes, LogError> {
     let failed = |error: io::Error| LogError::Read {
         offset: id.offset,
@@ -303,7 +306,7 @@ pub(super) fn summary(
     Ok((bytes, header.last_contained_log_timestamp))
 }
 
-/// Reads a snapshot and checks that it is whole.
+/// Reads a snapshot and checks that it is complete.
 pub(crate) fn read(
     disk: &dyn Disk,
     directory: &Path,
@@ -312,7 +315,7 @@ pub(crate) fn read(
     read_whole(disk, &id.path(directory, SUFFIX), id)
 }
 
-/// Reads a copied snapshot that has no final name yet, and checks that it is whole.
+/// Reads a fetched snapshot from its partial file and checks that it is complete.
 pub(super) fn read_copied(
     disk: &dyn Disk,
     directory: &Path,
@@ -330,7 +333,7 @@ fn unreadable(id: SnapshotId, detail: impl std::fmt::Display) -> LogError {
     LogError::Read { offset: id.offset, detail: format!("snapshot {id}: {detail}") }
 }
 
-/// Reads the content of a snapshot, and checks that it is whole.
+/// Parses a snapshot and checks that it is complete.
 pub(crate) fn parse(file: Bytes, id: SnapshotId) -> Result<Snapshot, LogError> {
     let failed = |detail: String| unreadable(id, detail);
     let mut snapshot =
@@ -341,7 +344,8 @@ pub(crate) fn parse(file: Bytes, id: SnapshotId) -> Result<Snapshot, LogError> {
         batch.check_crc().map_err(|error| failed(error.to_string()))?;
         if !batch.view().header().attributes.is_control() {
             let records = decode(&batch).map_err(|detail| {
-                // A newer version may have written records of other types, and the levels come first.
+                // A newer version may have written unknown record types. Feature levels come first,
+                // so they can explain the failure.
                 let known = decode_known(&batch);
                 let levels = levels_of(snapshot.records.iter().chain(&known));
                 first_unsupported(levels).map_or_else(|| failed(detail), LogError::from)

@@ -1,7 +1,7 @@
-//! Writes and deletes snapshots as `metadata.log.max.…` and `metadata.max.retention.…` say.
+//! Writes and deletes snapshots according to `metadata.log.max.*` and `metadata.max.retention.*`.
 //!
-//! A thread of its own writes a snapshot from an immutable image while the controller goes on. Intervals are
-//! counted on the steady clock; only the age of a snapshot is that of its records.
+//! A separate thread writes each snapshot from an immutable image while the controller keeps
+//! running. Intervals use monotonic time. Only the age of a snapshot is based on record timestamps.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,8 +19,8 @@ use super::feature_check::{first_unsupported, levels_of};
 use super::log::LogError;
 use super::snapshot_file::{self, QuorumRecords, Snapshot, SnapshotId};
 
-/// Interval between looks for old snapshots, and delay before the file of a deleted one is removed; both as in
-/// Kafka.
+/// Interval between retention checks, and the delay before a deleted snapshot's file is removed.
+/// Both match Kafka.
 const CLEAN_EVERY_MS: i64 = 60_000;
 
 /// Interval at which the controller checks if the thread has finished a snapshot.
@@ -34,7 +34,7 @@ const SNAPSHOTS: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// The subjects of the job.
+/// Subjects under which the job reports its results.
 const WRITING: &str = "writing";
 const DELETING: &str = "deleting";
 
@@ -43,7 +43,7 @@ const DELETING: &str = "deleting";
 pub struct SnapshotPolicy {
     /// `metadata.log.max.record.bytes.between.snapshots`.
     pub record_bytes_max: u64,
-    /// `metadata.log.max.snapshot.interval.ms`; `None`: never by time.
+    /// `metadata.log.max.snapshot.interval.ms`; `None` disables time-based snapshots.
     pub interval_ms: Option<i64>,
     /// `metadata.max.retention.bytes`; `None`: no limit.
     pub retention_bytes: Option<u64>,
@@ -84,7 +84,7 @@ pub(super) struct SnapshotStore {
     kept: BTreeMap<SnapshotId, SnapshotSummary>,
     /// Deleted snapshots whose renamed files remain, with the time to remove them.
     retired: Vec<(i64, SnapshotId)>,
-    /// The snapshot of another replica that is being copied.
+    /// The snapshot that is being fetched from another replica.
     copied: Option<SnapshotId>,
     bytes_since: u64,
     last_ms: i64,
@@ -94,8 +94,9 @@ pub(super) struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Lists the snapshots of a directory and reads the newest; `None` if there is none. A damaged one is deleted if the
-    /// log, which has the records of `range`, goes on from the one before it.
+    /// Lists the snapshots in a directory and reads the latest, if there is one. A corrupt snapshot
+    /// is deleted if the log, which covers the offsets in `range`, reaches back to the previous
+    /// snapshot.
     pub(super) fn load(
         disk: &Arc<dyn Disk>,
         directory: PathBuf,
@@ -124,7 +125,7 @@ impl SnapshotStore {
             let Some(newest) = ids.pop() else { break None };
             let is_dispensable = match ids.last() {
                 Some(older) => range.start <= older.offset,
-                // A new replica, to which the snapshot was copied: it is copied again.
+                // A new replica fetched this snapshot and can fetch it again.
                 None => range.end == 0 && newest.offset > 0,
             };
             match snapshots.read(newest) {
@@ -169,12 +170,13 @@ impl SnapshotStore {
         Ok(())
     }
 
-    /// The newest snapshot, with its size.
+    /// Returns the latest snapshot's ID and size.
     pub(super) fn newest(&self) -> Option<(SnapshotId, u64)> {
         self.kept.last_key_value().map(|(id, kept)| (*id, kept.bytes))
     }
 
-    /// Writes a piece of a snapshot that is copied. Position 0 begins a new file, and an unfinished one is removed.
+    /// Writes a chunk of a fetched snapshot. Position 0 starts a new file and removes any earlier
+    /// partial file.
     pub(super) fn write_piece(
         &mut self,
         id: SnapshotId,
@@ -191,8 +193,8 @@ impl SnapshotStore {
         snapshot_file::write_piece(disk, directory, id, position, bytes).map_err(failed)
     }
 
-    /// Reads a copied snapshot and completes it. Older snapshots are deleted. One that can't be used is removed, so that the
-    /// next start copies it again.
+    /// Reads and finalizes a fetched snapshot, and deletes older snapshots. An unusable snapshot is
+    /// removed so that it is fetched again after a restart.
     pub(super) fn install(&mut self, id: SnapshotId, steady_ms: i64) -> Result<Snapshot, LogError> {
         self.finish();
         let (disk, directory) = (self.disk.as_ref(), &self.directory);
@@ -223,8 +225,8 @@ impl SnapshotStore {
         Ok(read)
     }
 
-    /// Notes `bytes` more in the log, and begins a snapshot of `image` if one is due by size or time. `quorum` gives
-    /// the control records that go with it.
+    /// Accounts for `bytes` of newly committed records, and starts a snapshot of `image` if one is
+    /// due by size or time. `quorum` supplies the snapshot's control records.
     pub(super) fn committed(
         &mut self,
         bytes: u64,
@@ -254,7 +256,7 @@ impl SnapshotStore {
             Ok(thread) => {
                 self.writing = Some(thread);
                 if cfg!(test) {
-                    // The models' clock knows no other threads.
+                    // The simulated clock in tests does not account for other threads.
                     self.finish();
                 }
             }
@@ -265,14 +267,14 @@ impl SnapshotStore {
         }
     }
 
-    /// Adds the snapshot that the thread has finished, if it has.
+    /// Registers the new snapshot if the writer thread has finished.
     pub(super) fn collect(&mut self) {
         if self.writing.as_ref().is_some_and(JoinHandle::is_finished) {
             self.finish();
         }
     }
 
-    /// Waits for the snapshot that is being written, if one is.
+    /// Waits for any snapshot that is being written.
     pub(super) fn finish(&mut self) {
         let Some(thread) = self.writing.take() else { return };
         match thread.join() {
@@ -289,7 +291,7 @@ impl SnapshotStore {
         }
     }
 
-    /// The next time at which a snapshot may be finished or deleted.
+    /// Returns the next time to check for a finished or expired snapshot.
     pub(super) fn next_deadline(&self, steady_ms: i64) -> Option<i64> {
         let collect = self.writing.is_some().then_some(steady_ms + COLLECT_EVERY_MS);
         let is_pending = self.kept.len() > 1 || !self.retired.is_empty();
@@ -297,7 +299,7 @@ impl SnapshotStore {
         collect.into_iter().chain(clean).min()
     }
 
-    /// Returns true once every `CLEAN_EVERY_MS`: old snapshots are to be deleted then.
+    /// Returns true once every `CLEAN_EVERY_MS`, when old snapshots should be deleted.
     pub(super) fn is_time_to_clean(&mut self, steady_ms: i64) -> bool {
         if steady_ms - self.cleaned_ms < CLEAN_EVERY_MS {
             return false;
@@ -307,9 +309,9 @@ impl SnapshotStore {
         true
     }
 
-    /// Deletes the oldest snapshot if it is beyond the retention time, or all together with the log are beyond the
-    /// retention size, but never the newest. Returns the oldest one that stays: the log before it may be deleted
-    /// too.
+    /// Deletes the oldest snapshot if it exceeds the retention time, or if the snapshots and the
+    /// log together exceed the retention size. Never deletes the latest snapshot. After a deletion,
+    /// returns the oldest remaining snapshot; the log before it may be deleted too.
     pub(super) fn drop_oldest(
         &mut self,
         log_bytes: u64,

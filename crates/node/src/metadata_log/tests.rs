@@ -1,4 +1,4 @@
-//! Snapshots of the metadata log: written, loaded, deleted; Kafka's are read.
+//! Tests for writing, loading and deleting metadata snapshots, and for reading Kafka's snapshots.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const NOW: i64 = 1_700_000_000_000;
 const DAY: i64 = 24 * 60 * 60 * 1000;
 const EPOCH: i32 = 1;
 
-/// The same time on both clocks.
+/// Returns the same time for both clocks.
 fn at(time_ms: i64) -> Now {
     Now { wall_ms: time_ms, steady_ms: time_ms }
 }
@@ -52,7 +52,7 @@ fn level() -> MetadataRecord {
     })
 }
 
-/// A log and its image, as the quorum's thread keeps them.
+/// A log and its image, as the quorum thread maintains them.
 struct LoadedLog {
     disk: Arc<dyn Disk>,
     log: MetadataLog,
@@ -104,7 +104,7 @@ impl LoadedLog {
         snapshot_file::list(self.disk.as_ref(), &directory).expect("a directory")
     }
 
-    /// The image without its provenance.
+    /// Returns the image without its provenance.
     fn metadata(&self) -> MetadataImage {
         MetadataImage { provenance: Provenance::EMPTY, ..self.replayer.image().clone() }
     }
@@ -150,7 +150,7 @@ fn failed_snapshot_is_listed_until_the_next_one_is_written() {
     let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
     loaded.decide(level());
-    // Appends create no files, and snapshots do.
+    // Snapshots create files, but appends do not.
     memory.set_faults(Faults { name_error_one_in: 1, ..Faults::default() });
     loaded.decide(topic(1));
     loaded.clock.advance(JobKind::GRACE);
@@ -237,13 +237,13 @@ fn damaged_copy_of_a_snapshot_does_not_hinder_the_next_start() {
     assert!(refused.to_string().contains("0000001000"), "{refused}");
     assert_eq!(loaded.snapshots(), known);
     drop(loaded);
-    // Versions before this one gave it its name first.
+    // Earlier versions renamed the file before validating it.
     let directory = Path::new("/data").join(DIRECTORY);
     let path = directory.join(format!("{}.checkpoint", SnapshotId::from(newer)));
     ottla_world::disk::replace_file(disk.as_ref(), &path, &[7; 500]).expect("written");
     let again = LoadedLog::open(&disk, &config, NOW).expect("a log with older snapshots");
     assert_eq!((again.metadata(), again.snapshots()), (metadata, known));
-    // An older one is not read at all.
+    // Older snapshots are not loaded.
     let oldest = directory.join(format!("{}.checkpoint", again.snapshots()[0]));
     drop(again);
     ottla_world::disk::replace_file(disk.as_ref(), &oldest, &[7; 500]).expect("written");

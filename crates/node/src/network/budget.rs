@@ -1,25 +1,25 @@
-//! `queued.max.request.bytes`: a limit on the size of all requests in memory.
+//! Enforces `queued.max.request.bytes`, the limit on the total size of requests in memory.
 //!
-//! A connection takes a share as large as its request before it reads more of it than fits its read
-//! buffer, and gives it back when the request is answered. One request larger than the whole bound
-//! takes all of it.
+//! Before reading a request that exceeds its read buffer, a connection reserves the request's size
+//! from the budget. It releases the reservation when the request completes. A request larger than
+//! the limit reserves the entire budget.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Permits stand for this many bytes, so that large bounds fit a semaphore.
+/// Bytes per permit, so that large limits fit in a semaphore.
 const UNIT: u64 = 1024;
 
-/// The bytes that requests may hold, shared by all connections.
+/// The memory budget for requests, shared by all connections.
 #[derive(Clone, Debug)]
 pub struct Budget {
     permits: Option<(Arc<Semaphore>, u32)>,
     waiting: Arc<AtomicUsize>,
 }
 
-/// Counts a connection that waits for room, until dropped.
+/// Counts a connection as waiting for memory until dropped.
 struct WaiterGuard<'a>(&'a AtomicUsize);
 
 impl<'a> WaiterGuard<'a> {
@@ -35,14 +35,14 @@ impl Drop for WaiterGuard<'_> {
     }
 }
 
-/// Bytes held for one request; given back when dropped.
+/// Memory reserved for one request, released on drop.
 #[derive(Debug)]
 pub struct Share {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Budget {
-    /// A budget of `bytes`; unlimited if negative or zero.
+    /// Creates a budget of `bytes`. Zero or a negative value means unlimited.
     #[must_use]
     pub fn new(bytes: i64) -> Self {
         let Some(bytes) = u64::try_from(bytes).ok().filter(|bytes| *bytes > 0) else {
@@ -54,12 +54,12 @@ impl Budget {
         Self { permits: Some((semaphore, total)), waiting: Arc::default() }
     }
 
-    /// Returns true while a connection waits for room.
+    /// Returns true while any connection is waiting for memory.
     pub fn is_wanted(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Waits until `bytes` fit into the budget.
+    /// Waits until `bytes` are available and reserves them.
     pub async fn take(&self, bytes: usize) -> Share {
         let Some((semaphore, total)) = &self.permits else { return Share { _permit: None } };
         let units = (bytes as u64).div_ceil(UNIT).min(u64::from(*total));

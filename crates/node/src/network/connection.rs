@@ -1,9 +1,11 @@
-//! One connection: reads frames, passes them to the broker one after the other, writes the responses in order.
+//! Serves one connection: reads frames, passes them to the broker one at a time, and writes the
+//! responses in order.
 //!
-//! Every complete frame of a read is handled before anything is written, and one write carries all
-//! their responses; before a request waits, the responses before it are written. While produce requests wait
-//! for a disk or for replicas, further produce requests are accepted, but no others: those may depend on
-//! the pending responses. An idle connection holds no buffers.
+//! All complete frames from a read are handled first, and their responses are sent in a single
+//! write. If a request has to wait, the preceding responses are written first. While produce
+//! requests wait for a disk or for replicas, further produce requests are accepted. Other requests
+//! are held back, because they may depend on the pending results. An idle connection holds no
+//! buffers.
 
 use std::future::Future;
 use std::io;
@@ -33,11 +35,12 @@ use super::secured::{Channel, Opened};
 /// Responses are written once they reach this size, even while more requests wait to be handled.
 const OUTBOX_BYTES: usize = 256 * 1024;
 
-/// The API whose requests count towards the memory budget while they wait, because their records do.
+/// The only API whose requests keep their memory reservation while waiting, because they hold
+/// records.
 const PRODUCE: [u8; 2] = ApiKey::Produce.number().to_be_bytes();
 
-/// The APIs whose requests can be dropped when the node stops: the records that a share fetch has acquired are released
-/// with the connection.
+/// APIs whose requests can be dropped at shutdown. Records acquired by a share fetch are released
+/// when the connection closes.
 const FETCHES: [[u8; 2]; 2] =
     [ApiKey::Fetch.number().to_be_bytes(), ApiKey::ShareFetch.number().to_be_bytes()];
 
@@ -49,35 +52,35 @@ pub(super) struct ConnectionLimits {
     /// The first file descriptor that is reserved for logs.
     pub first_reserved: u64,
     pub budget: Budget,
-    /// Becomes true when the node stops: connections then finish the requests that they have begun.
+    /// Becomes true at shutdown. Connections then finish their in-flight requests.
     pub stopping: watch::Receiver<bool>,
 }
 
 impl ConnectionLimits {
-    /// The limit for requests of clients that are logged in.
+    /// Returns the request size limit for authenticated clients.
     pub(super) fn request_limit(&self) -> RequestLimit {
         RequestLimit { key: "socket.request.max.bytes", bytes_max: self.request_bytes_max }
     }
 }
 
-/// Largest size of a request, and the key that sets it.
+/// A maximum request size and the setting that controls it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestLimit {
     pub key: &'static str,
     pub bytes_max: usize,
 }
 
-/// Reason for which a connection ended.
+/// Why a connection closed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// The peer closed it, or the node stops.
+    /// The peer closed the connection, or the node is shutting down.
     Closed,
     Idle,
-    /// The session of a login has ended, and the client has not renewed it.
+    /// The SASL session expired without reauthentication.
     Expired,
     /// The peer sent something other than a valid request.
     Refused(String),
-    /// TLS or a login has failed.
+    /// The TLS handshake or SASL authentication failed.
     Unauthenticated {
         is_renewal: bool,
         reason: String,
@@ -99,7 +102,7 @@ impl From<io::Error> for Disconnect {
     }
 }
 
-/// Serves one connection without TLS and login until it ends.
+/// Serves a plaintext connection until it closes.
 pub(super) async fn serve(
     mut stream: TcpStream,
     broker: Arc<Broker>,
@@ -113,7 +116,7 @@ pub(super) async fn serve(
         .await
 }
 
-/// Serves one connection with TLS, a login or both until it ends.
+/// Serves a connection that uses TLS, SASL or both until it closes.
 pub(super) async fn serve_secured(
     opened: Opened,
     broker: Arc<Broker>,
@@ -137,13 +140,13 @@ pub(super) async fn serve_secured(
     }
 }
 
-/// The end that an error of the connection means.
+/// Maps an I/O error to a close reason.
 pub(super) fn end_after(error: &io::Error) -> End {
     match error.kind() {
         io::ErrorKind::ConnectionReset
         | io::ErrorKind::BrokenPipe
         | io::ErrorKind::UnexpectedEof => End::Closed,
-        // The peer read no response for as long as it may be idle.
+        // The peer did not read any response within the idle timeout.
         io::ErrorKind::TimedOut => End::Idle,
         _ => End::Failed(error.to_string()),
     }
@@ -157,7 +160,7 @@ struct ConnectionHandler<'a, I, O> {
     inbox: Inbox,
     pipeline: Pipeline<'a, O>,
     limits: ConnectionLimits,
-    /// The client's login, where the listener asks for one.
+    /// The client's SASL session, if the listener requires one.
     login: Option<Box<Login>>,
 }
 
@@ -214,10 +217,11 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         self.read().await
     }
 
-    /// Waits while the client is over a quota (KIP-219); responses leave before and meanwhile.
+    /// Waits while the client is throttled (KIP-219). Responses are written before and during the
+    /// wait.
     async fn unmuted(&mut self) -> Result<(), Disconnect> {
         while let Some(left) = self.connection.mute.left(|| self.broker.monotonic()) {
-            // In memory of its own: an idle connection has none for it.
+            // Boxed so that this future does not add to the size of every idle connection.
             Box::pin(self.wait_muted(left)).await?;
         }
         Ok(())
@@ -285,7 +289,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         self.pipeline.add(request, answer)
     }
 
-    /// Answers a request by which the client logs in again, once those before it are answered.
+    /// Handles a reauthentication request after all earlier requests have completed.
     async fn renew(&mut self, frame: Bytes) -> Result<(), Disconnect> {
         self.pipeline.clear().await?;
         self.pipeline.write().await?;
@@ -295,8 +299,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
 
     /// Waits until the request of this length has arrived, and reserves memory for it.
     async fn fill(&mut self, length: usize) -> Result<Option<Share>, Disconnect> {
-        // Requests that fit the read buffer are not counted, so small ones never wait behind large ones. Memory for
-        // a large one is reserved when its first bytes have arrived.
+        // Requests that fit in the read buffer are not counted, so large requests never block small
+        // ones. Memory for a large request is reserved once its first bytes have arrived.
         let begun = (4 + length).min(READ_BYTES);
         self.arrived(begun, length, false).await?;
         if 4 + length <= READ_BYTES {
@@ -307,8 +311,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         Ok(Some(share))
     }
 
-    /// Waits until the first `needed` bytes of a request have arrived; ready responses are written before and
-    /// meanwhile.
+    /// Waits until the first `needed` bytes of a request have arrived. Completed responses are
+    /// written before and during the wait.
     async fn arrived(
         &mut self,
         needed: usize,
@@ -336,8 +340,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         self.pipeline.beside(taking).await
     }
 
-    /// Waits for the response to a request, and writes the ones before it meanwhile. If the node stops first, a
-    /// fetch request is dropped and the connection ends.
+    /// Waits for the response to a request while writing earlier responses. If the node shuts down
+    /// first, a fetch request is dropped and the connection is closed.
     async fn answer<Handling: Future<Output = Answer>>(
         &mut self,
         request: &mut InFlight,
@@ -348,7 +352,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         }
         let api = request.api.to_be_bytes();
         if api != PRODUCE {
-            // A long poll or a join may wait for minutes and is small, so its memory is free for others.
+            // A long poll or a group join is small and may wait for minutes, so release its
+            // reservation.
             request.share = None;
         }
         self.pipeline.write().await?;
@@ -364,24 +369,25 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
     }
 }
 
-/// The reason for which a connection ends when no more bytes come for a request of this length.
+/// Returns the close reason when the rest of a request of `length` bytes does not arrive.
 pub(super) fn end(next: Next, length: usize) -> Disconnect {
     Disconnect::End(match next {
         Next::Bytes | Next::End => End::Closed,
         Next::Idle => End::Idle,
         Next::Slow => End::Refused(format!(
-            "a request of {length} bytes came too slowly while others waited for memory"
+            "a request of {length} bytes arrived too slowly while other requests were waiting \
+             for memory"
         )),
     })
 }
 
-/// The end after a request that is larger than the limit.
+/// Returns the close reason for a request that exceeds the size limit.
 pub(super) fn oversized(length: i32, limit: RequestLimit) -> Disconnect {
     let RequestLimit { key, bytes_max } = limit;
     // The first bytes of another protocol are read as a length.
     let reason = match &length.to_be_bytes() {
         b"GET " | b"HEAD" | b"POST" | b"PUT " => {
-            "the client speaks HTTP, as a browser does, but this port has Kafka's protocol"
+            "the client speaks HTTP, as a browser does, but this port uses the Kafka protocol"
                 .to_owned()
         }
         _ => format!("a request of {length} bytes was announced; {key} is {bytes_max}"),

@@ -1,6 +1,6 @@
-//! Rates of new connections (KIP-612): of the node, of its listeners and of addresses.
+//! Connection creation rate limits (KIP-612) per node, per listener and per IP address.
 //!
-//! While nothing is limited, a new connection costs one relaxed load for it.
+//! When no limit is set, the check costs one relaxed atomic load per connection.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::limits::ListenerNames;
 
-/// The key of a node, or of one of its listeners.
+/// Can be set for the node or for an individual listener.
 const RATE: &str = "max.connection.creation.rate";
 
 /// Limits and counters of new connections.
@@ -23,13 +23,14 @@ const RATE: &str = "max.connection.creation.rate";
 pub(crate) struct ConnectionRates {
     is_set: AtomicBool,
     state: Mutex<State>,
-    /// Time is counted from here.
+    /// The reference point for elapsed time.
     origin: Instant,
 }
 
 #[derive(Debug)]
 struct State {
-    /// The listener of other brokers, if there are further ones. It does not count towards the node's rate.
+    /// The inter-broker listener, unless it is the only listener. It is exempt from the node's
+    /// limit.
     inter_broker: Option<String>,
     rates: quota::ConnectionRates,
     has_node_limits: bool,
@@ -39,22 +40,22 @@ struct State {
     hosts: HashMap<String, Vec<IpAddr>>,
 }
 
-/// Time for which connections of one listener were held back.
+/// Total time that connections on one listener were throttled.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct HeldBack {
-    /// For the rates of the node and of the listener.
+    /// Throttle time due to the node and listener limits.
     pub served_ms: i64,
-    /// For the rate of their address.
+    /// Throttle time due to per-IP limits.
     pub refused_ms: i64,
 }
 
-/// Limits in connections a second, as configured.
+/// The configured limits, in connections per second.
 #[derive(Debug, PartialEq)]
 struct RateLimits {
     windows: Windows,
     /// `max.connection.creation.rate`
     node: Option<f64>,
-    /// The same key of single listeners; one without has that of the node.
+    /// Per-listener limits, which default to the node's limit.
     listeners: Vec<(String, Option<f64>)>,
 }
 
@@ -82,7 +83,7 @@ impl RateLimits {
 }
 
 impl ConnectionRates {
-    /// Rates of new connections on these listeners.
+    /// Creates rate limiters for the given listeners.
     pub fn new(values: &BrokerValues, names: &ListenerNames) -> Self {
         let limits = RateLimits::new(values, names);
         let state = State {
@@ -99,7 +100,7 @@ impl ConnectionRates {
         rates
     }
 
-    /// Decides on a new connection.
+    /// Decides whether to serve, delay or close a new connection.
     pub fn accept(&self, listener: &str, address: IpAddr) -> Decision {
         if !self.is_set.load(Ordering::Relaxed) {
             return Decision::Serve { after_ms: 0 };
@@ -118,13 +119,13 @@ impl ConnectionRates {
         decision
     }
 
-    /// The listeners on which connections were held back.
+    /// Returns the throttle times of listeners that have throttled connections.
     pub fn held_back(&self) -> Vec<(String, HeldBack)> {
         let state = self.state.lock();
         state.held_back.iter().map(|(listener, time)| (listener.clone(), *time)).collect()
     }
 
-    /// Takes over the values that are in force. Windows can't change.
+    /// Applies the current configuration. The sample windows cannot change.
     pub fn configure(&self, values: &BrokerValues, names: &ListenerNames) {
         self.set(&RateLimits::new(values, names));
     }
@@ -140,7 +141,7 @@ impl ConnectionRates {
         self.note(&state);
     }
 
-    /// Takes over the quotas of addresses. Hosts that had none are looked up, which may take a while.
+    /// Applies the per-IP quotas. Resolves any new hostnames, which may block.
     pub fn publish(&self, image: &MetadataImage) {
         let mut known = std::mem::take(&mut self.state.lock().hosts);
         let (mut default, mut limits, mut hosts) = (None, Vec::new(), HashMap::new());
@@ -176,7 +177,7 @@ fn resolved(host: &str) -> Vec<IpAddr> {
     match (host, 0).to_socket_addrs() {
         Ok(found) => found.map(|address| address.ip()).collect(),
         Err(error) => {
-            tracing::warn!(host, %error, "quota of a host without effect: it has no address");
+            tracing::warn!(host, %error, "ignoring the quota for a host that cannot be resolved");
             Vec::new()
         }
     }

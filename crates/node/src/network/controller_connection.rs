@@ -1,4 +1,5 @@
-//! A connection to a controller: one request after the other, as the nodes of a cluster send them.
+//! Serves a connection on a controller listener, one request at a time, which is how nodes send
+//! them.
 
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ impl Service for Arc<ControllerApis> {
 
     async fn answer(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
         let response = ControllerApis::answer(self, connection, frame).await?;
-        response.ok_or_else(|| "the controller has ended".to_owned())
+        response.ok_or_else(|| "the controller has shut down".to_owned())
     }
 }
 

@@ -1,7 +1,8 @@
-//! File descriptors: as many as the system allows, and some reserved for the logs.
+//! Raises the file descriptor limit and reserves some descriptors for the logs.
 //!
-//! The system assigns the lowest free number, so the number of an accepted socket shows how many
-//! are in use. The last ones are reserved, so that logs can be written however many clients connect.
+//! The operating system assigns the lowest free descriptor, so the number of an accepted socket
+//! indicates how many are in use. The highest numbers are reserved so that logs stay writable no
+//! matter how many clients connect.
 
 use ottla_world::real::raise_open_files_limit;
 
@@ -10,7 +11,8 @@ const RESERVED_SHARE: u64 = 8;
 const RESERVED_MIN: u64 = 16;
 const RESERVED_MAX: u64 = 1024;
 
-/// Number of files that the logs may have open at once: `ottla.log.open.files.max`, or half of the process's limit.
+/// Returns how many files the logs may keep open: `ottla.log.open.files.max`, or half of the
+/// process limit.
 pub fn for_logs(configured: i64) -> usize {
     let most = match u64::try_from(configured) {
         Ok(most) => most,
@@ -19,8 +21,8 @@ pub fn for_logs(configured: i64) -> usize {
     usize::try_from(most).unwrap_or(usize::MAX)
 }
 
-/// Raises the limit of this process as far as it may, as a JVM does, and returns the first descriptor that is
-/// reserved for logs.
+/// Raises this process's limit to the maximum allowed, as the JVM does, and returns the first
+/// descriptor that is reserved for logs.
 pub fn claim() -> u64 {
     ceiling(raise_open_files_limit())
 }

@@ -1,4 +1,5 @@
-//! `listeners`, `advertised.listeners` and the protocol map, parsed and checked against each other.
+//! Parses `listeners`, `advertised.listeners` and the protocol map, and checks that they are
+//! consistent.
 
 use std::fmt;
 
@@ -10,16 +11,16 @@ use crate::authentication::protocol::ProtocolMap;
 use crate::error::StartError;
 use crate::membership::has_role;
 
-/// A `NAME://host:port`.
+/// A listener address in the form `NAME://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// The listener's name, upper case.
+    /// Listener name, in uppercase.
     pub name: String,
-    /// Empty: every address.
+    /// An empty host means all interfaces.
     pub host: String,
-    /// 0: any free port.
+    /// Port 0 means any free port.
     pub port: u16,
-    /// Its security protocol.
+    /// The listener's security protocol.
     pub protocol: SecurityProtocol,
 }
 
@@ -33,7 +34,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// The endpoints that a node binds, and those that it advertises.
+/// The endpoints that a node binds and advertises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoints {
     /// Listeners that serve the broker's APIs.
@@ -42,17 +43,18 @@ pub struct Endpoints {
     pub controller: Vec<Endpoint>,
     /// Endpoints for clients, one for each broker listener; port 0 stands for the bound port.
     pub advertised: Vec<Endpoint>,
-    /// Endpoints of the controller for other nodes, one for each of its listeners; port 0 as above.
+    /// Controller endpoints advertised to other nodes, one per controller listener; port 0 stands
+    /// for the bound port.
     pub advertised_controller: Vec<Endpoint>,
-    /// The name of the listener that other brokers use.
+    /// Name of the inter-broker listener.
     pub inter_broker: String,
 }
 
 impl Endpoints {
-    /// Reads and checks the endpoints of a configuration.
+    /// Parses and validates the configured endpoints.
     ///
     /// # Errors
-    /// A malformed or contradictory entry, with what to write instead.
+    /// An entry is malformed or inconsistent. The hint suggests a fix.
     pub fn from_config(config: &ServerConfig) -> Result<Self, StartError> {
         let protocols = ProtocolMap::new(config)?;
         let all = parse_all(config, "listeners", &protocols)?;
@@ -66,7 +68,7 @@ impl Endpoints {
             if controller.is_empty() {
                 return Err(StartError::config(
                     "listeners",
-                    "names no listener for the controller",
+                    "has no listener for the controller",
                 )
                 .hint("add controller.listener.names=CONTROLLER, and CONTROLLER://:9093 here"));
             }
@@ -80,7 +82,7 @@ impl Endpoints {
             });
         }
         if broker.is_empty() {
-            return Err(StartError::config("listeners", "names no listener for the broker")
+            return Err(StartError::config("listeners", "has no listener for the broker")
                 .hint("add one, for example PLAINTEXT://:9092"));
         }
         let advertised = advertised(config, &broker, &controller_names, &protocols)?;
@@ -104,11 +106,11 @@ fn advertised(
                 key,
                 format!("{endpoint} can't be reached by a client"),
             )
-            .hint("write a host name or address that clients can connect to"));
+            .hint("specify a host name or address that clients can connect to"));
         }
         if !broker.iter().any(|listener| listener.name == endpoint.name) {
             return Err(StartError::config(key, format!("{} is not in listeners", endpoint.name))
-                .hint("advertise only names that listeners binds"));
+                .hint("advertise only listener names that appear in listeners"));
         }
     }
     if given.is_empty() {
@@ -118,7 +120,7 @@ fn advertised(
     Ok(given)
 }
 
-/// Endpoints of `advertised.listeners`, else those of `listeners`.
+/// Returns each controller endpoint from `advertised.listeners`, falling back to `listeners`.
 fn advertised_controller(
     config: &ServerConfig,
     controller: &[Endpoint],
@@ -134,8 +136,8 @@ fn advertised_controller(
     Ok(advertised)
 }
 
-/// Gives endpoints without a host the name of this machine, as Kafka does. The look-up may take a while, so it is done
-/// once, and only if it is needed.
+/// Fills in this machine's hostname for endpoints without a host, as Kafka does. The lookup can be
+/// slow, so it runs at most once and only when needed.
 fn name_own_host(endpoints: &mut [Endpoint]) {
     let mut own_name = None;
     for endpoint in endpoints {
@@ -145,8 +147,8 @@ fn name_own_host(endpoints: &mut [Endpoint]) {
     }
 }
 
-/// The listener that other brokers use: the one that is named, or the one with the name of the protocol. They find it
-/// among the advertised ones.
+/// Returns the name of the inter-broker listener, which is either configured explicitly or named
+/// after the security protocol. It must be advertised so that other brokers can find it.
 fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String, StartError> {
     let (by_name, by_protocol) = ("inter.broker.listener.name", "security.inter.broker.protocol");
     let named = config.text(by_name).map(upper);
@@ -160,7 +162,7 @@ fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String
         (Some(name), None) if is_known(&name) => Ok(name),
         (Some(name), None) => {
             Err(StartError::config(by_name, format!("{name} is not in listeners"))
-                .hint("name one of the listeners that the broker binds"))
+                .hint("specify one of the broker's listeners"))
         }
         (None, Some(protocol)) if is_known(&protocol) => Ok(protocol),
         (None, Some(protocol)) => {
@@ -178,7 +180,7 @@ fn unique(endpoints: &[Endpoint], key: &str) -> Result<(), StartError> {
         let earlier = &endpoints[..at];
         if earlier.iter().any(|other| other.name == endpoint.name) {
             return Err(StartError::config(key, format!("{} is listed twice", endpoint.name))
-                .hint("each listener needs a name of its own"));
+                .hint("each listener needs a unique name"));
         }
         let same_port = |other: &&Endpoint| other.port == endpoint.port && endpoint.port != 0;
         if let Some(other) = earlier.iter().find(same_port)
@@ -199,7 +201,7 @@ fn parse_all(
     let parsed = config.list(key).into_iter().map(|entry| {
         let (name, host, port) = parse(&entry).ok_or_else(|| {
             StartError::config(key, format!("{entry} is not an endpoint"))
-                .hint("write NAME://host:port, for example PLAINTEXT://localhost:9092")
+                .hint("use NAME://host:port, for example PLAINTEXT://localhost:9092")
         })?;
         let protocol = protocols.of(&name)?;
         Ok(Endpoint { name, host, port, protocol })

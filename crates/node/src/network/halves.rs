@@ -1,5 +1,5 @@
-//! Both directions of a connection, as the rest needs them. TCP's are here, and cost nothing more than the calls
-//! themselves; [`super::tls_stream`] has those of TLS.
+//! Traits for the read and write halves of a connection. The TCP implementations here add no
+//! overhead to the underlying calls. [`super::tls_stream`] has the TLS implementations.
 
 use std::future::Future;
 use std::io::{self, IoSlice};
@@ -16,12 +16,13 @@ use tokio::time::timeout;
 
 use super::transfer;
 
-/// Bytes from the peer.
+/// The read half of a connection.
 pub(super) trait Incoming: Send {
     /// Waits until there may be bytes to read.
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
 
-    /// Reads what has arrived into the free room of `buffer`; pending if that is nothing.
+    /// Reads available bytes into the spare capacity of `buffer`. Returns `Pending` if none are
+    /// available.
     fn poll_read(
         &mut self,
         context: &mut Context<'_>,
@@ -29,25 +30,25 @@ pub(super) trait Incoming: Send {
     ) -> Poll<io::Result<usize>>;
 }
 
-/// Bytes to the peer.
+/// The write half of a connection.
 pub(super) trait Outgoing: Send + Sync {
-    /// Takes as many bytes as can go out now.
+    /// Writes as many bytes as possible without blocking.
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize>;
 
-    /// As [`Outgoing::try_write`], for several pieces.
+    /// Like [`Outgoing::try_write`], but for multiple buffers.
     fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize>;
 
-    /// Sends what was taken and is still here.
+    /// Sends any buffered bytes.
     fn try_flush(&self) -> io::Result<()>;
 
-    /// Waits until there is room for more.
+    /// Waits until the socket is writable.
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// Sends a range of a file that has a descriptor.
+    /// Sends a byte range of a file that has a descriptor.
     ///
     /// # Errors
-    /// The connection has ended, the peer takes nothing for as long as `wait_max` (`TimedOut`), or the file has
-    /// become shorter (`UnexpectedEof`).
+    /// The connection is closed, the peer reads nothing for `wait_max` (`TimedOut`), or the file
+    /// was truncated (`UnexpectedEof`).
     fn send_file(
         &self,
         file: &dyn File,
@@ -100,7 +101,7 @@ impl Outgoing for WriteHalf<'_> {
 /// Sends all of `bytes`.
 ///
 /// # Errors
-/// The connection has ended, or the peer takes nothing for as long as `wait_max` (`TimedOut`).
+/// The connection is closed, or the peer reads nothing for `wait_max` (`TimedOut`).
 pub(super) async fn write_all(
     stream: &impl Outgoing,
     mut bytes: &[u8],
@@ -116,10 +117,10 @@ pub(super) async fn write_all(
     flush(stream, wait_max).await
 }
 
-/// Sends what is still here.
+/// Sends any buffered bytes.
 ///
 /// # Errors
-/// As [`write_all`].
+/// See [`write_all`].
 pub(super) async fn flush(stream: &impl Outgoing, wait_max: Duration) -> io::Result<()> {
     while let Err(error) = stream.try_flush() {
         wait_after(stream, error, wait_max).await?;
@@ -127,7 +128,7 @@ pub(super) async fn flush(stream: &impl Outgoing, wait_max: Duration) -> io::Res
     Ok(())
 }
 
-/// Waits for room after a write that found none. Other errors are returned.
+/// Waits until the socket is writable after a `WouldBlock` error. Returns any other error.
 pub(super) async fn wait_after(
     stream: &impl Outgoing,
     error: io::Error,

@@ -1,11 +1,12 @@
-//! The canonical name of this machine, which stands for a listener without a host.
+//! Determines this machine's canonical hostname, which is advertised for listeners without a host.
 //!
-//! It is found as Java finds it for Kafka: the host name's address, and the name of that address. In a pod this is
-//! the name that other pods can resolve, where the host name is its first part only.
+//! As in Java, the hostname is resolved to an address, followed by a reverse lookup. In a
+//! Kubernetes pod this yields the fully qualified name that other pods can resolve, whereas the
+//! hostname is only its first label.
 
 use std::net::{IpAddr, ToSocketAddrs};
 
-/// Looks the canonical name up; `localhost` if the host name does not resolve.
+/// Returns the canonical hostname, or `localhost` if the hostname does not resolve.
 pub(super) fn canonical_host_name() -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
     canonical(&name, addresses_of, |address| dns_lookup::lookup_addr(&address).ok())
@@ -24,7 +25,7 @@ fn canonical(
     let mut addresses = addresses_of(host_name);
     addresses.sort_by_key(IpAddr::is_ipv6);
     let Some(address) = addresses.first().copied() else { return "localhost".to_owned() };
-    // A name that does not lead back to the address would send clients elsewhere.
+    // A name that does not resolve back to the address would misdirect clients.
     let name = name_of(address).filter(|name| addresses_of(name).contains(&address));
     name.unwrap_or_else(|| address.to_string())
 }

@@ -1,8 +1,8 @@
-//! The read buffer of a connection: one read takes as many requests as have arrived.
+//! The read buffer of a connection. A single read picks up all requests that have arrived.
 //!
-//! An idle connection has no buffer; the connections of a thread pass one on. The timer and the stop signal are
-//! set up once for a connection and polled only when something woke it, so that waiting for the next
-//! request costs nothing.
+//! An idle connection holds no buffer, and connections on the same thread reuse a spare buffer. The
+//! idle timer and the shutdown signal are registered once per connection and polled only after a
+//! wakeup, so waiting for the next request has no extra cost.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
@@ -22,16 +22,18 @@ use super::halves::Incoming;
 /// Size of a read when no large request is expected.
 pub(super) const READ_BYTES: usize = 16 * 1024;
 
-/// Memory that is allocated at once for a request whose length is known but that has not arrived.
+/// Maximum size of one allocation for a request whose length is known but whose bytes have not
+/// arrived.
 const RESERVE_BYTES_MAX: usize = 1 << 20;
 
-/// While others wait for memory, a request that has memory reserved must arrive at this pace.
+/// Minimum rate at which a request with a memory reservation must arrive while other connections
+/// wait for memory.
 const PACE_BYTES: usize = 16 * 1024;
 const PACE: Duration = Duration::from_secs(3);
 
 thread_local! {
-    /// An unused read buffer, most often that of the last connection: its memory is in the cache, and an
-    /// allocation of this size is slow.
+    /// A spare read buffer, usually from the most recent connection. It is likely still in the CPU
+    /// cache, and allocations of this size are slow.
     static SPARE: Cell<Option<BytesMut>> = const { Cell::new(None) };
 }
 
@@ -40,29 +42,29 @@ thread_local! {
 pub(super) enum Next {
     Bytes,
     Idle,
-    /// Bytes come too slowly while other connections wait for the reserved memory.
+    /// The request is arriving too slowly while other connections wait for its reserved memory.
     Slow,
-    /// The peer closed the connection, or the node stops.
+    /// The peer closed the connection, or the node is shutting down.
     End,
 }
 
-/// Bytes that have arrived and are not handled yet.
+/// Received bytes that have not been handled yet.
 pub(super) struct Inbox {
     buffer: BytesMut,
     /// The buffer is larger than `READ_BYTES`.
     has_grown: bool,
     idle: Duration,
-    /// Time since which nothing has arrived; `None` until the connection waits.
+    /// Start of the current idle period; `None` until the connection starts waiting.
     quiet_since: Option<Instant>,
     timer: Pin<Box<Sleep>>,
     stopping: watch::Receiver<bool>,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
-    /// True once timer and stop signal have been polled, so that they wake the connection.
+    /// True once the timer and the shutdown signal have been polled, which registers their wakers.
     is_armed: bool,
 }
 
 impl Inbox {
-    /// An empty inbox whose waits end after `idle`, and when `stopping` becomes true.
+    /// Creates an empty inbox that stops waiting after `idle`, or when `stopping` becomes true.
     pub(super) fn new(idle: Duration, stopping: watch::Receiver<bool>) -> Self {
         let mut signal = stopping.clone();
         Self {
@@ -84,16 +86,16 @@ impl Inbox {
         self.buffer.len() >= needed
     }
 
-    /// The length of the frame at the front, once its first four bytes have arrived.
+    /// Returns the length of the next frame, once its four-byte prefix has arrived.
     pub(super) fn frame_length(&self) -> Option<i32> {
         self.buffer.first_chunk::<4>().map(|prefix| i32::from_be_bytes(*prefix))
     }
 
-    /// Reads until the first `needed` bytes have arrived. `budget` is given if memory is reserved for them: a slow
-    /// request then ends when others wait for memory.
+    /// Reads until the first `needed` bytes have arrived. Pass `budget` if memory is reserved for
+    /// them; a slow request is then aborted when other connections wait for memory.
     ///
     /// # Errors
-    /// The connection failed; `Err(next)` inside: why no more bytes come.
+    /// The outer error is an I/O error. The inner error says why no more bytes will be read.
     pub(super) async fn fill(
         &mut self,
         stream: &mut impl Incoming,
@@ -149,19 +151,19 @@ impl Inbox {
         Ok(self.take(length))
     }
 
-    /// Counts idle time from `at` on: until then the peer waited for a response.
+    /// Restarts the idle period at `at`, because the peer was waiting for a response until then.
     pub(super) fn quiet_from(&mut self, at: Instant) {
         self.quiet_since = Some(at);
     }
 
-    /// Removes the frame of this length, which has arrived, and returns it without its length prefix.
+    /// Removes a fully received frame of `length` bytes and returns it without its length prefix.
     pub(super) fn take(&mut self, length: usize) -> Bytes {
         self.quiet_since = None;
         self.buffer.advance(4);
         self.buffer.split_to(length).freeze()
     }
 
-    /// Waits for bytes and reads those that have arrived.
+    /// Waits for data and reads what is available.
     pub(super) async fn read(&mut self, stream: &mut impl Incoming) -> io::Result<Next> {
         loop {
             if let Some(next) = self.ready(stream).await? {
@@ -170,7 +172,7 @@ impl Inbox {
             if self.buffer.capacity() == self.buffer.len() {
                 self.make_room();
             }
-            // Pending: the readiness was spurious.
+            // `Pending` means that the readiness event was spurious.
             let buffer = &mut self.buffer;
             let read = poll_fn(|context| Poll::Ready(stream.poll_read(context, buffer))).await;
             if let Poll::Ready(count) = read {
@@ -188,7 +190,7 @@ impl Inbox {
         self.buffer.reserve(READ_BYTES);
     }
 
-    /// Passes the empty buffer on, unless a request that was read into it is still in use.
+    /// Makes the empty buffer this thread's spare, unless a request still references it.
     fn release_buffer(&mut self) {
         let mut buffer = std::mem::take(&mut self.buffer);
         if !std::mem::take(&mut self.has_grown) && buffer.try_reclaim(READ_BYTES) {
@@ -196,7 +198,8 @@ impl Inbox {
         }
     }
 
-    /// Waits until the socket is readable and returns `None`, or the reason why no more bytes come.
+    /// Waits until the socket is readable and returns `None`, or returns the reason to stop
+    /// reading.
     async fn ready(&mut self, stream: &mut impl Incoming) -> io::Result<Option<Next>> {
         let mut is_first = true;
         poll_fn(|context| {
@@ -213,8 +216,9 @@ impl Inbox {
         .await
     }
 
-    /// Begins to wait on an empty socket. Returns true if timer and stop signal have to be polled: each wakes the
-    /// connection once, and that may have been while it waited for something else.
+    /// Prepares to wait on a socket with no data. Returns true if the timer and the shutdown signal
+    /// must be polled. Each wakes the connection only once, possibly while it was waiting for
+    /// something else.
     fn begin_waiting(&mut self) -> bool {
         if self.buffer.is_empty() {
             self.release_buffer();
@@ -336,7 +340,7 @@ mod tests {
         peer.write_all(b"\0\0\0\x01").await.expect("written");
         assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::Bytes);
         assert!(poll_once(pin!(inbox.read(&mut stream))).await.is_pending());
-        // The signal comes while the connection does not wait for bytes.
+        // The signal arrives while the connection is not reading.
         stop.send(true).expect("received");
         tokio::task::yield_now().await;
         assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::End);

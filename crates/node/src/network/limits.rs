@@ -1,7 +1,8 @@
-//! Limits on connections: their number in all, by listener and by address, and the rate of new ones.
+//! Connection limits: total, per listener, per IP address, and the connection creation rate.
 //!
-//! The listener that other brokers use does not count against `max.connections`, where there are further ones
-//! (KIP-402): clients can't keep a broker out of its cluster. A controller's listeners count by themselves.
+//! Unless it is the only listener, the inter-broker listener is exempt from `max.connections`
+//! (KIP-402), so clients cannot lock a broker out of its cluster. Controller listeners are counted
+//! separately.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -14,26 +15,26 @@ use tokio::sync::Notify;
 
 use super::connection_rates::ConnectionRates;
 
-/// The key of a node, or of one of its listeners.
+/// Can be set for the node or for an individual listener.
 const COUNT: &str = "max.connections";
 
 /// The names of the listeners that share limits.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ListenerNames {
     pub all: Vec<String>,
-    /// The one that other brokers use, if there are further ones.
+    /// The inter-broker listener, unless it is the only listener.
     pub inter_broker: Option<String>,
 }
 
 impl ListenerNames {
-    /// The listeners of a broker, or of a controller, which has none for other brokers.
+    /// Creates the list for a broker, or for a controller, which has no inter-broker listener.
     pub fn new(all: Vec<String>, inter_broker: Option<&str>) -> Self {
         let inter_broker = inter_broker.filter(|_| all.len() > 1).map(str::to_owned);
         Self { all, inter_broker }
     }
 }
 
-/// The number of connections and its limits, which can change while the node runs.
+/// Connection counts and their limits, which can be updated dynamically.
 #[derive(Debug)]
 pub struct Limits {
     names: ListenerNames,
@@ -48,19 +49,19 @@ struct State {
     settings: CountSettings,
     overrides: HashMap<IpAddr, usize>,
     total: usize,
-    /// In the order of the names.
+    /// In the same order as the listener names.
     by_listener: Vec<usize>,
     by_address: HashMap<IpAddr, usize>,
 }
 
-/// Limits on numbers, as configured.
+/// The configured connection count limits.
 #[derive(Debug, PartialEq)]
 struct CountSettings {
     most: usize,
     most_per_address: usize,
-    /// Items `host:count`.
+    /// A comma-separated list of `host:count` entries.
     overrides: String,
-    /// In the order of the names.
+    /// In the same order as the listener names.
     most_per_listener: Vec<usize>,
 }
 
@@ -68,7 +69,7 @@ impl CountSettings {
     fn new(values: &BrokerValues, names: &ListenerNames) -> Self {
         let count =
             |text: Option<String>| text.and_then(|text| text.parse().ok()).unwrap_or(usize::MAX);
-        // A listener without a limit of its own has that of the node.
+        // A listener's limit defaults to the node's limit.
         let of_listener = |listener: ListenerValues<'_>| count(listener.text(COUNT));
         Self {
             most: count(values.text(COUNT)),
@@ -83,17 +84,17 @@ impl CountSettings {
     }
 }
 
-/// The permission for one connection; returned when dropped.
+/// A permit for one connection, released on drop.
 #[derive(Debug)]
 pub struct ConnectionPermit {
     limits: Arc<Limits>,
     address: IpAddr,
-    /// The place of its listener.
+    /// Index of the connection's listener.
     listener: usize,
 }
 
 impl Limits {
-    /// Limits on the connections of these listeners.
+    /// Creates the limits for the given listeners.
     #[must_use]
     pub(crate) fn new(values: &BrokerValues, names: ListenerNames) -> Arc<Self> {
         let settings = CountSettings::new(values, &names);
@@ -108,12 +109,12 @@ impl Limits {
         Arc::new(Self { names, state: Mutex::new(state), changed: Notify::new(), rates })
     }
 
-    /// Limits on the rate of new connections.
+    /// Returns the connection creation rate limits.
     pub(crate) fn rates(&self) -> &ConnectionRates {
         &self.rates
     }
 
-    /// Takes over what has changed in the cluster's metadata. Open connections stay open.
+    /// Applies changes in the cluster metadata. Open connections are not affected.
     pub(crate) fn publish(
         &self,
         values: &BrokerValues,
@@ -131,7 +132,7 @@ impl Limits {
 
     fn configure(&self, values: &BrokerValues) {
         let settings = CountSettings::new(values, &self.names);
-        // Hosts are looked up outside the lock, and only if they are others.
+        // Resolve hostnames outside the lock, and only if the overrides changed.
         let has_overrides = self.state.lock().settings.overrides != settings.overrides;
         let overrides = has_overrides.then(|| parse_overrides(&settings.overrides));
         let mut state = self.state.lock();
@@ -145,15 +146,15 @@ impl Limits {
 
     fn place(&self, listener: &str) -> usize {
         let place = self.names.all.iter().position(|name| name == listener);
-        place.expect("the names are those of all listeners with these limits")
+        place.expect("every listener that uses these limits is listed")
     }
 
-    /// Returns true for the listener that other brokers use, where there are further ones.
+    /// Returns true for the inter-broker listener, unless it is the only listener.
     pub(crate) fn is_for_brokers(&self, listener: &str) -> bool {
         self.names.inter_broker.as_deref() == Some(listener)
     }
 
-    /// Waits until one more connection fits on a listener.
+    /// Waits until the listener can accept another connection.
     pub async fn room(&self, listener: &str) {
         let place = self.place(listener);
         let is_free_of_total = self.is_for_brokers(listener);
@@ -170,7 +171,8 @@ impl Limits {
         }
     }
 
-    /// Permits a connection from `address`; `None` if that address has reached its limit.
+    /// Acquires a permit for a connection from `address`. Returns `None` if the address has reached
+    /// its limit.
     #[must_use]
     pub fn enter(self: &Arc<Self>, listener: &str, address: IpAddr) -> Option<ConnectionPermit> {
         let listener = self.place(listener);
@@ -189,7 +191,7 @@ impl Limits {
         Some(ConnectionPermit { limits: Arc::clone(self), address, listener })
     }
 
-    /// Number of open connections.
+    /// Returns the number of open connections.
     #[must_use]
     pub fn count(&self) -> usize {
         self.state.lock().total

@@ -1,7 +1,8 @@
-//! Binds the listeners and accepts connections, within the limits on them.
+//! Binds the listeners and accepts connections within the configured limits.
 //!
-//! At `max.connections` accepting pauses until a connection ends; over `max.connections.per.ip` a
-//! connection is closed at once. Without file descriptors accepting pauses and goes on.
+//! At `max.connections`, accepting pauses until a connection closes. A connection that exceeds
+//! `max.connections.per.ip` is closed immediately. If file descriptors run out, accepting pauses
+//! briefly and then resumes.
 
 use std::future::Future;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -36,26 +37,26 @@ use crate::error::{LIST_SOCKETS, StartError};
 /// Interval between warnings about connections that can't be accepted.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Pause after the system has refused a connection, for example without free descriptors.
+/// Backoff after `accept` fails, for example because no file descriptor is free.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Configured sizes of a socket's buffers and queue.
+/// Configured socket buffer sizes and listen backlog.
 #[derive(Clone, Copy, Debug)]
 pub struct SocketOptions {
-    /// `None` leaves the size to the system, which adapts it to the connection's speed.
+    /// `None` lets the operating system auto-tune the size.
     pub send_buffer_bytes: Option<usize>,
-    /// As above.
+    /// `None` lets the operating system auto-tune the size.
     pub receive_buffer_bytes: Option<usize>,
     pub backlog: i32,
 }
 
-/// A bound listener that does not accept yet.
+/// A bound listener that is not accepting connections yet.
 #[derive(Debug)]
 pub struct Bound {
     pub endpoint: Endpoint,
     /// True if it serves the controller's APIs.
     pub is_controller: bool,
-    /// The bound port, also if the configured one is 0.
+    /// The actual port, even if port 0 was configured.
     pub port: u16,
     listener: TcpListener,
 }
@@ -74,7 +75,8 @@ impl Bound {
             StartError::new(format!("cannot listen on {endpoint}"), error)
         };
         let address = resolve(&endpoint).map_err(|error| {
-            failed(&error).hint("write a host name or address of this machine, or none for all")
+            failed(&error).hint("specify a host name or address of this machine, or leave the host empty for all \
+                 interfaces")
         })?;
         let bound = listen(address, options).and_then(|socket| {
             let listener = TcpListener::from_std(socket.into())?;
@@ -87,20 +89,21 @@ impl Bound {
     }
 }
 
-/// The next step after an endpoint could not be bound.
+/// Returns a hint for a bind failure.
 fn remedy(endpoint: &Endpoint, error: &std::io::Error) -> String {
     let Endpoint { name, host, port, .. } = endpoint;
     let host = if host.is_empty() { "localhost" } else { host.as_str() };
     let cause = match error.kind() {
         std::io::ErrorKind::AddrNotAvailable => {
             return format!(
-                "no interface of this machine has the address {host}; an address by which others reach it \
+                "no interface of this machine has the address {host}; an external address \
                  belongs in advertised.listeners"
             );
         }
         std::io::ErrorKind::PermissionDenied => "ports below 1024 need root;".to_owned(),
         _ => format!(
-            "is another server running? `{LIST_SOCKETS} | grep :{port}` shows what has the port;"
+            "is another server running? `{LIST_SOCKETS} | grep :{port}` shows what is using \
+             the port;"
         ),
     };
     format!("{cause} choose another port with --override listeners={name}://{host}:PORT")
@@ -125,7 +128,7 @@ fn listen(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket
         if address.is_ipv6() && error.kind() == std::io::ErrorKind::AddrInUse {
             return Err(error);
         }
-        // The machine has no IPv6, or another socket has the port on an IPv6 address.
+        // The machine has no IPv6, or the port is already bound on an IPv6 address.
         open(SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port())), options)
     })
 }
@@ -152,10 +155,10 @@ fn open(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> 
 
 /// Serves the connections of a listener.
 pub(super) trait Service: Clone + Send + Sync + 'static {
-    /// The broker of this node, if it has one.
+    /// Returns this node's broker, if it has one.
     fn broker(&self) -> Option<&Broker>;
 
-    /// Serves a connection without TLS and login until it ends.
+    /// Serves a plaintext connection until it closes.
     fn serve(
         self,
         stream: TcpStream,
@@ -163,17 +166,18 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
         limits: ConnectionLimits,
     ) -> impl Future<Output = End> + Send;
 
-    /// Serves a connection with TLS, a login or both until it ends.
+    /// Serves a connection that uses TLS, SASL or both until it closes.
     fn serve_secured(
         self,
         opened: Opened,
         limits: ConnectionLimits,
     ) -> impl Future<Output = End> + Send;
 
-    /// Answers one request, as ApiVersions before a login, with a frame.
+    /// Handles a single request, such as ApiVersions before authentication, and returns the
+    /// response frame.
     ///
     /// # Errors
-    /// The reason for which the connection ends.
+    /// Returns the reason for closing the connection.
     fn answer(
         &self,
         connection: &Arc<Connection>,
@@ -206,7 +210,7 @@ impl Service for Arc<Broker> {
     }
 }
 
-/// Tells the broker that a connection has ended, also after a panic.
+/// Notifies the broker when a connection closes, even after a panic.
 struct Connected {
     broker: Arc<Broker>,
     id: u64,
@@ -236,11 +240,11 @@ pub struct NetworkOptions {
     pub node_id: i32,
 }
 
-/// The bound listeners of a broker or a controller, each with its protection.
+/// The bound listeners of a broker or controller, each with its authentication state.
 pub(crate) type SecuredListeners = Vec<(Bound, Arc<ListenerAuthentication>)>;
 
 impl Network {
-    /// Begins to accept on the bound listeners of a broker, or of a controller.
+    /// Starts accepting connections on the bound listeners of a broker or controller.
     #[must_use]
     pub(super) fn serve<S: Service>(
         bound: SecuredListeners,
@@ -257,7 +261,7 @@ impl Network {
             stopping,
         };
         let mut accepting = JoinSet::new();
-        // Clients that fill their slots must not keep other brokers from logging in.
+        // Separate pools, so that clients cannot prevent other brokers from authenticating.
         let (of_clients, of_brokers) = (Arc::<LoginSlots>::default(), Arc::<LoginSlots>::default());
         for (listener, security) in bound {
             let is_for_brokers = limits.is_for_brokers(&listener.endpoint.name);
@@ -309,7 +313,7 @@ impl Network {
 
 static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(0);
 
-/// The protection of a listener, and what its log lines say.
+/// A listener's authentication state, and context for its log messages.
 #[derive(Clone)]
 struct Guard {
     security: Arc<ListenerAuthentication>,
@@ -351,7 +355,7 @@ async fn accept<S: Service>(
         let address = canonical(peer.ip());
         match limits.rates().accept(&endpoint.name, address) {
             Decision::Serve { after_ms: 0 } => {}
-            // The rate is that of the listener or the node: no other connection is accepted before.
+            // The listener or node limit was reached, so delay all further accepts too.
             Decision::Serve { after_ms } => delay(after_ms, &mut stopping).await,
             Decision::Close { after_ms } => {
                 tracing::debug!(
@@ -410,7 +414,7 @@ async fn accept<S: Service>(
     while connections.join_next().await.is_some() {}
 }
 
-/// Waits for a delay of a quota, which is one window at most, or until the node stops.
+/// Waits out a throttle delay, which is at most one quota window, or until the node shuts down.
 async fn delay(milliseconds: i64, stopping: &mut watch::Receiver<bool>) {
     let stopped = async {
         let _ = stopping.wait_for(|stopping| *stopping).await;
@@ -431,7 +435,7 @@ fn report(connection: &Connection, end: End) {
 }
 
 impl Guard {
-    /// Serves a connection with TLS, a login or both until it ends.
+    /// Serves a connection that uses TLS, SASL or both until it closes.
     async fn serve(
         &self,
         service: impl Service,
@@ -459,7 +463,8 @@ impl Guard {
         }
     }
 
-    /// Counts a failed login, and logs it in Kafka's words, for which operators have alerts. The claim follows them.
+    /// Counts an authentication failure and logs it with Kafka's wording, which operators alert on.
+    /// The claimed identity follows the message.
     fn report_failure(
         &self,
         connection: &Connection,
@@ -485,7 +490,7 @@ impl Guard {
     }
 }
 
-/// Warnings about connections that can't be accepted, at a limited rate.
+/// Rate-limits warnings about connections that cannot be accepted.
 #[derive(Default)]
 struct AcceptWarnings {
     last: Option<Instant>,
@@ -505,7 +510,7 @@ impl AcceptWarnings {
     }
 }
 
-/// Waits for room under `max.connections`, then for a connection.
+/// Waits until `max.connections` allows another connection, then accepts it.
 async fn accept_within(
     listener: &TcpListener,
     name: &str,
@@ -515,7 +520,7 @@ async fn accept_within(
     listener.accept().await
 }
 
-/// The IPv4 address of an IPv4 peer of an IPv6 socket.
+/// Converts an IPv4-mapped IPv6 address to IPv4.
 fn canonical(address: IpAddr) -> IpAddr {
     address.to_canonical()
 }
@@ -560,7 +565,7 @@ mod tests {
         let untouched = Socket::new(Domain::IPV4, Type::STREAM, Some(Protocol::TCP)).expect("one");
         let system = (untouched.send_buffer_size(), untouched.recv_buffer_size());
         assert_eq!(sizes(None, None), (system.0.expect("a size"), system.1.expect("a size")));
-        // Linux counts its own overhead in: twice what was asked for.
+        // Linux doubles the requested size to account for its overhead.
         let factor = if cfg!(target_os = "linux") { 2 } else { 1 };
         assert_eq!(sizes(Some(10_240), Some(20_480)), (10_240 * factor, 20_480 * factor));
     }

@@ -1,7 +1,7 @@
-//! The login of one connection: the first one, and its renewals (KIP-368).
+//! SASL authentication and reauthentication (KIP-368) on one connection.
 //!
-//! Before the first one ends, only ApiVersions and the requests of the login are answered, within small limits. A
-//! failure is answered late, and ends the connection.
+//! Until the client has authenticated, only ApiVersions and SASL requests are served, with tight
+//! size limits. After a failure, the response is delayed and the connection is closed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,43 +25,45 @@ use crate::authentication::{LoginOutcome, Logins};
 const HANDSHAKE: i16 = ApiKey::SaslHandshake.number();
 const AUTHENTICATE: i16 = ApiKey::SaslAuthenticate.number();
 
-/// Memory that the elements of a request's arrays may take.
+/// Memory limit for the decoded array elements of one request.
 const ELEMENT_BYTES_MAX: usize = 64 * 1024;
 
-/// The login of a connection.
+/// The SASL state of a connection.
 pub(super) struct Login {
     logins: Arc<Logins>,
     session: SaslSession,
-    /// The connection under its last login.
+    /// The connection with its most recently authenticated principal.
     connection: Arc<Connection>,
-    /// False until the first login is complete.
+    /// False until the initial authentication completes.
     is_renewal: bool,
 }
 
-/// The answer to a request of a login.
+/// The action to take for a SASL request.
 enum LoginAnswer {
-    /// A response, as a frame.
+    /// Send this response frame.
     Respond(Bytes),
-    /// The same, late; then the connection ends for this reason.
+    /// Send this response frame after a delay, then close the connection for the given reason.
     Refuse(Bytes, String),
-    /// No response: the connection ends.
+    /// Close the connection without a response.
     Close(String),
-    /// The same, since the session has ended and the client goes on without a renewal.
+    /// Close the connection without a response, because the session expired and the client did not
+    /// reauthenticate.
     Expire,
 }
 
 impl Login {
-    /// A login that has not begun.
+    /// Creates the state for an unauthenticated connection.
     pub(super) fn new(logins: Arc<Logins>, connection: Arc<Connection>) -> Self {
         Self { logins, session: SaslSession::default(), connection, is_renewal: false }
     }
 
-    /// The connection under its last login.
+    /// Returns the connection with its most recently authenticated principal.
     pub(super) fn connection(&self) -> &Arc<Connection> {
         &self.connection
     }
 
-    /// True for requests that go to [`Login::serve`]: those of a login, and all others while one is due.
+    /// Returns true if [`Login::serve`] must handle the request: any SASL request, and every
+    /// request while authentication is required.
     pub(super) fn takes(&self, api: i16) -> bool {
         let is_over = |end: i64| self.logins.now_ms() > end;
         [HANDSHAKE, AUTHENTICATE].contains(&api)
@@ -69,7 +71,7 @@ impl Login {
             || self.session.expires_at_ms().is_some_and(is_over)
     }
 
-    /// Answers requests until the client is logged in.
+    /// Serves requests until the client is authenticated.
     pub(super) async fn complete(
         &mut self,
         reading: &mut impl Incoming,
@@ -98,7 +100,7 @@ impl Login {
         Ok(())
     }
 
-    /// Answers a request of a login.
+    /// Serves one SASL request.
     pub(super) async fn serve(
         &mut self,
         frame: &Bytes,
@@ -117,7 +119,7 @@ impl Login {
         }
     }
 
-    /// The end of the connection after a failed login.
+    /// Builds the close reason for an authentication failure.
     fn failed(&self, reason: String) -> Disconnect {
         let claim = self.session.claim().cloned().map(Box::new);
         Disconnect::End(End::Unauthenticated { is_renewal: self.is_renewal, reason, claim })
@@ -129,7 +131,7 @@ impl Login {
         frame.starts_with(&API_VERSIONS) && !has_begun
     }
 
-    /// Answers a request, without its length prefix.
+    /// Handles a request frame that has no length prefix.
     fn answer(&mut self, frame: &Bytes) -> LoginAnswer {
         let is_due = self.session.login().is_none();
         let answer = if self.session.expects_bare_tokens() {
@@ -174,7 +176,7 @@ impl Login {
         let (api, version) = (start.api_key, start.header.request_api_version);
         let request = Request { api, version, correlation_id: start.header.correlation_id };
         if !api.versions().contains(&version) {
-            return Err(format!("version {version} of {api} is not served"));
+            return Err(format!("version {version} of {api} is not supported"));
         }
         let malformed = |error: &dyn std::fmt::Display| format!("malformed {api} request: {error}");
         let (settings, now_ms) = (&self.logins.settings, self.logins.now_ms());

@@ -1,7 +1,8 @@
-//! Limits on the connections whose clients are not known yet. Further ones wait, and cost no more than their socket.
+//! Limits the number of connections that are authenticating at once. Further connections wait and
+//! consume only their socket.
 //!
-//! Connections that stay silent cannot keep others from logging in: while one waits, that which has been silent longest
-//! is closed.
+//! Silent connections cannot block authentication for other clients: when a connection is waiting,
+//! the connection that has been silent the longest is closed.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -12,20 +13,21 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-/// Connections that may do their handshake or login at once.
+/// Maximum number of connections in a TLS or SASL handshake at once.
 const SLOTS: usize = 1024;
 
-/// Share of one network, which can't keep all others out.
+/// Limit per source network, so that one network cannot lock out all others.
 const SLOTS_PER_NETWORK: usize = 256;
 
-/// Silence after which a connection gives its slot to one that waits, when all slots are taken. Clients answer faster,
-/// also while a broker that has just started logs in all of them.
+/// When all slots are taken, a connection that is silent this long loses its slot to a waiting
+/// connection. Real clients respond faster, even when they all reconnect to a restarted broker.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// The same when only the share of its network is taken: others can still log in.
+/// The corresponding timeout when only the per-network limit is reached, so other networks can
+/// still authenticate.
 const SILENCE_MAX_IN_SHARE: Duration = Duration::from_secs(10);
 
-/// Slots for connections that log in.
+/// Slots for authenticating connections.
 #[derive(Debug, Default)]
 pub(super) struct LoginSlots {
     state: Mutex<State>,
@@ -49,7 +51,7 @@ struct Taken {
     lost: Arc<Notify>,
 }
 
-/// A slot; free again when dropped.
+/// A slot, released on drop.
 #[derive(Debug)]
 pub(super) struct LoginSlot<'a> {
     slots: &'a LoginSlots,
@@ -72,10 +74,10 @@ impl LoginSlots {
 }
 
 impl State {
-    /// Takes a slot, a free one or that of a silent connection.
+    /// Takes a free slot or evicts a silent connection.
     ///
     /// # Errors
-    /// The time at which a connection will have been silent for too long.
+    /// Returns the earliest time at which a connection can be evicted.
     fn take(&mut self, network: IpAddr, now: Instant) -> Result<(u64, Arc<Notify>), Instant> {
         let is_share_taken = self.by_network.get(&network) >= Some(&SLOTS_PER_NETWORK);
         if is_share_taken || self.taken.len() >= SLOTS {
@@ -112,14 +114,14 @@ impl State {
 }
 
 impl LoginSlot<'_> {
-    /// Notes a message of the client.
+    /// Records that the client sent a message.
     pub(super) fn heard(&self) {
         if let Some(taken) = self.slots.state.lock().taken.get_mut(&self.id) {
             taken.heard_at = Instant::now();
         }
     }
 
-    /// Waits until the slot is taken away, since the client is silent and others wait.
+    /// Waits until this connection is evicted for being silent while other connections wait.
     pub(super) async fn lost(&self) {
         self.lost.notified().await;
     }
@@ -132,7 +134,7 @@ impl Drop for LoginSlot<'_> {
     }
 }
 
-/// The addresses that one host may have: for IPv6 the 64 bits that its router gives out.
+/// Maps an address to the range that one host may control. For IPv6, this is the /64 prefix.
 fn network_of(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,

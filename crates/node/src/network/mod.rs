@@ -1,20 +1,24 @@
-//! The network side of a node.
+//! The network layer of a node.
 //!
 //! # Layout
 //! - [`endpoint`]: the configured listeners
-//! - `host_name`: the name that a listener without a host advertises
+//! - `host_name`: the default advertised hostname
 //! - `listener`: binds listeners and accepts connections
-//! - [`limits`]: limits on the number of connections
-//! - `connection_rates`: limits on the rate of new ones; `node_limits`: both for all listeners of a node
-//! - `connection`: one connection: frames in, responses out, in order; `controller_connection`: the same for a
-//!   controller, which takes one request at a time
-//! - `halves`: both directions of a connection; `tls_stream`: those of TLS
-//! - `secured`: connections with TLS or a login; `login`: that of one connection; `login_slots`: limits on both
-//! - `inbox`: the read buffer
-//! - `pipeline`: requests in flight, answered in order
-//! - `outbox`: the write buffer; `transfer`: file contents, by `sendfile`; `response_times`: metrics of both
-//! - `descriptors`: file descriptors for connections and for logs
-//! - `budget`: limit on the size of requests in memory
+//! - [`limits`]: connection count limits
+//! - `connection_rates`: connection creation rate limits
+//! - `node_limits`: both kinds of limits for all listeners of a node
+//! - `connection`: serves a broker connection, responding in request order
+//! - `controller_connection`: serves a controller connection, one request at a time
+//! - `halves`, `tls_stream`: the read and write halves of TCP and TLS connections
+//! - `secured`: sets up connections that use TLS or SASL
+//! - `login`: SASL on one connection
+//! - `login_slots`: limits concurrent handshakes
+//! - `inbox`, `outbox`: the read and write buffers
+//! - `pipeline`: in-flight requests
+//! - `transfer`: sends file contents with `sendfile`
+//! - `response_times`: response queue and send time metrics
+//! - `descriptors`: divides file descriptors between connections and logs
+//! - `budget`: limits the total size of requests in memory
 mod budget;
 mod connection;
 mod connection_rates;

@@ -1,5 +1,5 @@
-//! The limits on a node's connections. Broker and controller count by themselves: however many clients there are, the
-//! controllers reach each other.
+//! The connection limits of a node. Broker and controller connections are counted separately, so
+//! controllers can reach each other no matter how many clients connect.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(crate) struct NodeLimits {
 }
 
 impl NodeLimits {
-    /// The limits of the configuration, until metadata comes.
+    /// Creates the limits from the static configuration, which applies until metadata is loaded.
     pub fn new(config: &ServerConfig, node_id: i32, endpoints: &Endpoints) -> Self {
         let file = Arc::new(config.values().clone());
         let values = BrokerValues::new(file, node_id, &MetadataImage::empty());
@@ -36,14 +36,14 @@ impl NodeLimits {
         }
     }
 
-    /// Takes over what has changed in the cluster's metadata. Open connections stay open.
+    /// Applies changes in the cluster metadata. Open connections are not affected.
     pub fn publish(&self, values: &BrokerValues, image: &MetadataImage, delta: &MetadataDelta) {
         for limits in [&self.broker, &self.controller] {
             limits.publish(values, image, delta);
         }
     }
 
-    /// A subscriber that follows the cluster's metadata, for a node without a broker.
+    /// Returns a metadata subscriber that updates the limits on a controller-only node.
     pub fn publisher(&self, config: &ServerConfig, node_id: i32) -> Publish {
         let (limits, file) = (self.clone(), Arc::new(config.values().clone()));
         Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
@@ -52,7 +52,7 @@ impl NodeLimits {
         })
     }
 
-    /// Writes the number of connections, and for how long new ones were held back.
+    /// Writes the connection count and throttle time metrics.
     pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
         let count = self.broker.count() + self.controller.count();
         metrics.gauge("kafka_server_connections", "Open connections", count)?;
@@ -62,12 +62,12 @@ impl NodeLimits {
             return Ok(());
         }
         let kinds: [(&str, &str, fn(&HeldBack) -> i64); 2] = [
-            ("connection_accept", "by its rate", |time| time.served_ms),
-            ("ip_connection_accept", "by the rates of addresses", |time| time.refused_ms),
+            ("connection_accept", "due to its connection rate limit", |time| time.served_ms),
+            ("ip_connection_accept", "due to per-IP connection rate limits", |time| time.refused_ms),
         ];
         for (kind, reason, milliseconds) in kinds {
             let name = format!("kafka_server_socket_server_metrics_{kind}_throttle_time_seconds");
-            let help = format!("Time for which a listener was kept from accepting, {reason}.");
+            let help = format!("Time that a listener throttled new connections, {reason}.");
             let seconds = held_back.iter().map(|(listener, time)| {
                 ([("listener", listener.as_str())], milliseconds(time) as f64 / 1000.0)
             });

@@ -1,4 +1,5 @@
-//! The write buffer of a connection: encoded bytes gathered into one write, file slices sent by `sendfile`.
+//! The write buffer of a connection. Encoded bytes are coalesced into one write, and file slices
+//! are sent with `sendfile`.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -15,7 +16,7 @@ use super::response_times::ResponseTimes;
 /// Slices smaller than this are read into the write buffer: a second system call costs more.
 const SENDFILE_BYTES_MIN: usize = 16 * 1024;
 
-/// Chunks up to this size are copied together rather than kept apart.
+/// Chunks up to this size are coalesced by copying.
 const COPY_BYTES_MAX: usize = 4 * 1024;
 
 /// An idle connection keeps a buffer of at most this size for its next response.
@@ -28,10 +29,10 @@ const SLICES_MAX: usize = 32;
 #[derive(Debug)]
 pub(super) struct Outbox {
     queue: VecDeque<QueuedPiece>,
-    /// Small pieces gathered since the last queued one.
+    /// Small pieces coalesced since the last queue entry.
     tail: BytesMut,
     len: usize,
-    /// Time for which the peer may read nothing.
+    /// How long a write may stall because the peer is not reading.
     wait_max: Duration,
     response_times: ResponseTimes,
 }
@@ -43,17 +44,17 @@ enum QueuedPiece {
 }
 
 impl Outbox {
-    /// An empty buffer. A write fails if the peer reads nothing for as long as `wait_max`.
+    /// Creates an empty buffer. A write fails if the peer reads nothing for `wait_max`.
     pub(super) fn new(wait_max: Duration, response_times: ResponseTimes) -> Self {
         Self { queue: VecDeque::new(), tail: BytesMut::new(), len: 0, wait_max, response_times }
     }
 
-    /// Number of bytes to write.
+    /// Returns the number of buffered bytes.
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    /// Adds the response to a request of an API, with its length prefix.
+    /// Queues a response with its length prefix.
     pub(super) fn push(&mut self, api: i16, size: u32, pieces: Vec<Piece>) {
         self.response_times.ready(api);
         self.tail.reserve(4 + (size as usize).min(COPY_BYTES_MAX));
@@ -74,10 +75,10 @@ impl Outbox {
         }
     }
 
-    /// Writes everything.
+    /// Writes all buffered responses.
     ///
     /// # Errors
-    /// The connection has ended, or the peer reads nothing (`TimedOut`).
+    /// The connection is closed, or the peer stops reading (`TimedOut`).
     pub(super) async fn write(&mut self, stream: &impl Outgoing) -> io::Result<()> {
         let begun = self.response_times.begin();
         self.write_tail(stream)?;
@@ -98,8 +99,8 @@ impl Outbox {
         Ok(())
     }
 
-    /// Writes small responses directly if no other piece is before them, and keeps their buffer for the next
-    /// ones.
+    /// Writes small responses directly if nothing is queued ahead of them, and keeps the buffer for
+    /// reuse.
     fn write_tail(&mut self, stream: &impl Outgoing) -> io::Result<()> {
         if self.tail.is_empty() || !self.queue.is_empty() {
             return Ok(());

@@ -1,8 +1,8 @@
-//! Requests in flight on one connection, answered in order.
+//! The in-flight requests of one connection.
 //!
-//! A produce request is accepted while the one before it waits for a disk or for replicas, so that a
-//! producer's requests in flight wait together and not one after the other. Responses are sent in the order of
-//! the requests, so only the first one that is not ready is waited for.
+//! A produce request is accepted while the previous produce request still waits for a disk or for
+//! replicas, so that their waits overlap. Responses are sent in request order, so only the oldest
+//! incomplete response needs to be awaited.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -17,26 +17,26 @@ use super::connection::{Disconnect, End};
 use super::halves::Outgoing;
 use super::outbox::Outbox;
 
-/// Number of requests of a connection that may be in flight.
+/// Maximum number of in-flight requests per connection.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// Total size of the requests in flight at which no further one is accepted.
+/// No further request is accepted once the in-flight requests reach this total size.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
-/// The requests in flight of one connection, and its write buffer.
+/// The in-flight requests and the write buffer of one connection.
 pub(super) struct Pipeline<'a, O> {
     broker: &'a Broker,
     stream: O,
     outbox: Outbox,
-    /// In order; the responses behind the first one wait for it.
+    /// In request order. Later responses wait for the first.
     pending: VecDeque<PendingResponse>,
-    /// Total size of their requests.
+    /// Total size of the pending requests.
     pending_bytes: usize,
     /// Time at which a response was sent while the connection waited for the peer.
     left_at: Option<Instant>,
 }
 
-/// A response that is not ready, or waits for one before it.
+/// A response that is incomplete or is waiting for an earlier response.
 struct PendingResponse {
     api: i16,
     request_bytes: usize,
@@ -59,7 +59,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         Pipeline { broker, stream, outbox, pending, pending_bytes: 0, left_at: None }
     }
 
-    /// Number of bytes that are ready to be written.
+    /// Returns the number of bytes that are ready to be written.
     pub(super) fn len(&self) -> usize {
         self.outbox.len()
     }
@@ -69,7 +69,8 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         self.pending.is_empty()
     }
 
-    /// The time at which a response was last sent while the connection waited for the peer; returned once.
+    /// Takes the time at which a response was last sent while the connection was waiting for the
+    /// peer.
     pub(super) fn left_at(&mut self) -> Option<Instant> {
         self.left_at.take()
     }
@@ -77,7 +78,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     /// Adds the response to the next request.
     ///
     /// # Errors
-    /// The request ends the connection.
+    /// The request requires closing the connection.
     pub(super) fn add(&mut self, request: InFlight, answer: Answer) -> Result<(), Disconnect> {
         let InFlight { api, bytes, share } = request;
         let may_be_followed = match answer {
@@ -97,7 +98,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
             Outcome::Reply { size, pieces } => self.outbox.push(api, size, pieces),
             Outcome::Silent => {}
             Outcome::Close(reason) => {
-                // Requests after it are not answered.
+                // Later requests get no response.
                 self.pending.clear();
                 return Err(Disconnect::End(End::Refused(reason)));
             }
@@ -105,10 +106,10 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         Ok(())
     }
 
-    /// Writes every response that is ready and not behind one that is not.
+    /// Writes completed responses, up to the first incomplete response.
     ///
     /// # Errors
-    /// The connection has ended, or one of the requests ends it.
+    /// The connection is closed, or a request requires closing it.
     pub(super) async fn write(&mut self) -> Result<(), Disconnect> {
         self.collect()?;
         Ok(self.outbox.write(&self.stream).await?)
@@ -145,10 +146,10 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         }
     }
 
-    /// Waits for `other`, and writes responses meanwhile as they get ready.
+    /// Waits for `other` while writing responses as they complete.
     ///
     /// # Errors
-    /// As [`Pipeline::write`].
+    /// See [`Pipeline::write`].
     pub(super) async fn beside<Other: Future>(
         &mut self,
         mut other: Pin<&mut Other>,
@@ -165,10 +166,10 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         Ok(other.await)
     }
 
-    /// Waits until one more request may be accepted behind those in flight.
+    /// Waits until another request can be accepted.
     ///
     /// # Errors
-    /// As [`Pipeline::write`].
+    /// See [`Pipeline::write`].
     pub(super) async fn room(&mut self) -> Result<(), Disconnect> {
         while self.is_full() {
             self.next().await?;
@@ -182,15 +183,15 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
             || self.pending.back().is_some_and(|last| !last.may_be_followed)
     }
 
-    /// The output, for a response that is sent once all others are.
+    /// Returns the write half, for sending a response directly after the pipeline has drained.
     pub(super) fn stream(&self) -> &O {
         &self.stream
     }
 
-    /// Waits until every request is answered.
+    /// Waits until all in-flight requests have completed.
     ///
     /// # Errors
-    /// As [`Pipeline::write`].
+    /// See [`Pipeline::write`].
     pub(super) async fn clear(&mut self) -> Result<(), Disconnect> {
         while !self.pending.is_empty() {
             self.next().await?;
@@ -204,10 +205,10 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         self.write().await
     }
 
-    /// Answers the requests in flight before the connection ends.
+    /// Completes the in-flight requests before the connection closes.
     ///
     /// # Errors
-    /// The connection has ended already.
+    /// The connection is already closed.
     pub(super) async fn finish(&mut self) -> io::Result<()> {
         match self.clear().await {
             Err(Disconnect::Failed(error)) => Err(error),

@@ -1,4 +1,4 @@
-//! Times of responses, for the metrics of their last two phases: waiting to be sent, and being sent.
+//! Measures response queue time and response send time for the request metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_broker::Broker;
 use ottla_broker::metrics::requests::Phase;
 
-/// Responses that are not sent yet, by API number.
+/// The API key and completion time of each unsent response.
 pub(super) struct ResponseTimes {
     broker: Arc<Broker>,
     waiting: Vec<(i16, Duration)>,
@@ -23,17 +23,17 @@ impl ResponseTimes {
         Self { broker, waiting: Vec::new() }
     }
 
-    /// Notes that a response is ready.
+    /// Records that a response is ready.
     pub(super) fn ready(&mut self, api: i16) {
         self.waiting.push((api, self.broker.monotonic()));
     }
 
-    /// The time at which sending begins; `None` if no response is ready.
+    /// Returns the start time of a send, or `None` if no response is ready.
     pub(super) fn begin(&self) -> Option<Duration> {
         (!self.waiting.is_empty()).then(|| self.broker.monotonic())
     }
 
-    /// Notes that all ready responses are sent.
+    /// Records that all ready responses have been sent.
     pub(super) fn done(&mut self, begun: Option<Duration>) {
         let Some(begun) = begun else { return };
         let took = self.broker.monotonic().saturating_sub(begun);

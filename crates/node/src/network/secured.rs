@@ -1,4 +1,5 @@
-//! Connections with TLS, a login or both: opened here, within limits on their time and number, then served as others.
+//! Performs the TLS and SASL handshakes, with limits on their duration and concurrency. The
+//! connection is then served like any other.
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use super::login_slots::{LoginSlot, LoginSlots};
 use super::tls_stream::TlsStream;
 use crate::authentication::{ListenerAuthentication, LoginOutcome};
 
-/// Time for the handshake of TLS and the login together.
+/// Combined timeout for the TLS handshake and SASL authentication.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The stream of a connection, with or without TLS.
@@ -26,7 +27,7 @@ pub(super) enum Channel {
     Tls(Box<TlsStream>),
 }
 
-/// A connection whose client is known.
+/// An authenticated connection.
 pub(super) struct Opened {
     pub(super) channel: Channel,
     /// Bytes that have arrived already.
@@ -35,7 +36,7 @@ pub(super) struct Opened {
     pub(super) login: Option<Box<Login>>,
 }
 
-/// Opens a connection, and serves it until it ends.
+/// Authenticates a connection and serves it until it closes.
 pub(super) async fn serve<S: Service>(
     service: S,
     stream: TcpStream,
@@ -52,10 +53,10 @@ pub(super) async fn serve<S: Service>(
         tokio::select! {
             biased;
             opened = timeout(LOGIN_TIMEOUT, opening) => opened.unwrap_or_else(|_| {
-                Err(unauthenticated(format!("no login within {} s", LOGIN_TIMEOUT.as_secs())))
+                Err(unauthenticated(format!("authentication did not complete within {} s", LOGIN_TIMEOUT.as_secs())))
             }),
             () = slot.lost() => {
-                let reason = "the client was silent while others waited to log in";
+                let reason = "the client was silent while other clients were waiting to authenticate";
                 Err(unauthenticated(reason.to_owned()))
             }
         }
@@ -120,7 +121,7 @@ async fn open(
     Ok(Opened { channel, inbox, connection, login })
 }
 
-/// A peer that only looks whether the port is open is no failure.
+/// Classifies a handshake error. A port probe does not count as an authentication failure.
 fn handshake_failed(error: io::Error) -> Disconnect {
     match TlsFailure::of(&error) {
         Some(failure) => unauthenticated(format!("SSL handshake failed: {failure}")),

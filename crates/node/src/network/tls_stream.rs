@@ -1,8 +1,8 @@
-//! Both directions of a connection through TLS.
+//! The read and write halves of a TLS connection.
 //!
-//! A read takes as many records as have arrived, decrypts them where they lie, and copies their data into the read buffer.
-//! Small pieces of responses share records. Those with records of logs are encrypted in the buffer that the file is read
-//! into. An idle connection holds no buffers here.
+//! A read decrypts all available TLS records in place and copies the plaintext into the read
+//! buffer. Small response pieces share TLS records. Log data is encrypted in the same buffer that
+//! it is read into from the file. An idle connection holds no buffers here.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -24,18 +24,18 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use super::halves::{Incoming, Outgoing, wait_after};
 use super::transfer::{PIECE_BYTES, beside_others};
 
-/// Records that one system call sends.
+/// Number of TLS records sent per system call.
 const RECORDS_SENT: usize = 4;
 
-/// Room for that many, and for a message of the session itself.
+/// Space for `RECORDS_SENT` records plus one TLS protocol message.
 const BUFFER_BYTES: usize = RECORDS_SENT * (PLAINTEXT_MAX + RECORD_EXTRA_MAX) + 64;
 
 thread_local! {
-    /// An unused buffer, most often that of the last connection.
+    /// A spare buffer, usually from the most recent connection.
     static SPARE: Cell<Option<Box<[u8]>>> = const { Cell::new(None) };
 }
 
-/// The spare buffer of this thread, or a new one.
+/// Takes this thread's spare buffer, or allocates a new buffer.
 fn take_buffer() -> Box<[u8]> {
     SPARE.take().unwrap_or_else(|| vec![0; BUFFER_BYTES].into_boxed_slice())
 }
@@ -43,15 +43,15 @@ fn take_buffer() -> Box<[u8]> {
 /// A connection whose handshake is complete.
 pub(super) struct TlsStream {
     socket: TcpStream,
-    /// One task uses it, for both directions.
+    /// Shared by both halves, which run in the same task.
     sending: Mutex<Sending>,
     received: Received,
 }
 
-/// The session, and its records that found no room in the socket yet.
+/// The TLS session and the encrypted records that the socket has not accepted yet.
 struct Sending {
     session: Session,
-    /// Empty unless records wait.
+    /// Empty unless records are waiting to be sent.
     buffer: Box<[u8]>,
     records: Range<usize>,
 }
@@ -63,27 +63,27 @@ struct Received {
     buffer: Box<[u8]>,
     data: Range<usize>,
     encrypted: Range<usize>,
-    /// The encrypted bytes are the beginning of one record.
+    /// The remaining ciphertext is an incomplete record.
     is_partial: bool,
     /// The peer has ended the session.
     has_ended: bool,
 }
 
-/// Bytes from the peer.
+/// The read half of a TLS connection.
 pub(super) struct TlsIncoming<'a> {
     socket: ReadHalf<'a>,
     sending: &'a Mutex<Sending>,
     received: &'a mut Received,
 }
 
-/// Bytes to the peer.
+/// The write half of a TLS connection.
 pub(super) struct TlsOutgoing<'a> {
     socket: WriteHalf<'a>,
     sending: &'a Mutex<Sending>,
 }
 
 impl TlsStream {
-    /// Takes over a connection after its handshake, with what has arrived since.
+    /// Wraps a connection after its handshake. `arrived` holds any bytes received since then.
     pub(super) fn new(socket: TcpStream, session: Session, arrived: Vec<u8>) -> Self {
         let sending = Mutex::new(Sending { session, buffer: Box::default(), records: 0..0 });
         let mut received = Received::default();
@@ -94,7 +94,7 @@ impl TlsStream {
         Self { socket, sending, received }
     }
 
-    /// Both directions.
+    /// Splits the stream into its read and write halves.
     pub(super) fn split(&mut self) -> (TlsIncoming<'_>, TlsOutgoing<'_>) {
         let (reading, writing) = self.socket.split();
         let sending = &self.sending;
@@ -104,7 +104,7 @@ impl TlsStream {
 }
 
 impl Drop for TlsStream {
-    /// Announces the end to the peer, as far as there is room to.
+    /// Sends `close_notify` if that is possible without blocking.
     fn drop(&mut self) {
         let sending = self.sending.get_mut();
         let mut last = [0; RECORD_EXTRA_MAX + 2];
@@ -132,7 +132,8 @@ impl Sending {
         Ok(())
     }
 
-    /// As [`send`](Self::send); what finds no room goes out with the next response.
+    /// Like [`send`](Self::send), but leaves whatever would block to be sent with the next
+    /// response.
     fn send_some(&mut self, socket: &TcpStream) -> io::Result<()> {
         match self.send(socket) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
@@ -140,8 +141,8 @@ impl Sending {
         }
     }
 
-    /// Makes records of data that `fill` writes into place, and returns its length. `fill` returns the length of each
-    /// part, zero at the end. No record may be waiting.
+    /// Encrypts the plaintext that `fill` writes into the buffer, and returns the plaintext length.
+    /// `fill` returns the length of each chunk, or zero when done. There must be no unsent records.
     fn encrypt(
         &mut self,
         mut fill: impl FnMut(&mut [u8]) -> io::Result<usize>,
@@ -164,7 +165,8 @@ impl Sending {
 }
 
 impl Received {
-    /// Moves data into the free room of `buffer`. `None`: more has to arrive first; zero: the peer has ended the session.
+    /// Moves plaintext into the spare capacity of `buffer`. Returns `None` if more ciphertext is
+    /// needed, or zero if the peer has closed the session.
     fn take(&mut self, session: &mut Session, buffer: &mut BytesMut) -> io::Result<Option<usize>> {
         let before = buffer.len();
         loop {
@@ -196,7 +198,7 @@ impl Received {
         self.has_ended || !self.data.is_empty() || (!self.encrypted.is_empty() && !self.is_partial)
     }
 
-    /// Makes room behind the encrypted bytes, for the rest of a record at least.
+    /// Makes room after the buffered ciphertext for at least the rest of one record.
     fn make_room(&mut self) {
         let left = self.encrypted.clone();
         if self.buffer.len() >= BUFFER_BYTES {
@@ -209,7 +211,7 @@ impl Received {
         (self.encrypted, self.data) = (0..left.len(), 0..0);
     }
 
-    /// Passes the buffer on once nothing is left in it.
+    /// Makes the buffer this thread's spare once it is drained.
     fn release_buffer(&mut self) {
         if self.encrypted.is_empty() && self.data.is_empty() && !self.buffer.is_empty() {
             let buffer = std::mem::take(&mut self.buffer);
@@ -322,7 +324,7 @@ impl Outgoing for TlsOutgoing<'_> {
 }
 
 impl TlsOutgoing<'_> {
-    /// Encrypts as much as fits a buffer, once the records before are sent.
+    /// Sends any pending records, then encrypts as much as fits in one buffer.
     fn encrypt(&self, fill: impl FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<usize> {
         let mut sending = self.sending.lock();
         sending.send(self.socket.as_ref())?;
@@ -365,7 +367,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(60);
     const LIMIT: RequestLimit = RequestLimit { key: "limit", bytes_max: 1 << 22 };
 
-    /// Both ends of a connection after its handshake.
+    /// Returns both ends of a connection after its handshake.
     async fn pair(version: &str) -> (TlsStream, ClientStream<TcpStream>) {
         let setting = |file: &'static str, version: &str| {
             let version = version.to_owned();

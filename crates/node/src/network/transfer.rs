@@ -1,7 +1,8 @@
-//! Sends slices of files by `sendfile`, or copies them where the system refuses that or is not Linux.
+//! Sends file slices with `sendfile`. Falls back to copying if `sendfile` is rejected or the
+//! platform is not Linux.
 //!
-//! Contents of the page cache are sent at once. While contents come from the disk, another thread takes over
-//! the other connections of this one.
+//! Data in the page cache is sent directly. While data is read from disk, this worker thread's
+//! other connections move to another thread.
 
 use std::io;
 use std::ops::Range;
@@ -13,17 +14,18 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::timeout;
 
-/// Bytes per call: between calls other connections get the thread, however fast a client reads.
+/// Bytes per call. The task yields between calls so that a fast client cannot starve other
+/// connections.
 pub(super) const PIECE_BYTES: u64 = 1 << 20;
 
 /// Bytes that are copied at a time where `sendfile` is not used.
 const COPY_BYTES: usize = 64 * 1024;
 
-/// Sends a range of a file that has a descriptor.
+/// Sends a byte range of a file that has a descriptor.
 ///
 /// # Errors
-/// The connection has ended, the peer takes nothing for as long as `wait_max` (`TimedOut`), or the file
-/// has become shorter (`UnexpectedEof`).
+/// The connection is closed, the peer reads nothing for `wait_max` (`TimedOut`), or the file was
+/// truncated (`UnexpectedEof`).
 pub(super) async fn send(
     stream: &TcpStream,
     file: &dyn File,
@@ -61,7 +63,7 @@ fn send_piece(stream: &TcpStream, file: &dyn File, piece: &Range<u64>) -> io::Re
         let from = file.as_fd().ok_or(io::ErrorKind::Unsupported)?;
         let mut position = piece.start;
         match rustix::fs::sendfile(stream, from, Some(&mut position), len) {
-            // Some sandboxes and file systems refuse it: see NOTES in sendfile(2).
+            // Some sandboxes and file systems do not support it; see NOTES in sendfile(2).
             Err(Errno::INVAL | Errno::NOSYS) => {}
             sent => return Ok(sent?),
         }
@@ -69,7 +71,7 @@ fn send_piece(stream: &TcpStream, file: &dyn File, piece: &Range<u64>) -> io::Re
     copy_piece(stream, file, piece.start, len)
 }
 
-/// Sends the beginning of a piece through memory.
+/// Sends the beginning of a piece by copying it through a buffer.
 fn copy_piece(stream: &TcpStream, file: &dyn File, position: u64, len: usize) -> io::Result<usize> {
     let mut buffer = vec![0; len.min(COPY_BYTES)];
     match file.read_at(&mut buffer, position)? {
@@ -97,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    /// A file whose descriptor is that of a directory: the system refuses to send from it.
+    /// A file that exposes a directory's descriptor, which `sendfile` rejects.
     #[derive(Debug)]
     struct RefusedFile {
         contents: Vec<u8>,

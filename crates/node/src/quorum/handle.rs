@@ -1,4 +1,4 @@
-//! Handle of the quorum's thread, for the rest of the process.
+//! The interface between the quorum thread and the rest of the process.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::state::QuorumState;
 use crate::controller::mutation_quotas::ControllerMutationQuotas;
 use crate::metadata_log::Publish;
 
-/// A handle to the thread.
+/// A handle to the quorum thread.
 pub struct QuorumHandle {
     pub(super) inbox: Arc<Inbox>,
     pub(super) state: watch::Receiver<QuorumState>,
@@ -34,19 +34,19 @@ pub struct QuorumHandle {
 }
 
 impl QuorumHandle {
-    /// The view of the quorum, as it changes.
+    /// Returns a receiver that tracks the quorum state.
     #[must_use]
     pub fn state(&self) -> watch::Receiver<QuorumState> {
         self.state.clone()
     }
 
-    /// The committed metadata, as far as this replica has it.
+    /// Returns this replica's latest committed metadata.
     #[must_use]
     pub fn image(&self) -> Arc<MetadataImage> {
         self.image.load_full()
     }
 
-    /// Writes the metrics of quotas on partitions.
+    /// Writes the mutation quota metrics.
     pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
         self.mutation_quotas.write_metrics(metrics)
     }
@@ -59,10 +59,11 @@ impl QuorumHandle {
         }
     }
 
-    /// Has the quorum answer a request that `listener` has received: one of [`SERVED_APIS`].
+    /// Passes a request received on `listener` to the quorum. The API must be one of
+    /// [`SERVED_APIS`].
     ///
     /// # Errors
-    /// The thread is busy or has ended.
+    /// The thread's queue is full, or the thread has exited.
     pub async fn exchange(
         &self,
         body: RequestBody,
@@ -76,15 +77,16 @@ impl QuorumHandle {
         answered.await.map_err(|_| ErrorCode::NotController)
     }
 
-    /// Has the controller in this process decide a request.
+    /// Passes a request to the controller in this process.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` if another one is active; `REQUEST_TIMED_OUT` if too many requests wait.
+    /// `NOT_CONTROLLER` if this controller is not active; `REQUEST_TIMED_OUT` if too many requests
+    /// are queued.
     pub async fn decide(&self, body: RequestBody, version: i16) -> Result<ResponseBody, ErrorCode> {
         self.submit(self.request(body, version, Requester::BROKER)?).await
     }
 
-    /// A request with what the controller needs to know of its sender.
+    /// Builds a controller request that includes the sender's principal and quota.
     fn request(
         &self,
         body: RequestBody,
@@ -108,8 +110,8 @@ impl QuorumHandle {
         response.into_body().ok_or(ErrorCode::UnsupportedVersion)
     }
 
-    /// Gives up the leadership of the quorum, if this node has it, ends the thread and closes the log. Blocks until that
-    /// is done.
+    /// Resigns if this node is the quorum leader, stops the thread, and closes the log. Blocks
+    /// until done.
     pub fn stop(&self) {
         self.inbox.stop();
         if let Some(thread) = self.thread.lock().take()

@@ -1,7 +1,8 @@
-//! The queue of the quorum's thread.
+//! The input queue of the quorum thread.
 //!
-//! Messages of the quorum go before requests for the controller: a leader that has much to decide must not lose its
-//! followers by that. Brokers' heartbeats go before other requests, so that no session ends while one waits.
+//! Raft messages take priority over controller requests, so that a busy leader does not lose its
+//! followers. Broker heartbeats take priority over other controller requests, so that a session
+//! does not expire while its heartbeat is queued.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,23 +17,23 @@ use tokio::sync::oneshot;
 use crate::controller::active::Caller;
 use crate::metadata_log::Publish;
 
-/// Messages that may wait. Each replica has one request under way.
+/// Maximum number of queued messages. Each replica has one request in flight.
 const MESSAGES_MAX: usize = 10_000;
 
-/// Requests that may wait for the controller.
+/// Maximum number of queued controller requests.
 const REQUESTS_MAX: usize = 10_000;
 
-/// A message for the quorum, or for the owner of the metadata.
+/// A Raft message or a metadata subscription.
 pub(super) enum Message {
     /// The outcome of a request to another replica.
     Response { correlation: u64, outcome: Result<ResponseBody, SendFailure> },
-    /// A request of another replica, or about the quorum.
+    /// A request from another replica, or an administrative request about the quorum.
     Request(QuorumRequest),
     /// Publishes all metadata, then every change.
     Subscribe { publish: Publish, done: oneshot::Sender<()> },
 }
 
-/// A request that the quorum answers.
+/// A request that Raft handles.
 pub(super) struct QuorumRequest {
     pub body: RequestBody,
     pub version: i16,
@@ -41,7 +42,7 @@ pub(super) struct QuorumRequest {
     pub answer: oneshot::Sender<ResponseBody>,
 }
 
-/// A request that the active controller decides.
+/// A request that the active controller handles.
 pub(super) struct ControllerRequest {
     pub request: Request,
     pub caller: Caller,
@@ -63,7 +64,7 @@ struct Queues {
     is_closed: bool,
 }
 
-/// The reason for which a wait has ended.
+/// The events that woke the thread.
 pub(super) struct Wakeup {
     pub messages: VecDeque<Message>,
     /// True once after [`Inbox::stop`].
@@ -71,18 +72,18 @@ pub(super) struct Wakeup {
 }
 
 impl Inbox {
-    /// Adds a message.
+    /// Enqueues a message.
     ///
     /// # Errors
-    /// The queue is full, or the thread has ended.
+    /// The queue is full, or the thread has exited.
     pub fn send(&self, message: Message) -> Result<(), ErrorCode> {
         self.add(|queues| (&mut queues.messages, message, MESSAGES_MAX))
     }
 
-    /// Adds a request for the controller.
+    /// Enqueues a controller request.
     ///
     /// # Errors
-    /// As [`Inbox::send`].
+    /// See [`Inbox::send`].
     pub fn ask(&self, request: ControllerRequest) -> Result<(), ErrorCode> {
         let is_heartbeat = matches!(
             &request.request.body,
@@ -112,13 +113,13 @@ impl Inbox {
         Ok(())
     }
 
-    /// Asks the thread to end.
+    /// Asks the thread to exit.
     pub fn stop(&self) {
         self.queues.lock().is_stop_requested = true;
         self.arrived.notify_one();
     }
 
-    /// Refuses all that is queued or still comes. Their callers see a closed channel.
+    /// Rejects all queued and future requests. Waiting callers see a closed channel.
     pub fn close(&self) {
         let mut queues = self.queues.lock();
         *queues = Queues { is_closed: true, ..Queues::default() };
@@ -142,7 +143,7 @@ impl Inbox {
         }
     }
 
-    /// The next request for the controller.
+    /// Takes the next controller request.
     pub fn next_request(&self) -> Option<ControllerRequest> {
         let mut queues = self.queues.lock();
         queues.heartbeats.pop_front().or_else(|| queues.requests.pop_front())

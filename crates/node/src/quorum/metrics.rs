@@ -1,4 +1,4 @@
-//! Metrics of the quorum and of the cluster as its controllers know it, by Kafka's names.
+//! Quorum and controller metrics, under Kafka's metric names.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::QuorumState;
 /// A gauge: name, help, value.
 type Gauge = (&'static str, &'static str, i64);
 
-/// Writes the metrics. Those of the cluster are a controller's.
+/// Writes the metrics. Only controllers report cluster-wide metrics.
 pub(crate) fn write(
     metrics: &mut Families<'_>,
     node_id: i32,
@@ -33,12 +33,12 @@ pub(crate) fn write(
         ),
         (
             "server_broker_metadata_metrics_last_applied_record_offset",
-            "Offset of the last metadata that this node has",
+            "Offset of the last metadata record that this node has applied",
             provenance.offset,
         ),
         (
             "server_broker_metadata_metrics_last_applied_record_timestamp",
-            "Time of that metadata, in milliseconds since 1970",
+            "Timestamp of the last applied metadata record, in milliseconds since the Unix epoch",
             provenance.timestamp_ms,
         ),
     ];
@@ -65,12 +65,13 @@ fn of_cluster(is_active: bool, image: &MetadataImage) -> [Gauge; 7] {
         ),
         (
             "controller_kafkacontroller_activebrokercount",
-            "Registered brokers that may lead",
+            "Registered brokers that are not fenced",
             count(image.brokers.len() - fenced),
         ),
         (
             "controller_kafkacontroller_fencedbrokercount",
-            "Registered brokers without heartbeats, or that start",
+            "Registered brokers that are fenced because they are starting or have missed \
+             heartbeats",
             count(fenced),
         ),
         (
@@ -90,7 +91,7 @@ fn of_cluster(is_active: bool, image: &MetadataImage) -> [Gauge; 7] {
         ),
         (
             "controller_kafkacontroller_preferredreplicaimbalancecount",
-            "Partitions that another replica than the preferred one leads",
+            "Partitions whose leader is not the preferred replica",
             of_partitions(|partition| partition.leader != partition.preferred_leader()),
         ),
     ]

@@ -1,21 +1,32 @@
-//! This node as a replica of the metadata log: a voter of the quorum, or an observer as every broker is.
+//! Runs this node's replica of the metadata log, as a voter in the quorum or, on a broker, as an
+//! observer.
 //!
 //! # Contract
-//! One thread owns the log on disk, the core of `ottla_raft`, the committed image, and the controller's machine while
-//! this node is the active controller. It keeps the core's contract: effects are carried out in their order, each
-//! complete before the next. The machine decides on top of the log's end; its batches go to the core at
-//! `append_position`, and come back as `Append`, `Flush` and, once a majority has them, `Commit`. Then they are
-//! published, and only then answered. A change of the leader drops the machine, and the next one begins from the
-//! committed image: nothing is undone.
+//! A single thread owns the log on disk, the `ottla_raft` core, the committed image and, while this
+//! node is the active controller, the controller state machine. As the core requires, the thread
+//! executes effects in order and completes each effect before starting the next. A vote is
+//! therefore on disk before its response is sent, and a follower's fetch offset covers only synced
+//! records.
 //!
-//! A node by itself is a quorum of one: it commits by its own sync, and sends no message.
+//! The state machine makes decisions based on the end of the log, including uncommitted records.
+//! Its batches are passed to the core at `append_position` and come back as `Append` and `Flush`
+//! effects, followed by `Commit` once a majority has them. Only then are the records published, and
+//! only after that are the responses sent. A leader change drops the state machine, and the next
+//! active controller starts from the committed image, so nothing ever has to be rolled back.
+//!
+//! A standalone node is a single-voter quorum. It commits by syncing its own log and sends no
+//! messages.
 //!
 //! # Layout
-//! - [`replica`]: the thread's state: messages, effects, commits; [`start`]: its start, and recovery from a full disk
-//! - `inbox`: its queue; [`handle`]: sends requests to it; [`state`]: the active controller as this node knows it
-//! - `settings`: voters, addresses and time-outs of a configuration
-//! - `requests`: sends the quorum's requests; `metrics`: what operators watch
-//! - `model`: tests of several replicas with their controllers, on one virtual clock
+//! - [`replica`]: the thread's state and its handling of messages, effects and commits
+//! - [`start`]: thread startup and recovery from a full disk
+//! - `inbox`: the thread's queue
+//! - [`handle`]: sends requests to the thread
+//! - [`state`]: this node's view of the active controller
+//! - `settings`: configured voters, addresses and timeouts
+//! - `requests`: sends Raft requests
+//! - `metrics`: quorum and controller metrics
+//! - `model`: simulation tests of several replicas and their controllers on one virtual clock
 pub mod handle;
 mod inbox;
 pub(crate) mod metrics;

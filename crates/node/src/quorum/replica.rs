@@ -1,11 +1,12 @@
-//! The thread that owns the metadata log, the quorum's core and the committed metadata.
+//! The thread that owns the metadata log, the Raft core and the committed metadata.
 //!
-//! It takes messages and requests in, steps the core, and carries out the effects in their order, each complete before
-//! the next. While this node is the active controller, its machine decides here as well: requests that come close
-//! together share one sync, and the metadata is published before they are answered.
+//! It receives messages and requests, steps the core, and executes the effects in order, completing
+//! each effect before the next. While this node is the active controller, the controller state
+//! machine also runs here. Requests that arrive close together share one sync, and the metadata is
+//! published before their responses are sent.
 //!
-//! Records are applied once they are committed. A log that can't be followed any further, for example because a newer
-//! version has written it, ends the node: to guess would be worse.
+//! Records are applied to the image once they are committed. If the log cannot be replayed any
+//! further, for example because a newer version wrote it, the node shuts down rather than guess.
 
 use std::collections::{HashMap, VecDeque};
 use std::path::PathBuf;
@@ -42,23 +43,24 @@ use crate::metadata_log::{LogError, MetadataLog, Now, Publish, Publisher, Starti
 /// Longest sleep of the thread.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
 
-/// Requests for the controller that may share one sync, and the time that deciding them may take: followers wait.
+/// Limits on the number of controller requests that share one sync and on the time spent processing
+/// them, because followers wait in the meantime.
 const ROUND_REQUESTS_MAX: usize = 256;
 const ROUND_MS: i64 = 50;
 
-/// Time for which a leader that stops waits until another one is elected.
+/// How long a leader that is shutting down waits for a successor to be elected.
 const SUCCESSION_MS: i64 = 5_000;
 
-/// Everything that a replica of the metadata log is opened from, at the start and after a failure.
+/// Inputs for opening a replica of the metadata log, at startup and after a failure.
 pub struct ReplicaParts {
     pub disk: Arc<dyn Disk>,
     /// `metadata.log.dir`.
     pub directory: PathBuf,
     pub config: ServerConfig,
     pub quorum: QuorumConfig,
-    /// Voters that count until the log names others.
+    /// The voter set that applies until the log defines one.
     pub static_voters: VoterSet,
-    /// True if the configuration names no other node.
+    /// True for a standalone node, whose configuration lists no other node.
     pub is_by_itself: bool,
     /// Settings of the controller; `None` on a node without that role.
     pub controller: Option<Settings>,
@@ -70,7 +72,7 @@ pub struct ReplicaParts {
     pub jobs: JobMonitor,
 }
 
-/// Connections of the thread with the rest of the process, which outlive a failure of the log.
+/// The channels between the thread and the rest of the process. They survive a log failure.
 #[derive(Clone)]
 pub(super) struct Surroundings {
     pub inbox: Arc<Inbox>,
@@ -79,7 +81,7 @@ pub(super) struct Surroundings {
     pub messenger: Arc<dyn Messenger>,
 }
 
-/// State that the next replica takes over from one whose log has failed.
+/// State carried over to the reopened replica after a log failure.
 pub(super) struct Handover {
     /// The image that was published last.
     pub image: MetadataImage,
@@ -100,11 +102,11 @@ pub(super) struct Replica {
     /// The newest snapshot that the quorum knows of.
     known_snapshot: Option<SnapshotId>,
     active: Option<ActiveController>,
-    /// Callers of requests that the quorum has not answered.
+    /// Response channels of pending Raft requests.
     callers: HashMap<Token, oneshot::Sender<ResponseBody>>,
     next_token: u64,
     has_stopped: bool,
-    /// Latest end of a shutdown.
+    /// The shutdown deadline.
     stop_by: i64,
 }
 
@@ -123,7 +125,7 @@ impl ReplicaParts {
     /// Opens the log.
     ///
     /// # Errors
-    /// The directory can't be used, the log is damaged, or a newer version of Kafka has written it.
+    /// The directory is unusable, the log is corrupt, or a newer version of Kafka wrote it.
     pub(super) fn open_log(&self) -> Result<(MetadataLog, StartingImage), StartError> {
         MetadataLog::open(&self.disk, &self.directory, &self.config, &self.jobs, self.now())
     }
@@ -135,7 +137,7 @@ impl ReplicaParts {
                 failed.hint("restore the log directory from a backup, or start with an empty one")
             }
             None => failed.hint(format!(
-                "remove {}: it is copied again from the controllers",
+                "remove {}: it will be replicated from the controllers again",
                 self.directory.join(crate::metadata_log::DIRECTORY).display()
             )),
         }
@@ -143,11 +145,11 @@ impl ReplicaParts {
 }
 
 impl Replica {
-    /// Loads the committed metadata from a log, of which everything before `published` is known to be committed. Writes
-    /// nothing: [`Replica::begin`] takes up the place in the quorum.
+    /// Loads the committed metadata from a log in which all offsets before `published` are known to
+    /// be committed. Writes nothing; [`Replica::begin`] joins the quorum.
     ///
     /// # Errors
-    /// The log is damaged, has lost records, or is from a newer version of Kafka.
+    /// The log is corrupt, has lost records, or is from a newer version of Kafka.
     pub fn load(
         parts: &Arc<ReplicaParts>,
         surroundings: Surroundings,
@@ -158,7 +160,8 @@ impl Replica {
         let index = log.index(parts.static_voters.clone()).map_err(damaged)?;
         let election = log.election().map_err(damaged)?;
         if log.end() < published {
-            // For example another directory mounted in its place: missing topics must not count as deleted.
+            // For example, a different directory was mounted here. Missing topics must not be
+            // treated as deleted.
             let detail = format!("{} has lost committed records", parts.directory.display());
             return Err(damaged(LogError::Broken(detail)));
         }
@@ -169,15 +172,15 @@ impl Replica {
         if let Some(voter) =
             only.filter(|voter| parts.is_by_itself && !voter.matches(config.replica))
         {
-            // The directory of a node by itself was copied, and has another id since.
+            // A standalone node's directory was copied and now has a different ID.
             config.replica = voter;
         }
         let is_only_voter = only.is_some_and(|voter| voter.matches(config.replica));
-        // All that the only voter has written counts.
+        // Everything that a sole voter has written is committed.
         let committed = if is_only_voter { log.end() } else { published.max(next_offset) };
         let mut publisher = Publisher::new(image);
         let replayed = replay(&log, &mut publisher, next_offset, committed);
-        // First, for a newer version may have written records that can't be read.
+        // Check this first, because unreadable records may come from a newer version.
         require_supported(publisher.image(), parts.controller.as_ref())?;
         let replayed_bytes = replayed.map_err(damaged)?;
         let (seed, now_ms) = (parts.random.next_u64(), parts.steady.now_ms());
@@ -199,15 +202,15 @@ impl Replica {
         Ok((replica, FirstStep { effects, replayed_bytes }))
     }
 
-    /// Goes on for the subscriber of a replica whose log has failed.
+    /// Resumes publishing to the subscriber of a replica whose log failed.
     pub fn take_over(&mut self, Handover { image, publish, .. }: Handover) {
         self.publisher.resume(image, publish);
     }
 
-    /// Takes up the place in the quorum. A voter without others is the active controller when this returns.
+    /// Joins the quorum. A sole voter is the active controller by the time this returns.
     ///
     /// # Errors
-    /// The log can't be written.
+    /// The log cannot be written.
     pub fn begin(&mut self, first: FirstStep) -> Result<(), LogError> {
         self.log.commit_before(self.applied)?;
         let steady_ms = self.parts.steady.now_ms();
@@ -245,7 +248,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles what has arrived and what is due.
+    /// Handles received messages and expired deadlines.
     ///
     /// # Errors
     /// The log failed.
@@ -265,7 +268,8 @@ impl Replica {
         Ok(())
     }
 
-    /// True once the process may end: another controller is active, or there can be none.
+    /// Returns true once the process may exit, because another controller is active or none can be
+    /// elected.
     pub fn has_stopped(&self) -> bool {
         self.has_stopped || self.stop_by <= self.parts.steady.now_ms()
     }
@@ -279,7 +283,7 @@ impl Replica {
         self.log.close(self.parts.clock.now_ms())
     }
 
-    /// Gives up after a failure of the log: what was not committed may or may not be on disk.
+    /// Abandons the replica after a log failure. Uncommitted records may or may not be on disk.
     pub fn hand_over(mut self) -> Handover {
         self.resign(ErrorCode::KafkaStorageError);
         self.surroundings.state.send_modify(|state| state.controller = None);
@@ -299,7 +303,7 @@ impl Replica {
         known.collect()
     }
 
-    /// Time until something is due.
+    /// Returns the time until the next deadline.
     pub fn sleep(&self) -> Duration {
         if self.active.as_ref().is_some_and(|active| !active.has_begun()) {
             return Duration::ZERO;
@@ -340,7 +344,8 @@ impl Replica {
         }
     }
 
-    /// Has the active controller decide what waits and what is due, and appends the records together.
+    /// Runs queued requests and expired deadlines through the active controller, and appends the
+    /// resulting records together.
     fn decide(&mut self) -> Result<(), LogError> {
         self.append_decided()?;
         let begun = self.now();
@@ -368,7 +373,7 @@ impl Replica {
 
     fn decide_one(&mut self, next: ControllerRequest) -> Result<(), LogError> {
         let ControllerRequest { mut request, caller } = next;
-        // A caller that has gone away needs no answer.
+        // The caller may no longer be waiting.
         let answer = |caller: Caller, answer| drop(caller.send(answer));
         if self.active.is_none() {
             answer(caller, Err(ErrorCode::NotController));
@@ -395,7 +400,7 @@ impl Replica {
         }
     }
 
-    /// Appends what the controller has decided, and has it go on from the end of the log.
+    /// Appends the controller's pending batches and advances the controller to the log end offset.
     fn append_decided(&mut self) -> Result<(), LogError> {
         if let Some(batches) = self.active.as_mut().and_then(ActiveController::take_batches) {
             self.step(Event::Append(batches))?;
@@ -428,7 +433,7 @@ impl Replica {
                 Effect::Send { correlation, to, request } => {
                     let inbox = Arc::clone(&self.surroundings.inbox);
                     let answered = move |outcome| {
-                        // A response that finds no room counts as lost.
+                        // If the queue is full, the response is treated as lost.
                         let _ = inbox.send(Message::Response { correlation, outcome });
                     };
                     self.surroundings.messenger.send(&to.address, request, Box::new(answered));
@@ -445,7 +450,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Applies and publishes the records before `end`, and answers the requests that waited for them.
+    /// Applies and publishes the records before `end`, and responds to the requests that were
+    /// waiting for them.
     fn commit(&mut self, end: i64) -> Result<(), LogError> {
         self.log.commit_before(end)?;
         let level = self.quorum.log().kraft_version_before(end);
@@ -470,7 +476,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Replaces everything by the leader's snapshot.
+    /// Replaces the log and the image with the leader's snapshot.
     fn install(&mut self, id: LogPosition) -> Result<(), LogError> {
         let snapshot = self.log.install_snapshot(id, self.now())?;
         let provenance = Provenance {
@@ -491,7 +497,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Makes the committed metadata known to the rest of the process.
+    /// Shares the committed image with the rest of the process.
     fn show_image(&self) {
         let image = self.publisher.image();
         let before = self.surroundings.image.swap(Arc::new(image.clone()));
@@ -509,7 +515,7 @@ impl Replica {
             match self.read(piece) {
                 Ok(bytes) => Piece::place(&mut response, Records::Bytes(bytes)),
                 Err(error) => {
-                    // Without an answer the other replica asks again.
+                    // The other replica retries when it gets no response.
                     tracing::warn!(%error, "cannot send metadata to another replica");
                     return;
                 }
@@ -577,12 +583,14 @@ impl Replica {
         }
     }
 
-    /// The leader's high watermark in a fetch response. Notes why the controllers refuse this node, if they do.
+    /// Returns the leader's high watermark from a fetch response. Also records the error if the
+    /// controllers reject this node.
     fn look_at(&self, outcome: &Result<ResponseBody, SendFailure>) -> Option<i64> {
         const UNAUTHORIZED: i16 = ErrorCode::ClusterAuthorizationFailed.code();
         let refusal = match outcome {
             Ok(ResponseBody::Fetch(response)) => response.error_code,
-            // Then no controller is elected that could refuse to send metadata.
+            // If votes are denied, no leader is elected, so no fetch response would report the
+            // error.
             Ok(ResponseBody::Vote(response)) if response.error_code == UNAUTHORIZED => UNAUTHORIZED,
             _ => return None,
         };
@@ -592,7 +600,7 @@ impl Replica {
             .state
             .send_if_modified(|state| std::mem::replace(&mut state.refusal, refusal) != refusal);
         if is_new && refusal == Some(ErrorCode::ClusterAuthorizationFailed) {
-            tracing::warn!(hint = NODE_WITHOUT_PERMISSION, "the controllers refuse this node");
+            tracing::warn!(hint = NODE_WITHOUT_PERMISSION, "the controllers reject this node");
         }
         let Ok(ResponseBody::Fetch(response)) = outcome else { return None };
         let partition = response.responses.first()?.partitions.first()?;
@@ -602,7 +610,8 @@ impl Replica {
         (is_success && partition.high_watermark >= 0).then_some(partition.high_watermark)
     }
 
-    /// Makes the image known once it has everything that was committed. A cluster begins with its feature levels.
+    /// Sets the first image once this replica has caught up. A new cluster must have its feature
+    /// levels first.
     fn note_up_to_date(&self) {
         let image = self.publisher.image();
         let state = &self.surroundings.state;
@@ -626,8 +635,7 @@ fn replay(
     })
 }
 
-/// Refuses feature levels that this version does not support: those of the log, or those that an empty one is to
-/// begin with.
+/// Rejects unsupported feature levels in the log or, if the log is empty, in the bootstrap records.
 fn require_supported(
     image: &MetadataImage,
     controller: Option<&Settings>,
@@ -640,7 +648,7 @@ fn require_supported(
     let bootstrap = bootstrap.map(|(name, level)| (name.as_str(), *level));
     match first_unsupported(bootstrap).filter(|_| image.metadata_version().is_none()) {
         Some(level) => Err(StartError::new(
-            "cannot begin a cluster with the formatted levels",
+            "cannot bootstrap a cluster with the formatted feature levels",
             level,
         )
         .hint(

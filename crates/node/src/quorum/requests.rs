@@ -1,4 +1,4 @@
-//! Sends the requests of the quorum, each to the address that it names.
+//! Sends Raft requests to other controllers.
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
@@ -12,10 +12,11 @@ use ottla_wire::messages::{RequestBody, ResponseBody};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-/// Pause after a controller has refused this node, or was refused: the next attempt will hardly end better.
+/// Backoff after an authentication failure in either direction, since an immediate retry is
+/// unlikely to succeed.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
-/// Takes the response to a request, or the failure.
+/// Callback that receives the response or the failure.
 pub(super) type Answered = Box<dyn FnOnce(Result<ResponseBody, SendFailure>) + Send>;
 
 /// Sends requests to other replicas.
@@ -29,17 +30,18 @@ pub(super) trait Messenger: Send + Sync {
 pub(super) struct QuorumRequests {
     pub runtime: Handle,
     pub network: Arc<dyn Network>,
-    /// TLS and login of connections to the controllers' listener.
+    /// TLS and SASL configuration for the controller listener.
     pub security: Security,
     pub client_id: String,
     /// `controller.quorum.request.timeout.ms`.
     pub timeout: Duration,
     pub open: Arc<Mutex<HashMap<String, Connection>>>,
-    /// For each address at which no connection can be opened the last reason, and how often it came in a row.
+    /// The last connection error for each failing address, and its number of consecutive
+    /// occurrences.
     pub refusals: Arc<Mutex<HashMap<String, (String, u32)>>>,
 }
 
-/// `host:port` of a controller.
+/// Formats an address as `host:port`.
 pub(super) fn host_and_port(address: &Address) -> String {
     let Address { host, port } = address;
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
@@ -103,14 +105,15 @@ impl QuorumRequests {
             RequestBody::UpdateRaftVoter(request) => {
                 self.call(&connection, request.as_ref()).await?.into()
             }
-            // The connection begins with this request.
+            // This request was already sent when the connection was opened.
             RequestBody::ApiVersions(_) => connection.api_versions().clone().into(),
-            other => unreachable!("{} is no request of the quorum", other.api_key()),
+            other => unreachable!("{} is not a Raft request", other.api_key()),
         })
     }
 
-    /// Warns once of a controller that runs, but refuses this node or is refused. One that does not run is no news: nodes
-    /// start one after the other. A connection that breaks off is a refusal the second time: the process may have ended.
+    /// Warns once if a controller is running but the handshake fails. A controller that is down is
+    /// not reported, because nodes start at different times. A disconnect is reported only the
+    /// second time, because the process may just have exited.
     fn tell(&self, address: &str, error: &Error) {
         let due = match error {
             Error::Connect { .. } | Error::ConnectTimeout { .. } | Error::RequestTimeout { .. } => {
@@ -130,8 +133,8 @@ impl QuorumRequests {
             tracing::warn!(
                 address,
                 reason,
-                "cannot speak to a controller, will retry; hint: compare the security protocol, the mechanism and the \
-                 credentials of the controllers' listener"
+                "cannot communicate with a controller, will retry; hint: compare the security \
+                 protocol, the mechanism and the credentials of the controllers' listener"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Settings of the quorum's core from a node's configuration: voters, addresses, time-outs.
+//! Builds the Raft settings (voters, addresses and timeouts) from a node's configuration.
 
 use ottla_metadata::config::ServerConfig;
 use ottla_raft::{Address, Endpoints, QuorumConfig, ReplicaKey, Timeouts, VersionRange, VoterSet};
@@ -11,12 +11,14 @@ use crate::network::Endpoint;
 /// Levels of kraft.version that this version supports.
 const KRAFT_VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
-/// Longest time until an election begins after the active controller's process has ended, unless the configuration
-/// says how long to wait. Kafka waits for the time-out of a fetch. A host that refuses connections has no leader.
+/// Maximum delay before an election after the active controller's process exits, unless the fetch
+/// timeout is set explicitly. Kafka waits for the full fetch timeout, but a host that refuses
+/// connections cannot be running the leader.
 const GONE_LEADER_MS: i64 = 300;
 
-/// Time after which an election begins when the active controller is silent, unless the configuration says how long to
-/// wait. It answers a fetch every half second, with or without records.
+/// How long the active controller may be silent before an election starts, unless the fetch timeout
+/// is set explicitly. A healthy leader responds to a fetch every half second, even without new
+/// records.
 const SILENT_LEADER_MS: i64 = 1_500;
 
 /// The node that the settings are for.
@@ -24,14 +26,14 @@ pub(crate) struct OwnReplica<'a> {
     pub key: ReplicaKey,
     pub cluster_id: &'a str,
     pub membership: Membership,
-    /// Addresses of its controller for other nodes.
+    /// The advertised endpoints of the node's controller.
     pub endpoints: &'a [Endpoint],
 }
 
-/// Reads the settings, and the voters that count until the log names others.
+/// Returns the Raft settings and the voter set that applies until the log defines one.
 ///
 /// # Errors
-/// An address can't be read.
+/// An address cannot be parsed.
 pub(crate) fn quorum_config(
     config: &ServerConfig,
     own: &OwnReplica<'_>,
@@ -41,8 +43,8 @@ pub(crate) fn quorum_config(
     let servers = config.list(key);
     let bootstrap_servers = servers.iter().map(|server| {
         address(server).ok_or_else(|| {
-            StartError::config(key, format!("{server} is no host:port"))
-                .hint("write the addresses of the controllers, for example controller-1:9093")
+            StartError::config(key, format!("{server} is not in the form host:port"))
+                .hint("specify the addresses of the controllers, for example controller-1:9093")
         })
     });
     let quorum = QuorumConfig {
@@ -58,7 +60,7 @@ pub(crate) fn quorum_config(
     };
     let mut voters = static_voters(config)?;
     if voters.is_empty() && own.membership.is_by_itself {
-        // Directories of the first versions name no voter.
+        // Directories written by early releases have no voter set.
         let voter = own_voter(config, own.key.id, own.key.directory_id);
         voters.push((voter.id, Address { host: voter.host, port: voter.port }));
     }
@@ -91,8 +93,8 @@ fn static_voters(config: &ServerConfig) -> Result<Vec<(i32, Address)>, StartErro
         let parts = voter.split_once('@');
         let parsed = parts.and_then(|(id, at)| Some((id.trim().parse().ok()?, address(at)?)));
         parsed.ok_or_else(|| {
-            StartError::config(key, format!("{voter} is no id@host:port")).hint(
-                "write the id and address of each controller, for example 1@controller-1:9093",
+            StartError::config(key, format!("{voter} is not in the form id@host:port")).hint(
+                "specify the id and address of each controller, for example 1@controller-1:9093",
             )
         })
     });
@@ -116,7 +118,7 @@ fn timeouts(config: &ServerConfig) -> Timeouts {
         election_backoff_max_ms: millis("election.backoff.max"),
         request_ms: millis("request.timeout"),
         retry_backoff_ms: millis("retry.backoff"),
-        // Changes that come while others are written share the next write anyway.
+        // Changes that arrive during a write are batched into the next write anyway.
         append_linger_ms: if is_given("append.linger") { millis("append.linger") } else { 0 },
         gone_leader_ms: (!is_given("fetch.timeout")).then_some(GONE_LEADER_MS),
         fetch_bytes_max: bytes("fetch"),

@@ -1,7 +1,8 @@
-//! Starts the quorum's thread, and starts its replica again after a failure of the log, as on a full disk.
+//! Starts the quorum thread, and restarts its replica after a log failure such as a full disk.
 //!
-//! Nothing is undone then: requests are refused, and the log is opened again until the disk takes it. Meanwhile this node
-//! can't find out which controller is active. It tries the others in turn, so that its broker can report the full disk.
+//! Nothing is rolled back after a failure. Requests are rejected, and the log is reopened
+//! periodically until it is writable. In the meantime this node cannot learn which controller is
+//! active, so it tries the other controllers in turn to let its broker report the full disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,14 +26,14 @@ use crate::metadata_log::LogError;
 /// Pause before a failed log is opened again.
 const REOPEN_PAUSE: Duration = Duration::from_secs(2);
 
-/// Time for which another controller is taken for the active one.
+/// How long each of the other controllers is assumed to be active before the next is tried.
 const CONTROLLER_GUESS_TIME: Duration = Duration::from_millis(100);
 
-/// Opens the metadata log and starts the thread that owns it. Other controllers are reached through `network`, by the
-/// TLS and login of `security`. `failed` is called if the log becomes unusable later.
+/// Opens the metadata log and starts the thread that owns it. Connections to other controllers use
+/// `network` and `security`. `failed` is called if the log later becomes unusable.
 ///
 /// # Errors
-/// The log can't be opened or is damaged, or no thread can be started.
+/// The log cannot be opened or is corrupt, or the thread cannot be spawned.
 pub fn start(
     parts: ReplicaParts,
     network: Arc<dyn Network>,
@@ -79,7 +80,7 @@ pub fn start(
     let thread = std::thread::Builder::new()
         .name("metadata".to_owned())
         .spawn(body)
-        .map_err(|error| StartError::new("cannot start the thread for metadata", error))?;
+        .map_err(|error| StartError::new("cannot start the metadata thread", error))?;
     *handle.thread.lock() = Some(thread);
     Ok(handle)
 }
@@ -105,8 +106,8 @@ fn run(
             Err(error @ LogError::Write(_)) => {
                 tracing::error!(
                     %error,
-                    "metadata log failed: requests that change metadata are refused until it can be written again; \
-                     hint: check the disk under metadata.log.dir"
+                    "metadata log failed: requests that change metadata are rejected until it \
+                     can be written again; hint: check the disk under metadata.log.dir"
                 );
             }
             Err(error) => {
@@ -122,10 +123,11 @@ fn run(
     }
 }
 
-/// Refuses requests until the log can be written again; `None` when the process stops first.
+/// Rejects requests until the log is writable again. Returns `None` if the process shuts down
+/// first.
 ///
 /// # Errors
-/// The log can be opened and is damaged.
+/// The log can be opened but is corrupt.
 fn reopen(
     mut handover: Handover,
     parts: &Arc<ReplicaParts>,
@@ -156,7 +158,7 @@ fn reopen(
     }
 }
 
-/// Refuses requests for a while; false when the process stops first.
+/// Rejects requests for `REOPEN_PAUSE`. Returns false if the process shuts down first.
 fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &Surroundings) -> bool {
     let Surroundings { inbox, state, .. } = surroundings;
     let take_for_active = |controller| state.send_modify(|state| state.controller = controller);
@@ -177,7 +179,7 @@ fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &Surround
             return false;
         }
         for message in woken.messages {
-            // Requests of other replicas stay without an answer: they ask again.
+            // Drop requests from other replicas, which will retry.
             let Message::Subscribe { mut publish, done } = message else { continue };
             let image = Arc::new(handover.image.clone());
             publish(&image, &MetadataDelta::between(MetadataImage::empty(), (*image).clone()));

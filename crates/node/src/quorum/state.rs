@@ -1,11 +1,11 @@
-//! This node's view of the quorum, for the rest of the process.
+//! This node's view of the quorum, shared with the rest of the process.
 
 use std::sync::Arc;
 
 use ottla_metadata::MetadataImage;
 use ottla_wire::ErrorCode;
 
-/// The controller that decides.
+/// The ID, epoch and address of a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerAddress {
     pub id: i32,
@@ -17,16 +17,17 @@ pub struct ControllerAddress {
 /// The view of the quorum.
 #[derive(Clone, Debug, Default)]
 pub struct QuorumState {
-    /// The active controller, once it is known. In this process it may still be writing its first records.
+    /// The active controller, once known. A local controller may still be writing its activation
+    /// records.
     pub controller: Option<ControllerAddress>,
-    /// The metadata as of the time at which this replica had all of it for the first time.
+    /// The metadata at the time this replica first caught up.
     pub first_image: Option<Arc<MetadataImage>>,
     /// The other voters that the metadata log named when it was opened. The list is empty for a static quorum.
     pub recorded_voters: Vec<ControllerAddress>,
-    /// The reason for which the controllers refuse this node.
+    /// The error with which the controllers reject this node.
     pub refusal: Option<ErrorCode>,
-    /// Offset of the metadata in which a controller was registered or unregistered last.
+    /// Metadata offset of the last change to the controller registrations.
     pub controllers_changed_at: i64,
-    /// True while so many controllers refuse connections that the others are no majority.
+    /// True while so many controllers refuse connections that the rest cannot form a majority.
     pub has_lost_majority: bool,
 }

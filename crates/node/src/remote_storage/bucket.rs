@@ -1,4 +1,4 @@
-//! The bucket of a running node: the check of its identity, and the stores that wait for that check.
+//! A running node's access to the bucket: the identity check and the object stores that it guards.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::metadata_source::MetadataSource;
 use crate::node::{NodeContext, millis};
 use crate::waits::announced;
 
-/// The tasks on the bucket. They end with this value.
+/// The background tasks for the bucket, which stop on drop.
 pub(crate) struct Bucket {
     identity: IdentityCheck,
     /// `None` on a node that uses the bucket only for Iceberg tables.
@@ -24,10 +24,10 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// Starts the tasks; `None` on a node without a store.
+    /// Starts the tasks. Returns `None` if the node has no object storage configured.
     ///
     /// # Errors
-    /// The store's settings are wrong.
+    /// The object storage settings are invalid.
     pub(crate) fn start(
         node: NodeContext<'_>,
         cluster_id: &str,
@@ -38,7 +38,7 @@ impl Bucket {
         let store = if stores_logs {
             segment_store(node.config)?
         } else {
-            // The table server reports wrong settings itself, and the node runs without it.
+            // The table server reports invalid settings itself, and the node can run without it.
             node.config.text(STORE_URL).and_then(|_| segment_store(node.config).ok()?)
         };
         let Some(store) = store else { return Ok(None) };
@@ -57,26 +57,29 @@ impl Bucket {
         Ok(Some(bucket))
     }
 
-    /// The store for remote segments, snapshots and journals; `None` if the node has none of these.
+    /// Returns the object store for remote segments, snapshots and journals, or `None` if the node
+    /// uses none of these.
     pub(crate) fn log_store(&self) -> Option<Arc<dyn ObjectStore>> {
         self.logs.as_ref().map(|(store, _)| Arc::clone(store))
     }
 
-    /// The store of Iceberg tables, whose keys do not have the name prefix of segments.
+    /// Returns the object store for Iceberg tables, whose keys do not use the segments' name
+    /// prefix.
     pub(crate) fn table_store(&self, config: &ServerConfig) -> Option<Arc<dyn ObjectStore>> {
-        // The same settings have opened this bucket.
+        // This bucket was already opened with the same settings.
         Some(self.guard(store_settings(config).ok()??.open().ok()?))
     }
 
-    /// Wraps another store in the same bucket, so that its requests fail unless the bucket is this cluster's.
+    /// Wraps another object store in the same bucket, so that its requests fail unless the bucket
+    /// belongs to this cluster.
     pub(crate) fn guard(&self, store: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
         Arc::new(Guarded { store, guard: Arc::clone(&self.identity.guard), new_partitions: None })
     }
 
-    /// Waits a moment for the check of the identity, and gives the broker's tiering a store that waits for it.
+    /// Waits briefly for the identity check, then gives `tiering` a guarded object store.
     ///
     /// # Errors
-    /// The bucket is rejected, or the metadata can't be loaded.
+    /// The bucket is rejected, or the metadata cannot be loaded.
     pub(crate) async fn admit_broker(
         &self,
         tiering: &mut Tiering,
@@ -90,7 +93,7 @@ impl Bucket {
         Ok(())
     }
 
-    /// Ends the tasks, with a last image if the metadata has changed.
+    /// Stops the tasks, uploading a final image if the metadata has changed.
     pub(crate) async fn stop(self) {
         if let Some((_, images)) = self.logs {
             images.stop().await;

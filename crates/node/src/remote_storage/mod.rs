@@ -1,12 +1,16 @@
-//! Object storage of a node.
+//! A node's use of object storage.
 //!
 //! # Layout
-//! - `store`: the place of the store, by Ottla's keys or those of Aiven's plug-in; `plug_in`: the keys of Kafka's plug-ins
-//! - `bucket`: the bucket of a running node; `identity`: the check that it is this cluster's; `requests`: shared timing
-//! - `images`: the cluster's metadata in the store; `restore`: a node's directories from the store
-//! - `duties`: the active controller's work on the store: take-over of diskless partitions, and sweeps
-//! - `prefixed`: a store whose keys begin with a text
-//! - `tiering`: tiered storage of a broker: the checks before its start, its start and its stop
+//! - `store`: the bucket location, from Ottla's settings or the settings of Aiven's plugin
+//! - `plug_in`: the settings of Kafka's tiered storage plugins
+//! - `bucket`: a running node's access to the bucket
+//! - `identity`: verifies that the bucket belongs to this cluster
+//! - `requests`: shared timeouts and intervals
+//! - `images`: the cluster metadata in the bucket
+//! - `restore`: rebuilds a node's directories from the bucket
+//! - `duties`: the active controller's diskless failover and sweep tasks
+//! - `prefixed`: an object store with a key prefix
+//! - `tiering`: startup checks and lifecycle of a broker's tiered storage
 mod bucket;
 mod duties;
 mod identity;

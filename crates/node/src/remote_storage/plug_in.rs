@@ -1,10 +1,10 @@
-//! The keys of one of Kafka's plug-ins for tiered storage, which begin with a prefix of the user's choice.
+//! Reads the settings of a Kafka tiered storage plugin, which share a user-defined prefix.
 
 use std::str::FromStr;
 
 use ottla_metadata::config::ServerConfig;
 
-/// Values of a plug-in by their names behind the prefix.
+/// A plugin's settings, looked up by name without the prefix.
 #[derive(Clone, Copy)]
 pub(super) struct PlugInKeys<'a> {
     config: &'a ServerConfig,
@@ -12,26 +12,26 @@ pub(super) struct PlugInKeys<'a> {
 }
 
 impl<'a> PlugInKeys<'a> {
-    /// The keys that begin with the value of `prefix_key`.
+    /// Selects the settings that start with the value of `prefix_key`.
     pub fn new(config: &'a ServerConfig, prefix_key: &str) -> Self {
         Self { config, prefix: config.text(prefix_key).expect("the key has a default") }
     }
 
-    /// The key as the configuration has it.
+    /// Returns a setting's name including the prefix.
     pub fn full_name(self, name: &str) -> String {
         format!("{}{name}", self.prefix)
     }
 
-    /// A value that is not empty.
+    /// Returns a setting's value, unless it is empty.
     pub fn text(self, name: &str) -> Option<&'a str> {
         let value = self.config.values().get(&self.full_name(name))?.trim();
         (!value.is_empty()).then_some(value)
     }
 
-    /// A truth value or a number.
+    /// Parses a boolean or numeric setting.
     ///
     /// # Errors
-    /// A sentence about a value of another type.
+    /// Returns a message if the value has the wrong type.
     pub fn parsed<T: FromStr>(self, name: &str) -> Result<Option<T>, String> {
         let parse = |text: &str| {
             let invalid =
@@ -41,7 +41,7 @@ impl<'a> PlugInKeys<'a> {
         self.text(name).map(parse).transpose()
     }
 
-    /// The full names of the keys that are set, but for those in `read`.
+    /// Returns the full names of all configured plugin settings that are not listed in `read`.
     pub fn others(self, read: &[&str]) -> Vec<&'a str> {
         let names = self.config.values().keys().map(String::as_str);
         let is_other =

@@ -1,4 +1,5 @@
-//! A store whose keys begin with a text that is no folder, as the `key.prefix` of Aiven's plug-in may be.
+//! An object store with a key prefix that need not be a directory, as the `key.prefix` of Aiven's
+//! plugin allows.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Timing that the node's own tasks on the bucket share: deadlines, pauses, and limits on repeated log lines.
+//! Timeouts, retry intervals and log rate limiting shared by the node's bucket tasks.
 
 use std::time::Duration;
 
@@ -13,30 +13,30 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause after a failed request.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Longest wait for one request or listing.
+/// Timeout for one request or listing.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
 
-/// Interval at which the log repeats a lasting failure.
+/// Interval at which a persistent failure is logged again.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
-/// Waits for a request about `key`, within the deadline.
+/// Awaits a request for `key`, with a timeout.
 pub(super) async fn in_time<T>(
     store: &dyn ObjectStore,
     key: &str,
     request: impl Future<Output = Result<T, StoreError>>,
 ) -> Result<T, StoreError> {
     tokio::time::timeout(REQUEST_TIME_MAX, request).await.unwrap_or_else(|_| {
-        let detail = format!("no answer within {} s", REQUEST_TIME_MAX.as_secs());
+        let detail = format!("no response within {} s", REQUEST_TIME_MAX.as_secs());
         Err(StoreError::Failed { url: store.url(key), detail })
     })
 }
 
-/// True while the node is the active controller.
+/// Returns true while the node is the active controller.
 pub(super) fn is_active(quorum: &QuorumHandle, node_id: i32) -> bool {
     quorum.state().borrow().controller.as_ref().is_some_and(|active| active.id == node_id)
 }
 
-/// Limits the lines about one lasting failure.
+/// Rate-limits log messages about a persistent failure.
 #[derive(Default)]
 pub(super) struct Reminder(Option<Instant>);
 

@@ -1,4 +1,5 @@
-//! The place of a node's store, by Ottla's own keys or else by those of Aiven's plug-in for Kafka.
+//! Resolves a node's object storage location from Ottla's settings, falling back to the settings of
+//! Aiven's tiered storage plugin for Kafka.
 
 use std::sync::Arc;
 
@@ -33,15 +34,16 @@ const SESSION_TOKEN: &str = "storage.aws.session.token";
 const ENCRYPTION: &str = "encryption.enabled";
 const FORMAT: &str = "segment.format";
 
-/// The store that a node's configuration and the variables of its process name; `None` if they name none.
+/// Returns the object storage settings from the node's configuration and environment variables, or
+/// `None` if object storage is not configured.
 ///
 /// # Errors
-/// A key of Aiven's plug-in is wrong, or asks for something that Ottla does not do.
+/// A setting of Aiven's plugin is invalid or requests an unsupported feature.
 pub fn store_settings(config: &ServerConfig) -> Result<Option<StoreSettings>, StartError> {
     settings_in(config, Environment::new(std::env::vars_os())).map_err(unusable)
 }
 
-/// The store of tiered segments.
+/// Opens the object store for tiered segments.
 pub(super) fn segment_store(
     config: &ServerConfig,
 ) -> Result<Option<Arc<dyn ObjectStore>>, StartError> {
@@ -53,7 +55,7 @@ pub(super) fn segment_store(
     }))
 }
 
-/// The keys of the plug-in that are set in vain.
+/// Returns the plugin settings that are set but have no effect.
 pub(super) fn idle_keys(config: &ServerConfig) -> Vec<&str> {
     let mut read = vec![PATH_STYLE, KEY_ID, SECRET, SESSION_TOKEN, ENCRYPTION, FORMAT];
     for (own_key, others) in [
@@ -80,13 +82,15 @@ fn settings_in(
     let keys = PlugInKeys::new(config, STORAGE_PREFIX);
     if keys.parsed(ENCRYPTION)? == Some(true) {
         return Err(format!(
-            "{}=true is not served: Ottla neither encrypts segments nor reads encrypted ones",
+            "{}=true is not supported: Ottla neither encrypts segments nor reads encrypted \
+             segments",
             keys.full_name(ENCRYPTION)
         ));
     }
     if let Some(format) = keys.text(FORMAT).filter(|format| !format.eq_ignore_ascii_case("kafka")) {
         return Err(format!(
-            "{}={format} is not served: remote segments have Kafka's format, and ottla.iceberg.mode makes tables",
+            "{}={format} is not supported: remote segments use Kafka's format; use \
+             ottla.iceberg.mode to create tables",
             keys.full_name(FORMAT)
         ));
     }
@@ -103,7 +107,7 @@ fn settings_in(
     Ok(Some(settings))
 }
 
-/// The URL of the store. Of the plug-in's key prefix it has the folders.
+/// Returns the object storage URL, including the directory part of the plugin's key prefix.
 pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
     if let Some(url) = own(config, STORE_URL) {
         return Some(url.to_owned());
@@ -120,7 +124,7 @@ pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
     })
 }
 
-/// The rest of the plug-in's key prefix, behind its folders.
+/// Returns the part of the plugin's key prefix after the last slash.
 fn name_prefix(config: &ServerConfig) -> &str {
     let prefix = PlugInKeys::new(config, STORAGE_PREFIX).text(KEY_PREFIX);
     let prefix = prefix.filter(|_| own(config, STORE_URL).is_none());
@@ -160,7 +164,7 @@ fn credentials(keys: PlugInKeys<'_>) -> Result<Option<Credentials>, String> {
         })),
         (None, None) => Ok(None),
         _ => Err(format!(
-            "{} and {} are set together",
+            "{} and {} must be set together",
             keys.full_name(KEY_ID),
             keys.full_name(SECRET)
         )),

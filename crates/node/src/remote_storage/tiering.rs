@@ -1,4 +1,4 @@
-//! Tiered storage of a broker: the checks before its start, its start and its stop.
+//! Validates, starts and stops a broker's tiered storage.
 
 use std::num::NonZeroU16;
 use std::path::Path;
@@ -25,29 +25,30 @@ const REPLICATION: &str = "remote.log.metadata.topic.replication.factor";
 const MIN_ISR: &str = "remote.log.metadata.topic.min.isr";
 const RETENTION: &str = "remote.log.metadata.topic.retention.ms";
 
-/// Kafka's number of partitions of `__remote_log_metadata`.
+/// Kafka's default partition count for `__remote_log_metadata`.
 const PARTITIONS_DEFAULT: i32 = 50;
 
-/// Name of the snapshot of that topic, in the metadata directory.
+/// File name of the `__remote_log_metadata` snapshot in the metadata directory.
 const SNAPSHOT_FILE: &str = "ottla-remote-log-metadata";
 
-/// Tiered storage as a broker's configuration asks for it.
+/// A broker's validated tiered storage configuration.
 pub(crate) struct Tiering {
     pub(super) store: Arc<dyn ObjectStore>,
     shape: MetadataTopicShape,
 }
 
-/// Tiered storage that runs.
+/// Handle to running tiered storage.
 pub(crate) struct RunningTiering {
     partitions: Arc<ReplicaManager>,
     metadata: RemoteMetadata,
 }
 
 impl Tiering {
-    /// Reads and checks the configuration; `None` where tiering is off. No request is sent.
+    /// Reads and validates the configuration without sending any request. Returns `None` if tiered
+    /// storage is disabled.
     ///
     /// # Errors
-    /// The configuration names no store, or is wrong.
+    /// The configuration is invalid or has no object storage URL.
     pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
         warn_of_idle_keys(config);
         if !config.flag(SYSTEM_ENABLE) {
@@ -56,7 +57,7 @@ impl Tiering {
         let Some(store) = segment_store(config)? else {
             let hint = format!("set {STORE_URL} to {URL_FORMS}");
             return Err(
-                refused(format!("{SYSTEM_ENABLE}=true, and {STORE_URL} is not set")).hint(hint)
+                refused(format!("{SYSTEM_ENABLE}=true, but {STORE_URL} is not set")).hint(hint)
             );
         };
         let built_in = broker::find(METADATA_MANAGER).and_then(|entry| entry.key.default);
@@ -76,7 +77,8 @@ impl Tiering {
         Ok(Some(Self { store, shape: shape(config).map_err(refused)? }))
     }
 
-    /// Starts to follow the list of remote segments, and the work on partitions that are tiered, get snapshots or are diskless.
+    /// Starts following the remote log metadata, and starts the background work for tiering,
+    /// snapshots and diskless partitions.
     pub(crate) fn start(
         self,
         broker: &Arc<Broker>,
@@ -106,7 +108,8 @@ impl Tiering {
 }
 
 impl RunningTiering {
-    /// Writes the last snapshots, and ends copies and deletions under way. The next leader of their partitions finishes or removes them.
+    /// Writes final snapshots and cancels in-progress copies and deletions. Each partition's next
+    /// leader finishes or cleans up that work.
     pub(crate) async fn stop(self) {
         self.partitions.write_last_snapshots().await;
         self.partitions.stop_remote_storage().await;
@@ -114,14 +117,15 @@ impl RunningTiering {
     }
 }
 
-/// Keeps a broker without tiering from serving tiered topics: it would take the start of its disk for that of the log.
+/// Prevents a broker without tiered storage from serving tiered topics, because it would mistake
+/// its local log start offset for the log start offset.
 ///
 /// # Errors
-/// A topic is tiered, or diskless: its acknowledged records may be in the store alone.
+/// A topic is tiered or diskless, so its acknowledged records may exist only in object storage.
 pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartError> {
     let hint = format!("start with {SYSTEM_ENABLE}=true and {STORE_URL}");
     if let Some(topic) = image.diskless_topics().next() {
-        let detail = format!("it has {DISKLESS_ENABLE}=true, and this broker has no store");
+        let detail = format!("it has {DISKLESS_ENABLE}=true, but this broker has no object storage");
         let primary = format!("cannot serve the diskless topic {}", topic.name);
         return Err(StartError::new(primary, detail).hint(hint));
     }
@@ -131,7 +135,8 @@ pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartErr
     Err(StartError::new(format!("cannot serve the tiered topic {}", topic.name), detail).hint(hint))
 }
 
-/// True if a topic may have records that only the bucket holds. No segment is copied before the topic that lists it exists.
+/// Returns true if a topic may have records that exist only in the bucket. No segment is uploaded
+/// before the remote log metadata topic exists.
 pub(super) fn needs_bucket(image: &MetadataImage) -> bool {
     let lists_segments = image.topics.by_name(SEGMENTS_TOPIC).is_some();
     image.diskless_topics().next().is_some()
@@ -162,12 +167,12 @@ fn shape(config: &ServerConfig) -> Result<MetadataTopicShape, String> {
 fn warn_of_idle_keys(config: &ServerConfig) {
     let keys = PlugInKeys::new(config, METADATA_PREFIX);
     let mut read = vec![PARTITIONS, REPLICATION, MIN_ISR];
-    // An event is needed for as long as its segment is there, so the topic keeps all of them.
+    // An event is needed for as long as its segment exists, so the topic always retains all events.
     read.extend((keys.text(RETENTION) == Some("-1")).then_some(RETENTION));
     let names = [idle_keys(config), keys.others(&read)].concat();
     if !names.is_empty() {
         tracing::warn!(
-            "these keys of plug-ins for tiered storage have no effect in Ottla: {}",
+            "these tiered storage plugin settings have no effect in Ottla: {}",
             names.join(", ")
         );
     }

@@ -10,14 +10,15 @@ use ottla_coordinator_runtime::metrics::Families;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_tables::{Incidents, PartitionHistory};
 
-/// Time by which a table may lag, in addition to two commit intervals. It covers a failover and a round of upkeep.
+/// Allowed table lag in addition to two commit intervals. It covers a failover and a round of table
+/// maintenance.
 const LAG_ALLOWANCE: Duration = Duration::from_mins(2);
 
-/// Times for which the last bad record and the last gap of a partition are listed.
+/// How long a partition's last bad record and last gap remain listed.
 const BAD_RECORD_LISTED_MS: i64 = 60 * 60 * 1000;
 const GAP_LISTED_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// The subjects of these jobs are partitions.
+/// These jobs report their results per partition.
 const LAG: JobKind = JobKind {
     name: "iceberg-lag",
     summary: "Iceberg tables are behind their topics",
@@ -54,7 +55,7 @@ pub(super) struct Observation<'a> {
     pub history: Option<&'a PartitionHistory>,
 }
 
-/// The figures of each topic, as of the last round. Clones share their state.
+/// Per-topic statistics from the last round. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct TableReports(Arc<ArcSwap<BTreeMap<String, TopicReport>>>);
 
@@ -71,9 +72,9 @@ pub(super) struct Reporter {
     lag: Job,
     bad_records: Job,
     gaps: Job,
-    /// By the name of each partition whose table is behind.
+    /// Keyed by partition name, for partitions whose table is lagging.
     targets: BTreeMap<String, Target>,
-    /// The count that was last reported to a job, by the names of the job and the partition.
+    /// The last reported count, keyed by job name and partition name.
     listed: BTreeMap<(&'static str, String), u64>,
 }
 
@@ -85,7 +86,7 @@ struct Target {
 }
 
 impl TableReports {
-    /// Writes nothing on a broker that leads no partition with a table.
+    /// Writes the table metrics, if this broker leads any partition that has a table.
     pub(crate) fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
         let reports = self.0.load();
         if reports.is_empty() {
@@ -96,11 +97,11 @@ impl TableReports {
         };
         let help = "Stable offsets that the topic's Iceberg table does not have yet";
         metrics.gauges("ottla_iceberg_lag_offsets", help, series(|report| report.lag_offsets))?;
-        let help = "Time for which records have been waiting for the topic's Iceberg table";
+        let help = "How long records have been waiting to be written to the topic's Iceberg table";
         metrics.gauges("ottla_iceberg_lag_seconds", help, series(|report| report.lag_seconds))?;
-        let help = "Records that could not be converted to complete rows, in the life of the table";
+        let help = "Records that could not be converted to complete rows, over the lifetime of the table";
         metrics.gauges("ottla_iceberg_bad_records", help, series(|report| report.bad_records))?;
-        let help = "Places at which the log lost records, in the life of the table";
+        let help = "Gaps where the log lost records, over the lifetime of the table";
         metrics.gauges("ottla_iceberg_gaps", help, series(|report| report.gaps))
     }
 }

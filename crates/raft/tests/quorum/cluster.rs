@@ -1,4 +1,4 @@
-//! Replicas, the network between them, and one virtual clock.
+//! A simulated cluster of replicas with a network and a shared virtual clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,16 +12,16 @@ use ottla_wire::messages::{ApiVersionsResponse, RequestBody, ResponseBody};
 use crate::history::{Applied, History};
 use crate::node::{Caller, LISTENER, Node, Outgoing};
 
-/// Time after which a process is killed that shuts down.
+/// A process that has not finished shutting down is killed after this time.
 const SHUTDOWN_MS: i64 = 5000;
 
-/// One in so many messages is encoded and decoded, which takes most of the time.
+/// Only one in this many messages is encoded and decoded, because that dominates the run time.
 const ENCODED: u64 = 16;
 
-/// Caller of an administrator's requests.
+/// The caller ID for administrative requests.
 pub const ADMINISTRATOR: i32 = 0;
 
-/// Something that happens at a time.
+/// A scheduled event.
 #[derive(Debug)]
 enum Happening {
     Wake {
@@ -42,7 +42,7 @@ enum Happening {
     Restart {
         node: i32,
     },
-    /// The time for an orderly shutdown is over.
+    /// The graceful shutdown timeout has expired.
     EndShutdown {
         node: i32,
         life: u64,
@@ -54,14 +54,14 @@ enum Happening {
 pub struct Links {
     /// Pairs of sender and receiver whose messages are lost.
     pub cut: BTreeSet<(i32, i32)>,
-    /// One in so many messages is lost; 0 for none.
+    /// One in this many messages is lost; 0 disables loss.
     pub loss: u64,
-    /// One in so many requests arrives twice.
+    /// One in this many requests is duplicated.
     pub doubling: u64,
     pub delay_max_ms: u64,
 }
 
-/// All replicas, at one time.
+/// The state of all replicas at the current simulated time.
 pub struct Cluster {
     pub dice: Dice,
     pub now: i64,
@@ -93,7 +93,7 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass up to `end`.
+    /// Advances time to `end`.
     pub fn run_until(&mut self, end: i64) -> Result<(), String> {
         while let Some(entry) = self.happenings.first_entry().filter(|entry| entry.key().0 <= end) {
             let ((at, _), happening) = entry.remove_entry();
@@ -117,7 +117,7 @@ impl Cluster {
         self.schedule(delay_ms, Happening::Restart { node: id });
     }
 
-    /// Lets a process end in order, and then starts it again.
+    /// Shuts a process down gracefully and then restarts it.
     pub fn shut_down(&mut self, id: i32) -> Result<(), String> {
         self.print(id, "shuts down");
         let life = self.nodes[&id].life;
@@ -144,7 +144,7 @@ impl Cluster {
         self.after_step(id, effects)
     }
 
-    /// Passes a request of an administrator to a replica.
+    /// Sends an administrative request to a replica.
     pub fn ask(&mut self, id: i32, body: impl Into<RequestBody>) -> Result<(), String> {
         let caller = Caller { id: ADMINISTRATOR, life: 0, correlation: 0 };
         let body = body.into();
@@ -199,7 +199,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A leader is the only one of its epoch, and has all committed records.
+    /// Checks that a leader is unique in its epoch and has all committed records.
     fn check_leader(&mut self, id: i32) -> Result<(), String> {
         let node = &self.nodes[&id];
         let Some(quorum) = &node.quorum else { return Ok(()) };
@@ -378,7 +378,7 @@ impl Cluster {
     }
 }
 
-/// True if a replica's log has the committed records.
+/// Returns true if a replica's log contains the committed records.
 fn contains(node: &Node, committed: Applied) -> bool {
     let mut state = node.applied;
     for batch in node.disk.batches_from(state.end) {
@@ -390,7 +390,8 @@ fn contains(node: &Node, committed: Applied) -> bool {
     state.end > committed.end || state == committed
 }
 
-/// Newest version that both sides know: one of them may be of the first release with changing voters.
+/// Returns the highest version that both sides support. One side may be running the first release
+/// with dynamic voters.
 fn newest(api: &ApiKey, is_old: bool) -> i16 {
     let newest = *api.versions().end();
     match api {

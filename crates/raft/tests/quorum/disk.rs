@@ -1,4 +1,4 @@
-//! A metadata directory, with what a crash leaves of it.
+//! A simulated metadata directory that loses unsynced data in a crash.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ impl Disk {
         self.before_truncation = None;
     }
 
-    /// Loses some of what was not synced.
+    /// Discards a random amount of unsynced data.
     pub fn crash(&mut self, dice: &Dice) {
         let unsynced = self.batches.len() - self.synced;
         self.batches.truncate(self.synced + dice.below(unsynced as u64 + 1) as usize);
@@ -74,7 +74,7 @@ impl Disk {
         self.batches.last().map_or(self.start, |batch| batch.end)
     }
 
-    /// Batches from an offset on: one at least, further ones up to a size.
+    /// Reads batches starting at `offset`, up to `bytes_max` bytes but at least one batch.
     pub fn read(&self, offset: i64, bytes_max: usize) -> Bytes {
         let mut read = BytesMut::new();
         for batch in self.batches_from(offset) {
@@ -132,11 +132,11 @@ impl Disk {
         Some(id.offset)
     }
 
-    /// Position of the log, as a start finds it.
+    /// Builds the log index as startup would.
     pub fn index(&mut self, static_voters: VoterSet) -> LogIndex {
         let newest = self.newest_snapshot().map(|(id, bytes)| (id, bytes.clone()));
         if let Some((id, _)) = newest.as_ref().filter(|(id, _)| id.offset > self.end()) {
-            // Records of a snapshot were committed: the log has lost some.
+            // The snapshot's records were committed, so the log must have lost some.
             self.batches.clear();
             self.start = id.offset;
         }

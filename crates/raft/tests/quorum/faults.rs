@@ -1,4 +1,4 @@
-//! Faults of processes, disks and the network, and changes by administrators.
+//! Injects process, disk and network faults, and administrative changes.
 
 use ottla_raft::{Event, Quorum, ReplicaKey, Role, Voter, VoterSet};
 use ottla_wire::Uuid;
@@ -9,13 +9,13 @@ use crate::cluster::Cluster;
 use crate::disk::Disk;
 use crate::node::{LISTENER, address_of};
 
-/// Lets something go wrong.
+/// Injects a random fault.
 pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
     let ids: Vec<i32> = cluster.nodes.keys().copied().collect();
     let id = cluster.dice.pick(&ids);
     match cluster.dice.below(16) {
         0..=2 => {
-            // Between two effects of the same step, too.
+            // The crash can also happen between two effects of one step.
             let effects = cluster.dice.below(20);
             cluster.nodes.get_mut(&id).expect("a known node").effects_left = Some(effects);
         }
@@ -56,7 +56,7 @@ pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// Ends all faults.
+/// Heals all faults.
 pub fn heal(cluster: &mut Cluster) -> Result<(), String> {
     cluster.links.cut.clear();
     (cluster.links.loss, cluster.links.doubling, cluster.links.delay_max_ms) = (0, 0, 2);
@@ -88,7 +88,8 @@ fn snapshot(cluster: &mut Cluster, id: i32) -> Result<(), String> {
     Ok(())
 }
 
-/// A node comes back with an empty disk, as another replica. Its old self stays a voter until it is removed.
+/// Restarts a node with an empty disk, as a new replica. The old replica remains a voter until it
+/// is removed.
 fn replace_disk(cluster: &mut Cluster, id: i32) -> Result<(), String> {
     let directory_id = Uuid::from_random([cluster.dice.below(256) as u8; 16]);
     let is_possible = |voters: &VoterSet| has_majority(cluster, voters, Some(id));
@@ -108,7 +109,7 @@ fn replace_disk(cluster: &mut Cluster, id: i32) -> Result<(), String> {
     cluster.start(id)
 }
 
-/// True if a majority of the voters exists, without the replica of the node `lost`.
+/// Returns true if a majority of voters would still exist without node `lost`.
 fn has_majority(cluster: &Cluster, voters: &VoterSet, lost: Option<i32>) -> bool {
     let exists = |voter: &&Voter| {
         let node = cluster.nodes.get(&voter.key.id).filter(|node| lost != Some(node.key().id));
@@ -117,7 +118,7 @@ fn has_majority(cluster: &Cluster, voters: &VoterSet, lost: Option<i32>) -> bool
     voters.iter().filter(exists).count() > voters.len() / 2
 }
 
-/// Changes the voters, or makes that possible.
+/// Changes the voter set, or performs the upgrade that allows it.
 pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
     let mut leaders = cluster.nodes.iter().filter(|(_, node)| {
         node.quorum.as_ref().is_some_and(|quorum| quorum.role() == Role::Leader)
@@ -159,7 +160,7 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
         };
         return cluster.ask(leader, request);
     }
-    // An administrator who leaves a majority of lost replicas has lost the quorum.
+    // Skip a removal that would leave the surviving replicas without a majority.
     let is_safe = voters.without(key).is_some_and(|voters| has_majority(cluster, &voters, None));
     if !is_safe {
         return Ok(());

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ottla_raft::ReplicaKey;
 use ottla_wire::records::crc32c;
 
-/// State of a replicated machine: what it has applied, and a digest of it.
+/// A state machine's applied offset and a digest of the applied records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     pub end: i64,
@@ -14,14 +14,14 @@ pub struct Applied {
 }
 
 impl Applied {
-    /// State after another batch.
+    /// Returns the state after applying another batch.
     pub fn after(self, end: i64, batch: &Bytes) -> Self {
         let digest = (self.digest ^ u64::from(crc32c(batch))).wrapping_mul(0x0000_0100_0000_01b3);
         Self { end, digest: digest.rotate_left(23) ^ end as u64 }
     }
 }
 
-/// Facts about the whole quorum that no replica knows.
+/// Global facts about the quorum that no single replica knows.
 #[derive(Debug, Default)]
 pub struct History {
     leaders: BTreeMap<i32, ReplicaKey>,
@@ -32,7 +32,7 @@ pub struct History {
 }
 
 impl History {
-    /// Notes a leader. Returns true if it is new.
+    /// Records a leader. Returns true if it is new.
     pub fn lead(&mut self, epoch: i32, replica: ReplicaKey) -> Result<bool, String> {
         match self.leaders.insert(epoch, replica) {
             Some(other) if other != replica => {
@@ -42,7 +42,7 @@ impl History {
         }
     }
 
-    /// Notes a replica's committed records.
+    /// Records what a replica has committed.
     pub fn commit(&mut self, replica: ReplicaKey, applied: Applied) -> Result<(), String> {
         let known = self.committed.insert(applied.end, applied.digest);
         match known.is_some_and(|digest| digest != applied.digest) {
@@ -51,7 +51,7 @@ impl History {
         }
     }
 
-    /// Notes the high watermark of a leader.
+    /// Records a leader's high watermark.
     pub fn leader_commits(&mut self, epoch: i32, high_watermark: i64) -> Result<(), String> {
         if self.first_high_watermarks.contains_key(&epoch) {
             return Ok(());
@@ -66,19 +66,19 @@ impl History {
         }
     }
 
-    /// End of the committed records.
+    /// Returns the end offset of the committed records.
     pub fn end(&self) -> i64 {
         self.committed.keys().next_back().copied().unwrap_or(0)
     }
 
-    /// The digest up to the end of the committed records.
+    /// Returns the digest of all committed records.
     pub fn last(&self) -> Applied {
         self.committed
             .last_key_value()
             .map_or(Applied::default(), |(end, digest)| Applied { end: *end, digest: *digest })
     }
 
-    /// Number of epochs with a leader.
+    /// Returns the number of epochs that had a leader.
     pub fn epochs(&self) -> usize {
         self.leaders.len()
     }

@@ -1,14 +1,20 @@
-//! Rules of the quorum one by one, and many replicas on a virtual clock under faults.
+//! Tests of individual Raft rules, and a fault-injection simulation of many replicas on a virtual
+//! clock.
 //!
-//! A seed decides voters, settings and faults, so a failure repeats bit for bit. It prints its seed;
-//! `OTTLA_TEST_SEED=7 cargo test -p ottla-raft --test quorum replicas` repeats it, with a line for each transition.
-//! `OTTLA_TEST_ROUNDS=20000` runs many, best with `--release`.
+//! A seed determines the voters, settings and faults, so failures reproduce exactly. A failing run
+//! prints its seed. `OTTLA_TEST_SEED=7 cargo test -p ottla-raft --test quorum replicas` reruns that
+//! seed and prints each transition. `OTTLA_TEST_ROUNDS=20000` runs many seeds, preferably with
+//! `--release`.
 //!
 //! # Layout
-//! - `rules`, `voter_changes`: one replica at a time; `replica`: that replica, and messages to it
-//! - `simulation`: a run from start to end; `cluster`: replicas, network and clock
-//! - `node`: a driver of the quorum; `disk`: what a crash leaves
-//! - `faults`: faults and changes of voters; `history`: invariants
+//! - `rules`, `voter_changes`: single-replica tests
+//! - `replica`: the fixture and message builders for those tests
+//! - `simulation`: one complete run
+//! - `cluster`: the replicas, network and clock
+//! - `node`: a driver for the quorum
+//! - `disk`: a simulated disk
+//! - `faults`: faults and voter changes
+//! - `history`: invariants
 
 mod cluster;
 mod disk;
@@ -25,7 +31,7 @@ use ottla_sim::{Seed, seeds};
 
 use crate::simulation::{BrokenPromise, simulate};
 
-/// Seeds of an ordinary run.
+/// Default number of seeds.
 const SEEDS: u64 = 150;
 
 #[test]

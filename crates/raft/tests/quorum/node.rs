@@ -18,12 +18,12 @@ use crate::simulation::BrokenPromise;
 
 pub const LISTENER: &str = "CONTROLLER";
 pub const PORT: u16 = 9093;
-/// Name of the host that a replica runs on.
+/// Returns a replica's address.
 pub fn address_of(id: i32) -> Address {
     Address { host: format!("n{id}"), port: PORT }
 }
 
-/// A request under way.
+/// Identifies an in-flight request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     pub id: i32,
@@ -31,14 +31,14 @@ pub struct Caller {
     pub correlation: u64,
 }
 
-/// A message that leaves a replica.
+/// An outgoing message from a replica.
 #[derive(Debug)]
 pub enum Outgoing {
     Request { to: i32, correlation: u64, body: RequestBody },
     Response { to: Caller, body: ResponseBody },
 }
 
-/// A replica's process, or what is left of it.
+/// A replica's process and the state that survives its crashes.
 pub struct Node {
     pub config: QuorumConfig,
     pub static_voters: VoterSet,
@@ -53,9 +53,9 @@ pub struct Node {
     next_token: u64,
     /// Number of effects until the process is killed.
     pub effects_left: Option<u64>,
-    /// True for a node of a release that knows older versions of the messages.
+    /// True if the node simulates an older release with older message versions.
     pub is_old: bool,
-    /// Speed of its clock, in thousandths.
+    /// The node's clock rate, in thousandths of real time.
     pub clock_rate: i64,
     pub paused_until: i64,
     pub has_stopped: bool,
@@ -91,12 +91,12 @@ impl Node {
         self.config.replica
     }
 
-    /// Time on the node's own clock.
+    /// Returns the time on the node's own clock.
     pub fn local_time(&self, now: i64) -> i64 {
         1_000_000_000 + now * self.clock_rate / 1000
     }
 
-    /// Simulated time at which the node's clock shows `local`.
+    /// Returns the simulated time at which the node's clock reads `local`.
     pub fn world_time(&self, local: i64) -> i64 {
         let elapsed = local.saturating_sub(1_000_000_000);
         if elapsed > i64::MAX / 2000 {
@@ -130,14 +130,14 @@ impl Node {
         effects
     }
 
-    /// Ends the process.
+    /// Crashes the process.
     pub fn crash(&mut self, dice: &Dice) {
         self.quorum = None;
         self.effects_left = None;
         self.disk.crash(dice);
     }
 
-    /// Notes the caller of a request.
+    /// Registers a request's caller and returns its token.
     pub fn token(&mut self, caller: Caller) -> Token {
         self.next_token += 1;
         let token = Token(self.next_token);
@@ -145,7 +145,7 @@ impl Node {
         token
     }
 
-    /// Carries out one effect.
+    /// Executes one effect.
     pub fn carry_out(
         &mut self,
         effect: Effect,
@@ -225,7 +225,7 @@ impl Node {
         }
     }
 
-    /// A batch of the active controller.
+    /// Builds a batch to append, if this node is the active controller.
     pub fn batch(&self, now: i64, value: u64) -> Option<Event> {
         let position = self.quorum.as_ref()?.append_position()?;
         let options = BatchOptions {
@@ -241,7 +241,7 @@ impl Node {
         Some(Event::Append(batch.build().expect("a small batch").freeze()))
     }
 
-    /// Writes a snapshot of what is applied, and says so.
+    /// Writes a snapshot of the applied state and returns the event that reports it.
     pub fn write_snapshot(&mut self) -> Option<Event> {
         let quorum = self.quorum.as_ref()?;
         let end = self.applied.end;
@@ -258,7 +258,7 @@ impl Node {
     }
 }
 
-/// A snapshot file: control records about the quorum, then the machine's state.
+/// Builds a snapshot file with the quorum's control records followed by the state machine's state.
 pub fn snapshot(kraft_version: i16, voters: Option<&VoterSet>, state: Applied) -> Bytes {
     let header = SnapshotHeaderRecord::default().encode_to_bytes(0).expect("version 0");
     let version =
@@ -285,7 +285,7 @@ fn read_state(snapshot: &Bytes) -> Applied {
     }
 }
 
-/// Settings of a replica in the simulation.
+/// Returns the configuration of a simulated replica.
 pub fn config(replica: ReplicaKey, is_controller: bool) -> QuorumConfig {
     QuorumConfig {
         cluster_id: "simulated".to_owned(),

@@ -1,4 +1,4 @@
-//! One replica, whose peers are played by a test.
+//! A single-replica fixture in which the test plays the peers.
 
 use bytes::Bytes;
 use ottla_raft::{
@@ -18,12 +18,12 @@ use crate::node::{LISTENER, address_of, config, snapshot};
 
 const TOPIC: &str = "__cluster_metadata";
 
-/// Replica of a node whose directory is the first of its disks.
+/// Returns the replica key of a node with its original disk.
 pub fn key(id: i32) -> ReplicaKey {
     ReplicaKey { id, directory_id: Uuid::from_bytes([id as u8; 16]) }
 }
 
-/// Voters that the log names.
+/// Builds a dynamic voter set.
 pub fn voters(ids: &[i32]) -> VoterSet {
     VoterSet::new(ids.iter().map(|id| Voter {
         key: key(*id),
@@ -32,7 +32,7 @@ pub fn voters(ids: &[i32]) -> VoterSet {
     }))
 }
 
-/// A log that begins with the bootstrap snapshot of a dynamic quorum.
+/// Builds a log that starts with the bootstrap snapshot of a dynamic quorum.
 pub fn dynamic_log(ids: &[i32]) -> LogIndex {
     let mut log = LogIndex::new(VoterSet::default());
     let bytes = snapshot(1, Some(&voters(ids)), Applied::default());
@@ -42,12 +42,12 @@ pub fn dynamic_log(ids: &[i32]) -> LogIndex {
     log
 }
 
-/// A log of a quorum with `controller.quorum.voters`.
+/// Builds a log for a static quorum (`controller.quorum.voters`).
 pub fn static_log(ids: &[i32]) -> LogIndex {
     LogIndex::new(VoterSet::from_addresses(LISTENER, ids.iter().map(|id| (*id, address_of(*id)))))
 }
 
-/// A batch of one record.
+/// Builds a single-record batch.
 pub fn batch(epoch: i32, offset: i64) -> Bytes {
     let options = BatchOptions {
         base_offset: offset,
@@ -59,7 +59,7 @@ pub fn batch(epoch: i32, offset: i64) -> Bytes {
     batch.build().expect("a small batch").freeze()
 }
 
-/// A control batch that names voters.
+/// Builds a control batch with a voter set.
 pub fn voters_batch(epoch: i32, offset: i64, voters: &VoterSet) -> Bytes {
     use ottla_wire::codec::Message;
     let options = BatchOptions {
@@ -95,7 +95,8 @@ impl Replica {
         (Self { quorum, now, tokens: 0 }, effects)
     }
 
-    /// A leader of epoch 1 that has its vote and those of all others, with what it did on its way.
+    /// Returns a replica elected leader of epoch 1 with every vote granted, and the resulting
+    /// effects.
     pub fn leader(log: LogIndex) -> (Self, Vec<Effect>) {
         let (mut replica, effects) = Self::start(log, None);
         let effects = replica.run(effects, |quorum| quorum.role() == Role::Leader, grant);
@@ -107,7 +108,7 @@ impl Replica {
         self.quorum.step(event, self.now)
     }
 
-    /// Passes a request in its newest version.
+    /// Delivers a request using its latest version.
     pub fn ask(&mut self, body: impl Into<RequestBody>) -> Vec<Effect> {
         let body = body.into();
         self.ask_in(*body.api_key().versions().end(), body)
@@ -121,14 +122,14 @@ impl Replica {
         self.step(Event::Request(Inbound { token, version, listener, body }))
     }
 
-    /// Passes a response to the request of an API among the effects.
+    /// Delivers a response to the matching request in `effects`.
     pub fn reply(&mut self, effects: &[Effect], response: impl Into<ResponseBody>) -> Vec<Effect> {
         let response = response.into();
         let correlation = sent(effects, response.api_key()).expect("a request of this API");
         self.step(Event::Response { correlation, outcome: Ok(response) })
     }
 
-    /// Lets time pass, deadline by deadline. No request is answered.
+    /// Advances time from deadline to deadline without responding to any request.
     pub fn pass(&mut self, duration_ms: i64) -> Vec<Effect> {
         let end = self.now + duration_ms;
         let mut effects = Vec::new();
@@ -140,7 +141,8 @@ impl Replica {
         effects
     }
 
-    /// Answers requests, and lets time pass, until a condition holds. Returns the effects of the last step.
+    /// Responds to requests and advances time until a condition holds. Returns the effects of the
+    /// last step.
     pub fn run(
         &mut self,
         mut effects: Vec<Effect>,
@@ -169,7 +171,7 @@ impl Replica {
     }
 }
 
-/// Correlation id of the request of an API among the effects.
+/// Returns the correlation ID of the `api` request in `effects`.
 pub fn sent(effects: &[Effect], api: ApiKey) -> Option<u64> {
     effects.iter().find_map(|effect| match effect {
         Effect::Send { correlation, request, .. } if request.api_key() == api => Some(*correlation),
@@ -177,7 +179,7 @@ pub fn sent(effects: &[Effect], api: ApiKey) -> Option<u64> {
     })
 }
 
-/// The only response among the effects.
+/// Returns the only response in `effects`.
 pub fn response(effects: &[Effect]) -> &ResponseBody {
     let responses = effects.iter().filter_map(|effect| match effect {
         Effect::Respond { response, .. } => Some(response),
@@ -188,14 +190,14 @@ pub fn response(effects: &[Effect]) -> &ResponseBody {
     responses[0]
 }
 
-/// Error code and decision of a Vote response.
+/// Returns the error code and decision of a Vote response.
 pub fn vote(effects: &[Effect]) -> (i16, bool) {
     let ResponseBody::Vote(response) = response(effects) else { panic!("{effects:?}") };
     let partition = &response.topics[0].partitions[0];
     (partition.error_code, partition.vote_granted)
 }
 
-/// The only partition of a Fetch response.
+/// Returns the only partition of a Fetch response.
 pub fn fetched(effects: &[Effect]) -> &fetch_response::PartitionData {
     let ResponseBody::Fetch(response) = response(effects) else { panic!("{effects:?}") };
     &response.responses[0].partitions[0]
@@ -222,7 +224,7 @@ pub fn vote_answer(epoch: i32, is_granted: bool) -> VoteResponse {
     VoteResponse { topics: vec![topic], ..VoteResponse::default() }
 }
 
-/// A request for the vote of replica 1.
+/// Builds a Vote request addressed to replica 1.
 pub fn vote_request(
     epoch: i32,
     candidate: ReplicaKey,
@@ -247,7 +249,7 @@ pub fn vote_request(
     VoteRequest { voter_id: 1, topics: vec![topic], ..VoteRequest::default() }
 }
 
-/// A leader introduces itself to replica 1.
+/// Builds a BeginQuorumEpoch request addressed to replica 1.
 pub fn begin_epoch(leader: i32, epoch: i32) -> BeginQuorumEpochRequest {
     let partition = begin::PartitionData {
         voter_directory_id: key(1).directory_id,
@@ -275,7 +277,7 @@ pub fn begin_epoch(leader: i32, epoch: i32) -> BeginQuorumEpochRequest {
     }
 }
 
-/// A fetch by another replica, which knows of no high watermark.
+/// Builds a fetch from a replica that has no high watermark.
 pub fn fetch(replica: ReplicaKey, epoch: i32, end: LogPosition) -> FetchRequest {
     let partition = FetchPartition {
         current_leader_epoch: epoch,
@@ -299,7 +301,7 @@ pub fn fetch(replica: ReplicaKey, epoch: i32, end: LogPosition) -> FetchRequest 
     }
 }
 
-/// A leader's response to a fetch.
+/// Builds a leader's response to a fetch.
 pub fn fetch_answer(
     leader: i32,
     epoch: i32,
@@ -321,7 +323,7 @@ pub fn fetch_answer(
     FetchResponse { responses: vec![topic], ..FetchResponse::default() }
 }
 
-/// Records for [`fetch_answer`].
+/// Builds the partition data for [`fetch_answer`].
 pub fn records(batches: &[Bytes], high_watermark: i64) -> fetch_response::PartitionData {
     fetch_response::PartitionData {
         high_watermark,

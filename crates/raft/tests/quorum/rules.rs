@@ -1,4 +1,4 @@
-//! Rules that are easily got wrong, each by itself.
+//! Isolated tests for Raft rules that are easy to get wrong.
 
 use ottla_raft::{Effect, Election, Event, Fault, LogPosition, Piece, Role, SendFailure};
 use ottla_wire::messages::fetch_response::{EpochEndOffset, PartitionData};
@@ -33,7 +33,7 @@ fn vote_is_on_disk_before_its_response() {
     assert_eq!(election, Election { epoch: 1, leader: None, voted: Some(key(2)) });
     assert_eq!(vote(&effects), (0, true));
 
-    // After a restart the vote still holds, for this replica alone.
+    // The vote survives a restart and applies only to that exact replica.
     let (mut replica, _) = Replica::start(dynamic_log(&[1, 2, 3]), Some(election));
     let replaced = ottla_raft::ReplicaKey { directory_id: Uuid::ONE, ..key(2) };
     for (candidate, is_granted) in [(key(2), true), (key(3), false), (replaced, false)] {
@@ -220,7 +220,7 @@ fn leader_counts_itself_after_its_sync() {
     let committed = position(|effect| matches!(effect, Effect::Commit(3)));
     let led = position(|effect| matches!(effect, Effect::LeaderChange(_)));
     assert!(appended < synced && synced < committed && committed < led, "{effects:?}");
-    // Batches wait for each other, and share a sync.
+    // Batches are buffered and share a sync.
     let next = replica.quorum.append_position().expect("an active controller");
     assert_eq!((next.epoch, next.offset), (1, 3));
     assert_eq!(replica.step(Event::Append(batch(1, 3))), []);
@@ -374,7 +374,7 @@ fn refused_connections_to_the_other_voters_leave_no_majority() {
     let (mut replica, effects) = Replica::start(dynamic_log(&[1, 2, 3]), None);
     let mut effects = replica.run(effects, |quorum| quorum.role() == Role::Prospective, |_| None);
     assert!(!replica.quorum.has_lost_majority());
-    // Each voter is asked, and nobody is there.
+    // Every voter is contacted, but none is running.
     for left in [2, 1] {
         let correlation = sent(&effects, ApiKey::Vote).expect("a question");
         effects.retain(|effect| match effect {

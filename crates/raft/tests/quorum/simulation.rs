@@ -1,4 +1,4 @@
-//! A run: replicas under faults, then without, when they must recover within a bound.
+//! One simulation run: injects faults, heals them, and requires recovery within a bounded time.
 
 use ottla_raft::{ReplicaKey, VersionRange, Voter, VoterSet};
 use ottla_sim::Dice;
@@ -9,13 +9,13 @@ use crate::faults::{administer, cause_fault, heal};
 use crate::history::Applied;
 use crate::node::{LISTENER, Node, address_of, config, snapshot};
 
-/// Time under faults.
+/// Duration of fault injection.
 const FAULTS_MS: i64 = 15_000;
-/// Time within which a leader commits again once the faults have ended: a shutdown that began before, a restart, and
-/// some elections.
+/// Deadline for a leader to commit again after the faults stop. It allows for a pending shutdown, a
+/// restart and several elections.
 const RECOVERY_MS: i64 = 20_000;
 
-/// A rule of the contract that a driver breaks, to see that the checks notice.
+/// A deliberate violation of the driver contract, to verify that the checks detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokenPromise {
     /// `quorum-state` is not written.
@@ -65,7 +65,7 @@ pub fn simulate(seed: u64, broken: Option<BrokenPromise>) -> Result<Summary, Str
     Ok(Summary { trace: cluster.trace, epochs, committed })
 }
 
-/// Voters, perhaps further controllers, and perhaps a broker.
+/// Creates the voters and, at random, extra controllers and a broker.
 fn nodes(dice: &Dice, broken: Option<BrokenPromise>) -> Vec<Node> {
     let voters = dice.pick(&[1, 2, 3, 3, 3, 4, 5]);
     let controllers = voters + dice.pick(&[0, 0, 1, 2]);
@@ -83,9 +83,10 @@ fn nodes(dice: &Dice, broken: Option<BrokenPromise>) -> Vec<Node> {
     }));
     let auto_join = dice.one_in(3);
     let gone_leader_ms = dice.pick(&[None, Some(100)]);
-    // Small pieces: a follower is behind the leader's high watermark, and a snapshot's first batch is cut.
+    // Small fetches leave followers below the leader's high watermark and split a snapshot's first
+    // batch.
     let bytes_max = dice.pick(&[100, 1024 * 1024]);
-    // Most of the time goes into looking for a leader again and again.
+    // Leader discovery retries dominate the run time, so usually pick a longer backoff.
     let retry_backoff_ms = dice.pick(&[20, 150, 150, 150]);
     let node = |id| {
         let mut config = config(key(id), id <= controllers);
@@ -109,7 +110,7 @@ fn nodes(dice: &Dice, broken: Option<BrokenPromise>) -> Vec<Node> {
     (1..=controllers + brokers).map(node).collect()
 }
 
-/// Has all controllers that think they are active append a batch.
+/// Appends a batch on every controller that believes it is active.
 fn append(cluster: &mut Cluster, value: &mut u64) -> Result<(), String> {
     *value += 1;
     for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {

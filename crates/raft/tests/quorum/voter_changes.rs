@@ -1,4 +1,4 @@
-//! Changes of the voters, with Kafka's conditions and error codes.
+//! Tests that voter changes follow Kafka's preconditions and error codes.
 
 use ottla_raft::{Effect, Event, LogPosition, Role, SendFailure};
 use ottla_wire::messages::add_raft_voter_request::Listener;
@@ -83,7 +83,7 @@ fn code(effects: &[Effect]) -> ErrorCode {
     ErrorCode::try_from_code(code).expect("a known code")
 }
 
-/// A leader of epoch 1 whose first records, up to offset 3, are committed.
+/// Returns a leader of epoch 1 that has committed its first records, up to offset 3.
 fn active(ids: &[i32]) -> Replica {
     let (mut replica, _) = Replica::leader(dynamic_log(ids));
     for id in ids.iter().filter(|id| **id != 1) {
@@ -113,7 +113,7 @@ fn newcomer_joins_when_it_has_caught_up() {
     assert!(matches!(effects.as_slice(), [Effect::Append(_), Effect::Flush, ..]), "{effects:?}");
     assert_eq!(replica.quorum.log().voters().len(), 2);
     assert_eq!(code(&replica.ask(remove(1))), ErrorCode::RequestTimedOut, "one change at a time");
-    // The newcomer's own majority commits the change.
+    // The change is committed by a majority of the new voter set.
     let effects = replica.ask(fetch(key(2), 1, at(1, 4)));
     assert_eq!(effects[0], Effect::Commit(4));
     let codes = effects.iter().filter_map(|effect| match effect {

@@ -16,7 +16,7 @@ fn refusal(code: i16, message: Option<&String>) -> String {
     message.cloned().unwrap_or_default()
 }
 
-/// Creates a topic, and returns the refusal.
+/// Creates a topic and returns the error message.
 fn create(lab: &mut Lab, name: &str, factor: i16, values: &[(&str, &str)]) -> String {
     let configs = values.iter().map(|(name, value)| CreatableTopicConfig {
         name: (*name).to_owned(),
@@ -35,7 +35,7 @@ fn create(lab: &mut Lab, name: &str, factor: i16, values: &[(&str, &str)]) -> St
     refusal(answer.topics[0].error_code, answer.topics[0].error_message.as_ref())
 }
 
-/// Replaces the values of the topic `t`, and returns the refusal.
+/// Replaces the configuration of topic `t` and returns the error message.
 fn replace(lab: &mut Lab, values: &[(&str, &str)]) -> String {
     let configs = values.iter().map(|(name, value)| alter_configs_request::AlterableConfig {
         name: (*name).to_owned(),

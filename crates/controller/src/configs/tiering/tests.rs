@@ -11,7 +11,7 @@ use crate::request::Settings;
 const SYSTEM: &str = "remote.log.storage.system.enable=true";
 const ON: &str = "remote.storage.enable=true";
 
-/// Values that are parted by spaces.
+/// Parses space-separated settings.
 fn values(text: &str) -> Values {
     parse(&text.replace(' ', "\n")).into_iter().map(|each| (each.key, each.value)).collect()
 }

@@ -8,7 +8,7 @@ use super::*;
 use crate::fixture::Lab;
 use crate::partitions::tests::{alter, reassign, silence, wanted};
 
-/// Brokers with a store, and the diskless topic `t`.
+/// Sets up brokers with object storage and the diskless topic `t`.
 fn lab_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> Lab {
     let mut lab = Lab::with_store(brokers, has_elr);
     lab.topic("t", replicas);
@@ -16,7 +16,8 @@ fn lab_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> Lab {
     lab
 }
 
-/// Asks for partitions of `t` in one leader epoch; returns their leaders, or the refusals.
+/// Requests failover for partitions of `t` in one leader epoch. Returns each new leader or error
+/// code.
 fn ask(lab: &mut Lab, indexes: &[i32], leader_epoch: i32) -> Vec<Result<i32, i16>> {
     let partitions = indexes.iter().map(|index| Wanted {
         partition_index: *index,
@@ -38,7 +39,7 @@ fn ask(lab: &mut Lab, indexes: &[i32], leader_epoch: i32) -> Vec<Result<i32, i16
         .collect()
 }
 
-/// Has `t-0` taken over, and returns it.
+/// Fails over `t-0` and returns its new state.
 #[track_caller]
 fn given(lab: &mut Lab) -> PartitionImage {
     let epoch = lab.partition("t", 0).leader_epoch;
@@ -73,7 +74,7 @@ fn fail_directory(lab: &mut Lab) {
     lab.call(request, 1);
 }
 
-/// A broker is killed and comes back.
+/// Kills and restarts a broker.
 fn crash(lab: &mut Lab, broker: i32, incarnation: u64) {
     lab.now += 9_000;
     assert_eq!(lab.register(broker, incarnation, -1), 0);
@@ -248,7 +249,7 @@ fn replica_that_is_being_added_does_not_raise_the_minimum_for_eligibility() {
         let change = wanted(&lab, isr);
         alter(&mut lab, 1, change);
     }
-    // The leader goes on acknowledging alone, so broker 2 falls behind.
+    // The leader keeps acknowledging on its own, so broker 2 falls behind.
     let partition = lab.partition("t", 0);
     assert_eq!((partition.isr, partition.elr), (vec![1], vec![]));
 }

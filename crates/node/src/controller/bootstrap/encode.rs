@@ -12,7 +12,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, ControlType, control_batch
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 
-/// A controller that votes, and its address.
+/// A voter in the controller quorum and its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voter {
     pub id: i32,
@@ -21,10 +21,11 @@ pub struct Voter {
     pub port: u16,
 }
 
-/// `bootstrap.checkpoint`: the feature levels and first users of a new cluster.
+/// Encodes `bootstrap.checkpoint`, which holds the feature levels and initial users of a new
+/// cluster.
 ///
 /// # Errors
-/// A name is longer than a record can be.
+/// A name is too long for a record.
 pub fn first_records<'a>(
     levels: impl IntoIterator<Item = (&'a str, i16)>,
     credentials: &[UserScramCredentialRecord],
@@ -49,11 +50,11 @@ pub fn first_records<'a>(
     file.end()
 }
 
-/// The first snapshot of the metadata log: the voters. `listener` is the name of the listener that the voters'
-/// addresses belong to.
+/// Encodes the initial snapshot of the metadata log, which holds the voter set. `listener` is the
+/// listener name for the voters' addresses.
 ///
 /// # Errors
-/// A name is longer than a record can be.
+/// A name is too long for a record.
 pub fn voters(kraft_version: i16, voters: &[Voter], listener: &str, now_ms: i64) -> Outcome<Bytes> {
     let version =
         KRaftVersionRecord { k_raft_version: kraft_version, ..KRaftVersionRecord::default() };

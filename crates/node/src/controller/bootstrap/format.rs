@@ -1,5 +1,5 @@
-//! Formats the metadata directory of a new node, so that Apache Kafka starts on it too: the first snapshot
-//! of the metadata log makes this node the only voter.
+//! Formats the metadata directory of a new node in a way that Apache Kafka can also start from. The
+//! initial snapshot of the metadata log makes this node the only voter.
 
 use std::path::Path;
 
@@ -14,20 +14,20 @@ use crate::metadata_log::DIRECTORY;
 use crate::properties::MetaProperties;
 use crate::storage::random_id;
 
-/// File name of the first snapshot, which contains no record of the log.
+/// File name of the initial snapshot, which covers no log records.
 pub const FIRST_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
 
-/// kraft.version of a quorum whose voters are in its log (KIP-853).
+/// The `kraft.version` of a dynamic quorum, which stores its voter set in the log (KIP-853).
 pub(crate) const KRAFT_VERSION: i16 = 1;
 
-/// Name of the listener that controllers use among each other.
+/// Returns the name of the listener used between controllers.
 #[must_use]
 pub fn listener_name(config: &ServerConfig) -> String {
     let mut names = config.list("controller.listener.names").into_iter();
     names.next().unwrap_or_else(|| "CONTROLLER".to_owned())
 }
 
-/// This node as a voter, at its controller listener.
+/// Describes this node as a voter, with the address of its controller listener.
 #[must_use]
 pub fn own_voter(config: &ServerConfig, id: i32, directory: Uuid) -> Voter {
     let name = listener_name(config);
@@ -37,7 +37,7 @@ pub fn own_voter(config: &ServerConfig, id: i32, directory: Uuid) -> Voter {
         let (host, port) = address.rsplit_once(':')?;
         (listed.eq_ignore_ascii_case(&name)).then(|| Some((host.to_owned(), port.parse().ok()?)))?
     });
-    // Only other voters need the address, and a quorum of one has none.
+    // Only other voters need the address, and a single-node quorum has no other voters.
     let (host, port) = address.unwrap_or_default();
     let host = if host.is_empty() { "localhost".to_owned() } else { host };
     Voter { id, directory, host, port }
@@ -54,10 +54,11 @@ pub struct MetadataFormat<'a> {
 }
 
 impl MetadataFormat<'_> {
-    /// Writes the first snapshot, unless a metadata log exists or the configuration names the voters.
+    /// Writes the initial snapshot, unless a metadata log exists or the voters are configured
+    /// statically.
     ///
     /// # Errors
-    /// The disk fails, or `meta.properties` of the directory is damaged.
+    /// An I/O error occurs, or the directory's `meta.properties` is corrupt.
     pub fn write(&self, disk: &dyn Disk, random: &dyn Random) -> Result<(), StartError> {
         let log = self.directory.join(DIRECTORY);
         let failed =
@@ -76,7 +77,8 @@ impl MetadataFormat<'_> {
         disk.sync_dir(self.directory).map_err(|error| failed(&error))
     }
 
-    /// The `directory.id` of the metadata directory, drawn and written if it has none.
+    /// Returns the metadata directory's `directory.id`, generating and storing an ID if there is
+    /// none.
     fn directory_id(&self, disk: &dyn Disk, random: &dyn Random) -> Result<Uuid, StartError> {
         let failed =
             |error: &dyn std::error::Error| StartError::directory_failed(self.directory, error);

@@ -1,9 +1,10 @@
-//! The files that formatting leaves in the metadata directory of a new cluster, for its first start.
+//! The bootstrap files that formatting writes to the metadata directory for a cluster's first
+//! startup.
 //!
 //! # Layout
-//! - `read`: the first records of a new cluster
-//! - `encode`: the bytes of both files
-//! - `format`: writes them for a directory that the node formats itself
+//! - `read`: reads the bootstrap records
+//! - `encode`: encodes both files
+//! - `format`: writes the files when the node formats a directory itself
 mod encode;
 mod format;
 mod read;

@@ -1,7 +1,8 @@
-//! Reads the bootstrap records: the first records of a new cluster, as `storage format` has left them.
+//! Reads the bootstrap records that `storage format` writes for a new cluster.
 //!
-//! Since Kafka 4.4 they are in the first snapshot of the metadata log, before that in `bootstrap.checkpoint`
-//! (KIP-1170). They count only while the log is empty: the first controller appends them to it.
+//! Since Kafka 4.4 they are in the initial snapshot of the metadata log; earlier versions use
+//! `bootstrap.checkpoint` (KIP-1170). They apply only while the log is empty, and the first active
+//! controller appends them to the log.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -31,10 +32,10 @@ pub struct BootstrapRecords {
 }
 
 impl BootstrapRecords {
-    /// Reads the records that formatting has left in a metadata directory.
+    /// Reads the bootstrap records from a metadata directory.
     ///
     /// # Errors
-    /// A file can't be read.
+    /// A file cannot be read.
     pub fn read(disk: &dyn Disk, directory: &Path) -> Result<Self, StartError> {
         let first = read_records(disk, &directory.join(DIRECTORY).join(FIRST_SNAPSHOT))?;
         let records = match first.is_empty() {
@@ -54,7 +55,7 @@ impl BootstrapRecords {
     }
 }
 
-/// The metadata records of a file in the format of snapshots; none if there is no file.
+/// Reads the metadata records from a file in snapshot format. A missing file yields no records.
 fn read_records(disk: &dyn Disk, path: &Path) -> Result<Vec<MetadataRecord>, StartError> {
     let bytes = match read_file(disk, path, FILE_BYTES_MAX) {
         Ok(bytes) => bytes,

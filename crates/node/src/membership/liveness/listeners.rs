@@ -8,10 +8,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Time for a listener to take a connection.
+/// Timeout for connecting to a listener.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// ApiVersions in version 0, which every listener answers, if only by an end of the connection.
+/// An ApiVersions v0 request. Every listener reacts to it, if only by closing the connection.
 const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 255, 255];
 
 /// The reaction that proves a listener's process alive.
@@ -19,11 +19,12 @@ const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 25
 pub(super) enum Sign {
     /// An accepted connection.
     Connection,
-    /// An answer within this time.
+    /// A response within this timeout.
     Answer(Duration),
 }
 
-/// True if one of the broker's listeners gives the sign, or if the broker has no listener to check.
+/// Returns true if any of the broker's listeners passes the probe, or if the broker has no
+/// listeners.
 pub(super) async fn gives(broker: &BrokerImage, sign: Sign) -> bool {
     for endpoint in &broker.endpoints {
         let connecting = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
@@ -31,7 +32,7 @@ pub(super) async fn gives(broker: &BrokerImage, sign: Sign) -> bool {
             (Ok(Err(error)), _) if error.kind() == ErrorKind::ConnectionRefused => false,
             (Ok(Ok(stream)), Sign::Answer(wait_max)) => answers(stream, wait_max).await,
             (Ok(_), _) => true,
-            // A host that is cut off, or without power.
+            // The host is unreachable or powered off.
             (Err(_), sign) => sign == Sign::Connection,
         };
         if is_there {
@@ -41,7 +42,7 @@ pub(super) async fn gives(broker: &BrokerImage, sign: Sign) -> bool {
     broker.endpoints.is_empty()
 }
 
-/// True if the peer reacts in any way.
+/// Returns true if the peer reacts in any way.
 async fn answers(mut stream: TcpStream, wait_max: Duration) -> bool {
     let asking = async {
         stream.write_all(&API_VERSIONS_REQUEST).await?;
@@ -50,7 +51,7 @@ async fn answers(mut stream: TcpStream, wait_max: Duration) -> bool {
     timeout(wait_max, asking).await.is_ok()
 }
 
-/// A connection to the first of the broker's listeners that takes one.
+/// Connects to the first of the broker's listeners that accepts a connection.
 pub(super) async fn connection_to(broker: &BrokerImage) -> Option<TcpStream> {
     for endpoint in &broker.endpoints {
         let connecting = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
@@ -63,7 +64,7 @@ pub(super) async fn connection_to(broker: &BrokerImage) -> Option<TcpStream> {
 
 /// Waits until the connection is closed.
 pub(super) async fn ended(mut stream: TcpStream) {
-    // A listener sends nothing unless it is asked.
+    // A listener sends nothing unsolicited.
     while matches!(stream.read(&mut [0; 64]).await, Ok(count) if count > 0) {}
 }
 
@@ -98,7 +99,7 @@ mod tests {
         assert!(!gives(&broker(&[closed]), Sign::Connection).await);
         let answer = Sign::Answer(CONNECT_TIMEOUT);
         assert!(gives(&broker(&[]), answer).await, "nothing is known of it");
-        // The system takes connections for a stopped process, which never answers.
+        // The operating system accepts connections for a suspended process, which never responds.
         assert!(!gives(&broker(&[port]), answer).await);
         let closing = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = closing.local_addr().expect("bound").port();

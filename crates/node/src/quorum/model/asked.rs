@@ -1,4 +1,4 @@
-//! Requests of brokers to the controller.
+//! Builds the requests that brokers send to the controller.
 
 use ottla_controller::Request;
 use ottla_metadata::image::VersionRange;
@@ -19,7 +19,7 @@ pub struct Registrant {
     pub broker_id: i32,
     pub incarnation_id: Uuid,
     pub directory_id: Uuid,
-    /// Epoch before a clean shutdown; −1 after any other.
+    /// The previous broker epoch after a clean shutdown, otherwise -1.
     pub previous_epoch: i64,
 }
 
@@ -44,7 +44,7 @@ pub fn registration(registrant: Registrant) -> Asked {
     (request.into(), 4)
 }
 
-/// A heartbeat of a broker that has read the metadata up to an offset.
+/// Builds a heartbeat for a broker that has read the metadata up to `read_up_to`.
 pub fn heartbeat(broker_id: i32, epoch: i64, read_up_to: i64, want_shut_down: bool) -> Asked {
     let request = BrokerHeartbeatRequest {
         broker_id,
@@ -56,7 +56,7 @@ pub fn heartbeat(broker_id: i32, epoch: i64, read_up_to: i64, want_shut_down: bo
     (request.into(), 1)
 }
 
-/// The request as the controller takes it.
+/// Converts a wire request to a controller request.
 pub fn request((body, version): Asked, dice: &Dice) -> Request {
     Request::call(body, version, [dice.below(u64::MAX), dice.below(u64::MAX)])
 }

@@ -1,4 +1,5 @@
-//! One process of a broker: its partitions, the metadata that it has, and its requests to the controller.
+//! A simulated broker process, with its partitions, its metadata and its requests to the
+//! controller.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -59,14 +60,14 @@ impl Errand {
     }
 }
 
-/// A request under way.
+/// An in-flight request.
 struct UnderWay {
     errand: Errand,
     answer: Answer,
     since: i64,
 }
 
-/// The fetch of a partition whose answer is awaited.
+/// An in-flight fetch for a partition.
 struct Fetching {
     number: u64,
     leader_epoch: i32,
@@ -76,16 +77,16 @@ struct Fetching {
 pub struct BrokerProcess {
     pub id: ProcessId,
     pub partitions: Arc<ReplicaManager>,
-    /// Epoch of its registration.
+    /// The broker epoch, once registered.
     pub epoch: Option<i64>,
-    /// True once it is to hand its leaderships over and end.
+    /// True once a controlled shutdown has been requested.
     pub leaves: bool,
-    /// True once others lead.
+    /// True once leadership has moved to other brokers.
     pub has_left: bool,
     registrant: Registrant,
-    /// Replicas whose log is gone, and of which the controller does not know that yet.
+    /// Replicas with missing logs that have not been reported to the controller yet.
     lost: Vec<DirectoryData>,
-    /// True once the controller knows all of them. The broker takes part from then on.
+    /// True once all lost replicas are reported. The broker participates only after that.
     has_reported_lost: bool,
     image: Arc<MetadataImage>,
     under_way: Vec<UnderWay>,
@@ -141,7 +142,8 @@ impl BrokerProcess {
         self.partitions.get(TOPIC, index)
     }
 
-    /// Takes newer metadata over. The first has the registration, as in a node.
+    /// Applies a newer image. As in a real node, the first image applied includes the broker's
+    /// registration.
     pub fn follow(&mut self, image: &Arc<MetadataImage>, now_ms: i64) {
         let offset = image.provenance.offset;
         let is_registered = self.epoch.is_some_and(|epoch| epoch <= offset);
@@ -163,7 +165,7 @@ impl BrokerProcess {
         self.image = Arc::clone(image);
     }
 
-    /// Takes the controllers' answers in, unless they are lost, and returns the next requests.
+    /// Processes the controller responses that were not lost, and returns the next requests.
     pub fn errands(&mut self, now: i64, hears: bool) -> Vec<Errand> {
         self.take_answers(now, hears);
         let broker_id = self.id.0;
@@ -206,12 +208,12 @@ impl BrokerProcess {
         self.under_way.iter().any(|under_way| is_meant(&under_way.errand))
     }
 
-    /// Notes a request that was sent.
+    /// Records a sent request.
     pub fn asked(&mut self, errand: Errand, answer: Answer, now: i64) {
         self.under_way.push(UnderWay { errand, answer, since: now });
     }
 
-    /// Gives up a request that reaches no controller.
+    /// Handles a request that failed or reached no controller.
     pub fn failed(&self, errand: &Errand) {
         if let Errand::ChangeInSyncSets { proposals, .. } = errand {
             for (partition, _) in proposals {
@@ -220,7 +222,7 @@ impl BrokerProcess {
         }
     }
 
-    /// The next fetch of a partition, with its leader; `None` while one is under way.
+    /// Returns a partition's leader and next fetch, or `None` while a fetch is in flight.
     pub fn fetch(&mut self, index: i32, now: i64) -> Option<(i32, Exchange)> {
         let partition = self.partition(index)?;
         let (leader, leader_epoch) = partition.leader();
@@ -238,7 +240,8 @@ impl BrokerProcess {
         Some((leader, Exchange { number, follower, epoch, partition: index, fetch }))
     }
 
-    /// The fetch that an answer belongs to. `None` if it is not awaited: the connection would be closed.
+    /// Matches a response to its fetch. Returns `None` for a stale response, whose connection would
+    /// have been closed.
     pub fn fetched(&mut self, exchange: Exchange) -> Option<(Arc<Partition>, FollowerFetch)> {
         let Exchange { number, partition, fetch, .. } = exchange;
         self.fetching.get(&partition).filter(|known| known.number == number)?;

@@ -1,5 +1,5 @@
-//! Brokers with real partition logs. Each follows the metadata of one node, copies from the leaders, and has the active
-//! controller decide on in-sync sets.
+//! Simulated brokers with real partition logs. Each broker follows one node's metadata, replicates
+//! from the leaders, and sends ISR changes to the active controller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,10 +23,10 @@ const BROKERS: [i32; 3] = [1, 2, 3];
 pub const TOPIC: &str = "records";
 const PARTITIONS: i32 = 2;
 
-/// Settings of every broker: faults are short here.
+/// Settings for every broker, tuned for the simulation's short faults.
 const SETTINGS: [(&str, &str); 1] = [("replica.lag.time.max.ms", "1000")];
 
-/// Longest time for which a process is down or stopped.
+/// Maximum time that a process is down or paused.
 const IDLE_MS: i64 = 2_500;
 
 /// Interval at which replicas are compared.
@@ -37,9 +37,9 @@ struct Machine {
     broker: SimulatedBroker,
     process: Option<BrokerProcess>,
     starts: u64,
-    /// A process starts, or a stopped one goes on, not before this time.
+    /// The earliest time at which the process starts or resumes.
     idle_until: i64,
-    /// True until the controller has forgotten the broker, whose disk was replaced.
+    /// True after a disk replacement, until the controller has unregistered the broker.
     is_to_unregister: bool,
 }
 
@@ -48,11 +48,12 @@ pub struct Brokers {
     machines: BTreeMap<i32, Machine>,
     network: Network,
     pub ledger: Ledger,
-    /// True while the producer sends.
+    /// True while the producer is sending.
     pub is_producing: bool,
-    /// The broker that has lost records and does not have all of them yet.
+    /// The broker that lost records and has not caught up yet.
     recovering: Option<i32>,
-    /// True while a broker that came back as a new one does not have all records. Others may end, for they keep theirs.
+    /// True while a replaced broker is catching up. Other brokers may crash meanwhile, because they
+    /// keep their records.
     is_replacing: bool,
     check_at: i64,
 }
@@ -89,7 +90,7 @@ impl Brokers {
         }
     }
 
-    /// Lets every broker and the producer go on, after some time has passed.
+    /// Steps every broker and the producer after time has advanced.
     pub fn go_on(&mut self, hosts: &mut Hosts, dice: &Dice) {
         let now = hosts.now();
         create_topic(hosts, dice);
@@ -115,18 +116,19 @@ impl Brokers {
         }
     }
 
-    /// Lets something go wrong. No other broker ends while one has lost records: together they could lose all copies.
+    /// Injects a fault. No broker crashes while another is recovering lost records, because that
+    /// could lose all copies.
     pub fn fail(&mut self, hosts: &Hosts, dice: &Dice) {
         let (id, now) = (dice.pick(&BROKERS), hosts.now());
         let may_end = self.recovering.is_none();
-        // A stopped disk is about to end its broker as well.
+        // A stopped disk is about to crash its broker too.
         let has_stopped = self.machines.values().any(|machine| machine.broker.disk.is_stopped());
         let may_lose = may_end && !has_stopped && self.are_in_sync(hosts);
         let may_replace =
             may_end && !self.is_replacing && !has_stopped && self.others_lead(hosts, id);
         match dice.below(11) {
             0 | 1 if may_end => self.end(id, now, dice),
-            // In the middle of a write, or between two.
+            // Stop during a write or between writes.
             2 if may_end => self.machine(id).broker.disk.stop_after(dice.below(20)),
             3 if may_end => {
                 if let Some(process) = &mut self.machine(id).process {
@@ -140,12 +142,12 @@ impl Brokers {
         }
     }
 
-    /// Ends the faults of the network.
+    /// Heals all network faults.
     pub fn reconnect(&mut self) {
         self.network.heal();
     }
 
-    /// Ends all faults.
+    /// Heals all faults.
     pub fn heal(&mut self, hosts: &Hosts, dice: &Dice) {
         self.reconnect();
         for id in BROKERS {
@@ -162,7 +164,7 @@ impl Brokers {
         self.machines.get_mut(&id).expect("a known broker")
     }
 
-    /// True when every replica is in sync and has all records.
+    /// Returns true when every replica is in sync and has all records.
     pub fn are_equal(&self, hosts: &Hosts) -> bool {
         let is_settled = |index: i32| {
             let partitions = self.running().filter_map(|process| process.partition(index));
@@ -175,9 +177,9 @@ impl Brokers {
         self.are_in_sync(hosts) && (0..PARTITIONS).all(is_settled)
     }
 
-    /// Compares all replicas with what is known.
+    /// Checks all replicas against the ledger.
     pub fn check(&mut self) {
-        // Not `running`: the ledger changes.
+        // Cannot use `running`, because the ledger is borrowed mutably.
         for process in self.machines.values().filter_map(|machine| machine.process.as_ref()) {
             for partition in (0..PARTITIONS).filter_map(|index| process.partition(index)) {
                 self.ledger.check(process.id, &partition);
@@ -199,7 +201,7 @@ impl Brokers {
         self.machines.values().filter_map(|machine| machine.process.as_ref())
     }
 
-    /// A process that is not stopped, and a partition that it has.
+    /// Picks a process that is not paused, and one of its partitions.
     fn pick(&self, now: i64, dice: &Dice) -> Option<(ProcessId, Arc<Partition>)> {
         let machine = &self.machines[&dice.pick(&BROKERS)];
         let process = machine.process.as_ref().filter(|_| now >= machine.idle_until)?;
@@ -207,7 +209,8 @@ impl Brokers {
         Some((process.id, process.partition(index)?))
     }
 
-    /// True when all brokers run, and the newest metadata has every replica in sync as it is now.
+    /// Returns true when all brokers are running and the latest metadata has their current
+    /// incarnations in every ISR.
     fn are_in_sync(&self, hosts: &Hosts) -> bool {
         let Some(image) = newest(hosts) else { return false };
         let partitions = partitions(&image);
@@ -216,7 +219,8 @@ impl Brokers {
             && partitions.iter().all(|partition| partition.isr.len() == BROKERS.len())
     }
 
-    /// True when all brokers run and stay, and others than this one lead: they have every acknowledged record.
+    /// Returns true when all brokers are running and every partition has a leader other than `id`.
+    /// Those leaders have every acknowledged record.
     fn others_lead(&self, hosts: &Hosts, id: i32) -> bool {
         let Some(image) = newest(hosts) else { return false };
         let partitions = partitions(&image);
@@ -224,7 +228,7 @@ impl Brokers {
         self.are_registered(&image) && !partitions.is_empty() && partitions.iter().all(is_led)
     }
 
-    /// True when all brokers run, and the metadata has their present processes.
+    /// Returns true when all brokers are running and their current incarnations are registered.
     fn are_registered(&self, image: &MetadataImage) -> bool {
         let is_registered = |id: &i32| {
             let process = self.machines[id].process.as_ref();
@@ -305,12 +309,12 @@ impl Brokers {
                     take_in(&partition, &fetch, answer, now_ms);
                 }
             }
-            // An answer to an earlier process.
+            // A response to a previous incarnation.
             Message::Answer { .. } => {}
         }
     }
 
-    /// Kills a process. The page cache stays.
+    /// Kills a process. The page cache survives.
     fn end(&mut self, id: i32, now: i64, dice: &Dice) {
         let machine = self.machine(id);
         machine.broker.disk.kill();
@@ -318,25 +322,25 @@ impl Brokers {
         machine.idle_until = now + dice.between(0, IDLE_MS);
     }
 
-    /// Calls off the faults of disks that are to come.
+    /// Cancels scheduled disk faults.
     fn let_disks_work(&self) {
         for machine in self.machines.values() {
             machine.broker.disk.stop_after(u64::MAX);
         }
     }
 
-    /// Ends a broker, has the controller forget it, and lets it come back with an empty disk.
+    /// Kills a broker, unregisters it, and restarts it with an empty disk.
     fn replace_disk(&mut self, id: i32, now: i64, dice: &Dice) {
         self.let_disks_work();
         self.end(id, now, dice);
         let machine = self.machine(id);
         machine.broker.disk = MemoryDisk::new(dice.below(u64::MAX));
         machine.is_to_unregister = true;
-        // Until the controller has forgotten it, it may be elected in place of another one that ends.
+        // Until it is unregistered, the broker could be elected if another broker crashes.
         self.recovering = Some(id);
     }
 
-    /// Has a machine lose power, or all of its files.
+    /// Simulates a power failure or the loss of all files on a machine.
     fn lose_records(&mut self, id: i32, now: i64, dice: &Dice) {
         self.let_disks_work();
         self.end(id, now, dice);
@@ -349,18 +353,19 @@ impl Brokers {
     }
 }
 
-/// The metadata that a broker follows: that of the node with its id, or of the first one.
+/// Returns the metadata that a broker follows, from the node with the same ID or else the first
+/// node.
 fn metadata_of(broker: i32, hosts: &Hosts) -> Option<Arc<MetadataImage>> {
     let ids = hosts.ids();
     hosts.image(if ids.contains(&broker) { broker } else { ids[0] })
 }
 
-/// The newest metadata that is known to be committed.
+/// Returns the latest metadata that is known to be committed.
 fn newest(hosts: &Hosts) -> Option<Arc<MetadataImage>> {
     hosts.images().map(|(_, image)| image).max_by_key(|image| image.provenance.offset)
 }
 
-/// Asks the controller to forget a broker; true once all metadata has it no more.
+/// Asks the controller to unregister a broker. Returns true once no node's metadata lists it.
 fn is_forgotten(id: i32, hosts: &mut Hosts, dice: &Dice) -> bool {
     let is_known = |(_, image): (i32, Arc<MetadataImage>)| image.broker(id).is_some();
     if newest(hosts).is_some() && !hosts.images().any(is_known) {
@@ -379,7 +384,7 @@ fn partitions(image: &MetadataImage) -> Vec<PartitionImage> {
     (0..PARTITIONS).filter_map(partition).collect()
 }
 
-/// A node that holds itself for the active controller.
+/// Picks a node that believes it is the active controller.
 fn active_controller(hosts: &Hosts, dice: &Dice) -> Option<i32> {
     let active: Vec<i32> = hosts.active().collect();
     (!active.is_empty()).then(|| dice.pick(&active))

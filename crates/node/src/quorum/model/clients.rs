@@ -15,10 +15,10 @@ use super::hosts::Hosts;
 
 const BROKERS: [i32; 3] = [1, 2, 3];
 
-/// The controller's answer to come.
+/// A pending controller response.
 pub type Answer = oneshot::Receiver<Result<Response, ErrorCode>>;
 
-/// All clients, with the requests that have no answer yet.
+/// All clients and their pending requests.
 #[derive(Default)]
 pub struct Clients {
     /// Epochs of the brokers' registrations.
@@ -30,12 +30,13 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Number of topics whose creation was confirmed.
+    /// Returns the number of topics whose creation was acknowledged.
     pub fn created(&self) -> usize {
         self.created.len()
     }
 
-    /// Takes answers in, and sends the next requests to every controller that holds itself for the active one.
+    /// Processes responses and sends the next requests to every controller that believes it is
+    /// active.
     pub fn go_on(&mut self, hosts: &mut Hosts, dice: &Dice) {
         self.take_answers();
         let active: Vec<i32> = hosts.active().collect();
@@ -58,7 +59,7 @@ impl Clients {
         }
     }
 
-    /// Every node has every topic whose creation was confirmed.
+    /// Asserts that every node has every topic whose creation was acknowledged.
     pub fn check(&self, hosts: &Hosts) {
         for (id, image) in hosts.images() {
             let missing = self.created.iter().find(|name| !has_topic(&image, name));

@@ -1,4 +1,4 @@
-//! Committed metadata, as the nodes have it at each offset.
+//! Checks that all nodes have the same committed metadata at each offset.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub struct History {
 }
 
 impl History {
-    /// Notes a node's metadata, and compares it with that of the others.
+    /// Records a node's metadata and compares it with the other nodes' metadata.
     pub fn note(&mut self, node: i32, image: &MetadataImage) {
         let offset = image.provenance.offset;
         if self.noted.insert(node, offset) == Some(offset) {
@@ -24,6 +24,6 @@ impl History {
         let text = format!("{records:?}");
         let digest = crc32c(text.as_bytes());
         let known = *self.digests.entry(offset).or_insert(digest);
-        assert_eq!(known, digest, "node {node} has other metadata at offset {offset}: {text}");
+        assert_eq!(known, digest, "node {node} has different metadata at offset {offset}: {text}");
     }
 }

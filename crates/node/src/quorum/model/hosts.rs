@@ -1,4 +1,5 @@
-//! Machines with a replica each, the network between them, and one clock.
+//! Simulated hosts that each run a metadata replica, with the network between them and a shared
+//! clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -37,7 +38,7 @@ const LISTENER: &str = "CONTROLLER";
 const PORT: u16 = 9093;
 const BEGIN_MS: i64 = 1_700_000_000_000;
 
-/// Requests that a replica has sent and that the network has not taken yet.
+/// Requests that a replica has sent and the network has not picked up yet.
 #[derive(Default)]
 struct Outbox(Mutex<Vec<(i32, RequestBody, Answered)>>);
 
@@ -48,7 +49,7 @@ impl Messenger for Outbox {
     }
 }
 
-/// A machine.
+/// A simulated host.
 struct Host {
     disk: MemoryDisk,
     parts: Arc<ReplicaParts>,
@@ -59,15 +60,15 @@ struct Process {
     replica: Replica,
     surroundings: Surroundings,
     outbox: Arc<Outbox>,
-    /// Received requests without a response.
+    /// Received requests that still await a response.
     received: Vec<(i32, oneshot::Receiver<ResponseBody>, Answered)>,
-    /// The number of the timer that counts: each turn sets a new one.
+    /// ID of the current timer. Each iteration sets a new timer and invalidates the previous timer.
     timer: u64,
 }
 
 enum Happening {
     Wake(i32),
-    /// A timer of a node runs out.
+    /// A node's timer fires.
     Timer(i32, u64),
     Request {
         from: i32,
@@ -82,7 +83,7 @@ enum Happening {
     Start(i32),
 }
 
-/// All machines.
+/// All simulated hosts.
 pub struct Hosts {
     hosts: BTreeMap<i32, Host>,
     clock: Arc<ManualClock>,
@@ -95,7 +96,7 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// Formats voters, and starts them one after the other.
+    /// Formats the voters and schedules them to start at staggered times.
     pub fn new(dice: &Dice, count: i32) -> Self {
         let clock = Arc::new(ManualClock::new(BEGIN_MS));
         let ids: Vec<i32> = (1..=count).collect();
@@ -127,17 +128,17 @@ impl Hosts {
         hosts
     }
 
-    /// Time since the beginning.
+    /// Returns the milliseconds since the simulation started.
     pub fn now(&self) -> i64 {
         self.clock.now_ms() - BEGIN_MS
     }
 
-    /// The clock of all machines.
+    /// Returns the shared clock.
     pub fn clock(&self) -> Arc<ManualClock> {
         Arc::clone(&self.clock)
     }
 
-    /// Lets time pass.
+    /// Advances time and processes the events that become due.
     pub fn pass(&mut self, duration_ms: i64, dice: &Dice) {
         let end = self.now() + duration_ms;
         while let Some(entry) = self.happenings.first_entry().filter(|entry| entry.key().0 <= end) {
@@ -148,7 +149,7 @@ impl Hosts {
         self.advance_to(end);
     }
 
-    /// Controllers that hold themselves for the active one.
+    /// Returns the controllers that believe they are active.
     pub fn active(&self) -> impl Iterator<Item = i32> + '_ {
         let is_active = |id: i32, process: &Process| {
             let state = process.surroundings.state.borrow();
@@ -175,14 +176,14 @@ impl Hosts {
         answer
     }
 
-    /// Lets something go wrong.
+    /// Injects a random fault.
     pub fn fail(&mut self, dice: &Dice) {
         let ids: Vec<i32> = self.hosts.keys().copied().collect();
         let (id, other) = (dice.pick(&ids), dice.pick(&ids));
         match dice.below(8) {
             0 | 1 => self.crash(id, dice.one_in(2), dice),
             2 => {
-                // In the middle of a write, or between two.
+                // Stop during a write or between writes.
                 self.hosts[&id].disk.stop_after(dice.below(30));
             }
             3 => drop(self.cut.insert((id, other))),
@@ -198,13 +199,13 @@ impl Hosts {
         }
     }
 
-    /// Ends the faults of the network.
+    /// Heals all network faults.
     pub fn reconnect(&mut self) {
         self.cut.clear();
         self.delay_max_ms = 5;
     }
 
-    /// Ends all faults.
+    /// Heals all faults.
     pub fn heal(&mut self, dice: &Dice) {
         self.reconnect();
         for id in self.hosts.keys().copied().collect::<Vec<_>>() {
@@ -216,31 +217,31 @@ impl Hosts {
         }
     }
 
-    /// The committed metadata of a node, unless it is down.
+    /// Returns a node's committed metadata, unless the node is down.
     pub fn image(&self, id: i32) -> Option<Arc<MetadataImage>> {
         let process = self.hosts.get(&id)?.process.as_ref()?;
         Some(process.surroundings.image.load_full())
     }
 
-    /// Ids of all nodes, running or not.
+    /// Returns the IDs of all nodes, running or not.
     pub fn ids(&self) -> Vec<i32> {
         self.hosts.keys().copied().collect()
     }
 
-    /// True when all nodes run and have the same metadata.
+    /// Returns true when all nodes are running and have the same metadata.
     pub fn agree(&self) -> bool {
         let offsets: BTreeSet<i64> =
             self.images().map(|(_, image)| image.provenance.offset).collect();
         offsets.len() == 1 && self.hosts.values().all(|host| host.process.is_some())
     }
 
-    /// The committed metadata of each running node.
+    /// Returns the committed metadata of each running node.
     pub fn images(&self) -> impl Iterator<Item = (i32, Arc<MetadataImage>)> + '_ {
         let image = |process: &Process| process.surroundings.image.load_full();
         self.hosts.iter().filter_map(move |(id, host)| Some((*id, image(host.process.as_ref()?))))
     }
 
-    /// The newest epoch.
+    /// Returns the latest epoch.
     pub fn epoch(&self) -> i32 {
         self.images().map(|(_, image)| image.provenance.epoch).max().unwrap_or(0)
     }
@@ -347,7 +348,7 @@ impl Hosts {
         self.crash(id, true, dice);
     }
 
-    /// Sends what the replica has to say, and wakes it again in time.
+    /// Sends the replica's outgoing messages and schedules its next wakeup.
     fn after_turn(&mut self, id: i32, dice: &Dice) {
         let process = self.hosts.get_mut(&id).and_then(|host| host.process.as_mut());
         let Some(process) = process else { return };
@@ -386,7 +387,7 @@ impl Hosts {
         }
     }
 
-    /// Has the sender of a request wait for its response in vain.
+    /// Drops a message, so that the request times out at its sender.
     fn lose(&mut self, sender: i32, answered: Answered) {
         let outcome = Err(SendFailure::Disconnected);
         let request_timeout_ms = Timeouts::default().request_ms;
@@ -394,7 +395,7 @@ impl Hosts {
         self.schedule(request_timeout_ms, Happening::Wake(sender));
     }
 
-    /// Ends a process, or its machine's power, and starts it again later.
+    /// Kills a process or cuts its host's power, and schedules a restart.
     fn crash(&mut self, id: i32, loses_power: bool, dice: &Dice) {
         let host = self.hosts.get_mut(&id).expect("a known host");
         let process = host.process.take();

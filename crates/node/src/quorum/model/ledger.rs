@@ -1,4 +1,4 @@
-//! Records that a producer sends with `acks=all`, and what must hold of them in every log.
+//! Tracks the records produced with `acks=all` and checks their invariants in every log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use ottla_sim::Dice;
 use super::network::ProcessId;
 use super::producer::{IdempotentProducer, check_sequences};
 
-/// A record without an answer.
+/// A record that awaits acknowledgment.
 struct Sent {
     process: ProcessId,
     partition: Arc<Partition>,
     appended: Appended,
     value: Bytes,
-    /// Set for those of the idempotent producer.
+    /// Set for records from the idempotent producer.
     sequence: Option<i32>,
 }
 
@@ -45,7 +45,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Number of acknowledged records.
+    /// Returns the number of acknowledged records.
     pub fn acknowledged(&self) -> usize {
         self.acknowledged.len()
     }
@@ -70,7 +70,7 @@ impl Ledger {
         self.sent.push(Sent { process, partition, appended, value, sequence });
     }
 
-    /// Takes the leaders' answers in.
+    /// Collects acknowledgments from the leaders.
     pub fn take_answers(&mut self, running: &BTreeSet<ProcessId>) {
         for sent in std::mem::take(&mut self.sent) {
             if !running.contains(&sent.process) {
@@ -79,7 +79,7 @@ impl Ledger {
             match sent.partition.is_acknowledged(&sent.appended, -1) {
                 Ok(false) => self.sent.push(sent),
                 Ok(true) => self.acknowledge(sent),
-                // As a producer's request does for a moment.
+                // A real produce request also keeps waiting briefly in this case.
                 Err(_) if sent.partition.may_still_commit(&sent.appended) => self.sent.push(sent),
                 Err(_) => {}
             }
@@ -91,7 +91,7 @@ impl Ledger {
         let at = (index, appended.base_offset);
         match (self.acknowledged.get(&at), sequence) {
             (None, _) => drop(self.acknowledged.insert(at, Acknowledged { epoch, value })),
-            // Two attempts may both be answered.
+            // Both the original and a retry may be acknowledged.
             (Some(known), Some(_)) if known.value == value => {}
             (Some(_), _) => panic!("two records were acknowledged at {at:?}"),
         }
@@ -100,7 +100,7 @@ impl Ledger {
         }
     }
 
-    /// Compares a replica with what is known.
+    /// Checks a replica against the ledger.
     pub fn check(&mut self, process: ProcessId, partition: &Partition) {
         let index = partition.index();
         let Ok(offsets) = partition.log_offsets() else { return };
@@ -115,14 +115,14 @@ impl Ledger {
         for record in log.iter().filter(|record| record.offset < offsets.high_watermark) {
             let at = (index, record.offset);
             let known = self.committed.entry(at).or_insert_with(|| record.clone());
-            assert_eq!(known, record, "{process:?} has another committed record at {at:?}");
+            assert_eq!(known, record, "{process:?} has a different committed record at {at:?}");
         }
         if leader == process.0 {
             self.check_leader(process, (index, epoch), &log);
         }
     }
 
-    /// Every record that was acknowledged before an epoch is in its leader's log.
+    /// Asserts that a leader's log has every record acknowledged in its epoch or earlier.
     fn check_leader(&self, process: ProcessId, at: (i32, i32), log: &[SimulatedRecord]) {
         let (index, epoch) = at;
         let values: BTreeMap<i64, &Bytes> =

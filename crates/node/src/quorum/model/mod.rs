@@ -1,19 +1,29 @@
-//! Several controllers on one virtual clock, from a seed: real logs on simulated disks, messages that are lost, late or
-//! doubled, processes that are killed and machines that lose power.
+//! Seeded simulation of several controllers on one virtual clock. It uses real logs on simulated
+//! disks, and injects lost, delayed and duplicated messages, process crashes and power failures.
 //!
-//! Held: every node that has the metadata up to an offset has the same, and what a client was told is in it. When the
-//! faults end, the cluster decides again within a bound.
+//! The first test checks that all nodes have identical metadata at each offset, that the metadata
+//! includes every acknowledged change, and that the cluster makes progress within a bounded time
+//! after the faults stop.
 //!
-//! A second test adds brokers with real partition logs, which replicate with `acks=all` and `min.insync.replicas=2`.
-//! Held: a leader epoch has one leader, high watermarks never go back, committed records are the same everywhere, those of
-//! an idempotent producer are there once and in order, and every later leader has the acknowledged ones. When the faults
-//! end, all replicas are in sync and equal within a bound.
+//! The second test adds brokers with real partition logs, replicated with `acks=all` and
+//! `min.insync.replicas=2`. It checks that:
+//! - each leader epoch has a single leader;
+//! - high watermarks never decrease;
+//! - committed records are identical on all replicas;
+//! - an idempotent producer's records appear exactly once and in order;
+//! - every later leader has all acknowledged records;
+//! - all replicas are in sync and identical within a bounded time after the faults stop.
 //!
 //! # Layout
-//! - `hosts`: machines with a replica each, the network and the clock; `history`: what must hold of the metadata
-//! - `clients`: registered brokers without partitions, and topics that are created; `asked`: their requests
-//! - `brokers`: brokers with partitions, and their faults; `broker_process`: one process; `network`: between them
-//! - `ledger`: the records of producers, and what must hold of them; `producer`: the idempotent one
+//! - `hosts`: the controller hosts, their network and the clock
+//! - `history`: metadata invariants
+//! - `clients`: brokers without partitions, and a client that creates topics
+//! - `asked`: request builders
+//! - `brokers`: brokers with partitions, and their faults
+//! - `broker_process`: one broker process
+//! - `network`: the network between brokers
+//! - `ledger`: produced records and their invariants
+//! - `producer`: the idempotent producer
 
 mod asked;
 mod broker_process;
@@ -31,18 +41,18 @@ use self::brokers::Brokers;
 use self::clients::Clients;
 use self::hosts::Hosts;
 
-/// Seeds of an ordinary run.
+/// Default number of seeds.
 const SEEDS: u64 = 20;
 
-/// Time under faults.
+/// Duration of fault injection.
 const FAULTS_MS: i64 = 20_000;
 
-/// Length of a burst of faults between brokers, and of the calm before it: records have to be acknowledged that the next
-/// faults could take.
+/// Length of each burst of broker faults and of the quiet period before it. The quiet period
+/// produces acknowledged records for the next burst to put at risk.
 const BURST_MS: i64 = 2_500;
 
-/// Time within which a topic can be created again after the faults: a restart, some elections, and the brokers'
-/// return.
+/// Deadline for recovery after the faults stop. It allows for a restart, several elections and
+/// broker re-registration.
 const RECOVERY_MS: i64 = 30_000;
 
 /// Interval of the clients' requests.

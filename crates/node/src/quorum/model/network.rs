@@ -1,22 +1,23 @@
-//! The network between brokers: fetches and their answers, late, doubled or lost.
+//! The simulated network between brokers, which delays, duplicates and drops fetches and their
+//! responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_replicas::fixture::replication::{FollowerFetch, LeaderAnswer};
 use ottla_sim::Dice;
 
-/// The controllers, as a place in the network.
+/// The network address that stands for all controllers.
 pub const CONTROLLERS: i32 = 0;
 
-/// A process of a broker: the broker, and how many processes it had before.
+/// Identifies a broker process by broker ID and start count.
 pub type ProcessId = (i32, u64);
 
-/// A fetch of one partition, and the follower that waits for the answer.
+/// A fetch for one partition, and the follower that awaits the response.
 #[derive(Clone, Debug)]
 pub struct Exchange {
     pub number: u64,
     pub follower: ProcessId,
-    /// Epoch of the follower's registration.
+    /// The follower's broker epoch.
     pub epoch: i64,
     pub partition: i32,
     pub fetch: FollowerFetch,
@@ -37,7 +38,7 @@ impl Message {
     }
 }
 
-/// Messages under way.
+/// Messages in flight.
 #[derive(Default)]
 pub struct Network {
     messages: BTreeMap<(i64, u64), Message>,
@@ -63,7 +64,7 @@ impl Network {
         self.messages.insert((at, self.count), message);
     }
 
-    /// The next message that has arrived.
+    /// Takes the next message that is due for delivery.
     pub fn next(&mut self, now: i64) -> Option<Message> {
         let first = self.messages.first_entry().filter(|entry| entry.key().0 <= now);
         first.map(|entry| entry.remove())
@@ -73,7 +74,7 @@ impl Network {
         self.cut.contains(&(from, to))
     }
 
-    /// Lets something go wrong between these places.
+    /// Injects a random network fault among the given nodes.
     pub fn fail(&mut self, places: &[i32], dice: &Dice) {
         let (one, other) = (dice.pick(places), dice.pick(places));
         match dice.below(4) {

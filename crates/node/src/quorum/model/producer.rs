@@ -1,4 +1,4 @@
-//! An idempotent producer of one partition, which sends every record until a broker has acknowledged it.
+//! An idempotent producer for one partition, which retries each record until it is acknowledged.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,37 +11,37 @@ use ottla_sim::Dice;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::BatchOptions;
 
-/// Batches that a broker remembers of a producer, and knows again.
+/// Number of batches per producer that a broker remembers for deduplication.
 const REMEMBERED: usize = 5;
 
-/// Begins the values of these records; the sequence follows.
+/// Prefix of each record value, followed by the sequence number.
 const PREFIX: &str = "sequence-";
 
 #[derive(Default)]
 pub struct IdempotentProducer {
     /// Sequence of the oldest record that is not acknowledged.
     first: i32,
-    /// From there on: true for records that are acknowledged.
+    /// Acknowledgment status of each record, starting at `first`.
     acknowledged: VecDeque<bool>,
     /// Newest leader epoch that an acknowledgement came from.
     epoch: i32,
 }
 
 impl IdempotentProducer {
-    /// Sends a record to a broker that may lead the partition: one without an acknowledgement, or the next one.
-    /// Returns its sequence and value if it was appended, or had been before.
+    /// Sends an unacknowledged or new record to a broker that may lead the partition. Returns its
+    /// sequence number and value if it was appended or recognized as a duplicate.
     pub fn send(
         &mut self,
         partition: &Arc<Partition>,
         dice: &Dice,
     ) -> Option<(i32, String, Appended)> {
-        // Clients know who led later.
+        // Clients do not go back to a leader with an older epoch.
         if partition.leader().1 < self.epoch {
             return None;
         }
         let known = self.acknowledged.len();
         let open = (0..known).filter(|index| !self.acknowledged[*index]);
-        // A broker takes any first sequence of a producer that it does not know.
+        // A broker accepts any initial sequence number from an unknown producer.
         let most = if self.first == 0 { 1 } else { REMEMBERED };
         let next = (known < most).then_some(known);
         let choices: Vec<usize> = open.chain(next).collect();
@@ -64,7 +64,8 @@ impl IdempotentProducer {
                 let is_unknown = failure.code == ErrorCode::OutOfOrderSequenceNumber;
                 assert!(
                     !is_next || !is_unknown,
-                    "a leader knows neither record {sequence}, nor that it is next: {}",
+                    "a leader treats record {sequence} as neither a duplicate nor the next \
+                     record: {}",
                     failure.message
                 );
                 None
@@ -72,10 +73,10 @@ impl IdempotentProducer {
         }
     }
 
-    /// A leader has acknowledged a record in this epoch.
+    /// Records an acknowledgment from the leader of `epoch`.
     pub fn acknowledged(&mut self, sequence: i32, epoch: i32) {
         self.epoch = self.epoch.max(epoch);
-        // Its answer may be that to an earlier attempt.
+        // The acknowledgment may be for an earlier attempt.
         if let Ok(index) = usize::try_from(sequence - self.first)
             && let Some(acknowledged) = self.acknowledged.get_mut(index)
         {
@@ -94,5 +95,5 @@ pub fn check_sequences(log: &[SimulatedRecord]) {
     let all: Vec<String> = log.iter().map(text).filter(|value| value.starts_with(PREFIX)).collect();
     let expected: Vec<String> =
         (0..all.len()).map(|sequence| format!("{PREFIX}{sequence}")).collect();
-    assert_eq!(all, expected, "records are missing, doubled or out of order");
+    assert_eq!(all, expected, "records are missing, duplicated or out of order");
 }

@@ -1,9 +1,10 @@
-//! Work of the active controller that needs the store, which the pure controller can't reach.
+//! Active controller tasks that need object storage, which the I/O-free controller state machine
+//! cannot access.
 //!
 //! # Layout
-//! - `running`: both tasks, and the changes of metadata that wake them
-//! - `take_over`: diskless partitions without a leader go to other brokers
-//! - `sweep`: snapshots and journals that nothing needs are deleted
+//! - `running`: starts the tasks and wakes them on metadata changes
+//! - `take_over`: fails over leaderless diskless partitions to other brokers
+//! - `sweep`: deletes unused snapshots and journals
 mod running;
 mod sweep;
 mod take_over;

@@ -1,4 +1,4 @@
-//! The tasks beside a controller that has a store, and the changes of metadata that wake them.
+//! Starts a controller's object storage tasks and wakes them on relevant metadata changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,19 +16,20 @@ use crate::metadata_log::Publish;
 use crate::node::{NodeContext, millis};
 use crate::quorum::QuorumHandle;
 
-/// Longest time after a start in which brokers may come up before they lose their partitions: Kafka's default session.
+/// Maximum grace period after startup for brokers to come up before their partitions fail over.
+/// Equal to Kafka's default session timeout.
 const GRACE_MAX: Duration = Duration::from_secs(9);
 
-/// The tasks, which end with this value.
+/// Handle to the tasks, which are aborted on drop.
 pub(crate) struct ControllerDuties {
-    /// Each image of a cluster that has diskless topics.
+    /// Receives each new image while the cluster has diskless topics.
     images: watch::Sender<Arc<MetadataImage>>,
     topic_deleted: Arc<Notify>,
     _tasks: JoinSet<()>,
 }
 
 impl ControllerDuties {
-    /// Starts the tasks. They work while this node is the active controller.
+    /// Starts the tasks. They are idle unless this node is the active controller.
     pub(crate) fn start(
         node: NodeContext<'_>,
         cluster_id: &str,
@@ -68,7 +69,8 @@ impl ControllerDuties {
         Self { images, topic_deleted, _tasks: tasks }
     }
 
-    /// Has a subscriber pass on the changes that may leave a diskless partition without a leader, or snapshots without a topic.
+    /// Wraps `publish` to notify the tasks of changes that may leave a diskless partition
+    /// leaderless or snapshots orphaned.
     pub(crate) fn noticing(&self, mut publish: Publish) -> Publish {
         let (images, mut has_diskless) = (self.images.clone(), false);
         let topic_deleted = Arc::clone(&self.topic_deleted);

@@ -1,4 +1,5 @@
-//! Deletes the snapshots of topics that are gone or get none, and the journals that no partition claims.
+//! Deletes the snapshots of topics that were deleted or have snapshots disabled, and journals that
+//! no partition claims.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +14,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::quorum::{QuorumHandle, QuorumState};
 
-/// Time before the first sweep of an active controller, and for the leaders of a deleted topic to stop writing. Pauses
-/// after failures begin with it, and double.
+/// Delay before an active controller's first sweep, and the time allowed for a deleted topic's
+/// leaders to stop writing. Also the initial retry backoff, which doubles after each failure.
 const FIRST_PAUSE: Duration = Duration::from_secs(3);
 
-/// Time between two sweeps unless a topic is deleted. Each reads a manifest of every partition.
+/// Interval between sweeps, unless a topic is deleted. Each sweep reads one manifest per partition.
 const PAUSE: Duration = Duration::from_secs(30 * 60);
 
-/// Pause after a sweep as a multiple of its duration, however many topics are deleted.
+/// Minimum pause after a sweep, as a multiple of its duration, regardless of topic deletions.
 const REST_FACTOR: u32 = 5;
 
 const SWEEP: JobKind = JobKind {
@@ -33,7 +34,7 @@ const SWEEP: JobKind = JobKind {
 
 pub(super) struct Sweeper {
     pub node_id: i32,
-    /// The values of this node's file, which stand in for those of the brokers.
+    /// This node's static configuration, used in place of the brokers' static configurations.
     pub file: Values,
     pub store: Arc<LogStore>,
     pub quorum: Arc<QuorumHandle>,
@@ -47,7 +48,7 @@ struct Cluster<'a> {
 }
 
 impl Sweeper {
-    /// Sweeps for as long as this node is the active controller, and whenever it is again.
+    /// Sweeps whenever this node is the active controller.
     pub(super) async fn run(self, jobs: JobMonitor) {
         let mut state = self.quorum.state();
         let is_active = |state: &QuorumState| {
@@ -101,7 +102,7 @@ impl ClusterView for Cluster<'_> {
         self.image.provenance.offset
     }
 
-    /// True if the values of any broker say so.
+    /// Returns true if any broker's configuration enables snapshots for the topic.
     fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool> {
         let Self { file, image } = self;
         let name = &image.topics.by_id(topic_id)?.name;

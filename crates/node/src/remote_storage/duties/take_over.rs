@@ -1,8 +1,18 @@
-//! Has diskless partitions without a leader taken over.
+//! Fails over diskless partitions that have no leader (ADR 10).
 //!
-//! The task reads a partition's claim, and asks the controller for a take-over if the store has every acknowledged
-//! record. It wakes only for changes of a cluster that has diskless topics, and has a timer only while one of their
-//! partitions has no leader.
+//! A leader of a diskless partition claims a journal in the partition's manifest, and from then on
+//! acknowledges records only after they are in object storage. This task reads the claim. If the
+//! partition's last leader had claimed a journal, the bucket holds every acknowledged record, and
+//! the task asks the controller to assign the partition to another broker. Otherwise, some
+//! acknowledged records may exist only on that leader's disk, so the partition stays offline.
+//!
+//! Reading the claim races with metadata changes. The request therefore carries the leader epoch
+//! that was checked, and the controller rejects it if the epoch has changed. A broker chosen by an
+//! earlier failover that never finished recovering has acknowledged nothing, so it does not block
+//! another failover.
+//!
+//! The task wakes only for metadata changes in a cluster with diskless topics, and uses a timer
+//! only while a diskless partition has no leader.
 
 pub(super) mod leader_epochs;
 
@@ -23,16 +33,17 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::quorum::QuorumHandle;
 
-/// Partitions whose claims are read together, and which one request then names.
+/// Maximum number of partitions whose claims are read concurrently and then submitted in one
+/// request.
 const PARTITIONS_PER_STEP_MAX: usize = 32;
 
-/// Pause before a partition is looked at again, after a failure or a refusal.
+/// Backoff before retrying a partition after a failure or rejection.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The same for a partition without a valid claim: its fenced leader may still be writing one.
+/// Backoff for a partition without a valid claim. Its fenced leader may still be writing a claim.
 const CLAIM_PAUSE: Duration = Duration::from_secs(20);
 
-const NO_BROKER: &str = "no broker can take over; hint: start or uncordon one that has the store";
+const NO_BROKER: &str = "no broker can take over; hint: start or uncordon a broker that has object storage configured";
 
 const FAILOVER: JobKind = JobKind {
     name: "diskless-failover",
@@ -49,10 +60,10 @@ pub(super) struct TakeOvers {
     store: Arc<LogStore>,
     quorum: Arc<QuorumHandle>,
     waiting: BTreeMap<Key, Waiting>,
-    /// The leader epochs in which partitions were given away from here, while their takers recover. Such an epoch counts
-    /// as a claim.
+    /// Leader epochs created by this task's failovers, kept while the new leaders recover. Such an
+    /// epoch is treated as claimed.
     given: BTreeMap<Key, i32>,
-    /// True once the log has said that no broker is left, until one is back.
+    /// True from the warning that no broker is available until a broker returns.
     lacks_brokers: bool,
     job: Job,
 }
@@ -61,7 +72,7 @@ pub(super) struct TakeOvers {
 struct Waiting {
     id: PartitionId,
     partition: PartitionImage,
-    /// Time of the next look at it.
+    /// Time of the next attempt.
     due: Instant,
     /// The obstacle that was logged last.
     told: Option<Obstacle>,
@@ -69,7 +80,7 @@ struct Waiting {
     failure: Option<String>,
 }
 
-/// The reason for which a partition is not taken over now.
+/// Why a partition cannot fail over yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Obstacle {
     NoBroker,
@@ -96,8 +107,8 @@ impl TakeOvers {
         }
     }
 
-    /// `grace`: time for which nothing moves after a start. The first broker of a cluster that starts would otherwise get
-    /// the partitions of all.
+    /// Runs the task. No partition fails over for `grace` after startup; otherwise the first broker
+    /// of a starting cluster would receive all partitions.
     pub(super) async fn run(
         mut self,
         mut images: watch::Receiver<Arc<MetadataImage>>,
@@ -142,7 +153,7 @@ impl TakeOvers {
         self.job.finish_round(failures);
     }
 
-    /// Notes the partitions that have no leader in this image.
+    /// Updates the set of leaderless partitions from the image.
     fn follow(&mut self, image: &MetadataImage, earliest: Instant) {
         self.given.retain(|key, epoch| {
             image.partition(key.0, key.1).is_some_and(|partition| {
@@ -173,7 +184,8 @@ impl TakeOvers {
         }
     }
 
-    /// False while partitions wait and no broker may take any over. Only another image changes that.
+    /// Returns false if partitions are due for failover but no broker is eligible. Only a new image
+    /// can change that.
     fn has_takers(&mut self, image: &MetadataImage) -> bool {
         let now = Instant::now();
         let partitions = self.waiting.values().filter(|waiting| waiting.due <= now).count();
@@ -185,7 +197,7 @@ impl TakeOvers {
         !self.lacks_brokers
     }
 
-    /// Looks at the partitions that have been due for longest.
+    /// Attempts failover for the most overdue partitions.
     async fn step(&mut self) {
         let now = Instant::now();
         let due = self.waiting.iter().map(|(key, waiting)| (waiting.due, *key));
@@ -218,8 +230,8 @@ impl TakeOvers {
         }
     }
 
-    /// Asks the controller to give partitions away that are still in these leader epochs. One that has changed meanwhile
-    /// is judged anew by the next image.
+    /// Asks the controller to fail over the partitions, provided that their leader epochs are
+    /// unchanged. A partition that has changed is reevaluated with the next image.
     async fn ask(&mut self, partitions: &[(Key, i32)]) {
         let topics = partitions.iter().map(|&((topic_id, partition_index), leader_epoch)| {
             let partition = PartitionData { partition_index, leader_epoch, ..Default::default() };
@@ -243,16 +255,17 @@ impl TakeOvers {
 }
 
 impl Waiting {
-    /// Puts the next look off, and logs the obstacle unless it is the last one.
+    /// Postpones the next attempt, and logs the obstacle if it has changed.
     fn hold(&mut self, obstacle: Obstacle, detail: &str) {
         let pause = if obstacle == Obstacle::NoClaim { CLAIM_PAUSE } else { RETRY_PAUSE };
         self.due = Instant::now() + pause;
         let reason = match obstacle {
             Obstacle::NoBroker => NO_BROKER,
-            Obstacle::Store => "its claim in the store cannot be read; hint: check the store",
+            Obstacle::Store => "its claim in object storage cannot be read; hint: check access to the bucket",
             Obstacle::NoClaim => {
-                "its last leader may have acknowledged records that the store lacks; hint: start that broker; if it is \
-                 gone for good, reassign the partition and elect its leader uncleanly"
+                "its last leader may have acknowledged records that are not in object storage; \
+                 hint: start that broker; if it is permanently lost, reassign the partition \
+                 and run an unclean leader election"
             }
         };
         self.failure =

@@ -1,6 +1,8 @@
-//! The owner of a bucket whose identity the cluster has not recorded, judged by the other objects in it.
+//! Infers the owner of a bucket from its objects when the cluster has not recorded the bucket's
+//! identity.
 //!
-//! Topic ids are random, so an image, a snapshot or a remote segment with the id of a known topic is this cluster's.
+//! Topic IDs are random, so an image, snapshot or remote segment with the ID of a known topic must
+//! belong to this cluster.
 
 use ottla_metadata::MetadataImage;
 use ottla_object_store::{StoreError, list_all};
@@ -14,12 +16,12 @@ use crate::remote_storage::tiering::tiered_topics;
 /// The cluster that has written the objects of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Contents {
-    /// No object shows an owner.
+    /// No object identifies an owner.
     Unclaimed,
     Own,
-    /// Another cluster, in words.
+    /// Another cluster, with a description for error messages.
     Foreign(String),
-    /// A cluster that was restored in this one's place.
+    /// A restored cluster that has replaced this cluster.
     Successor,
 }
 
@@ -40,14 +42,15 @@ impl Claimant {
         if manifests.iter().any(is_known) || self.has_segments(&now).await? {
             return Ok(Contents::Own);
         }
-        // Beside an image without topics, they are the snapshots of deleted topics that wait for the sweep.
+        // If the image has no topics, these are snapshots of deleted topics that have not been
+        // swept yet.
         if manifests.is_empty() || by_images.is_some() {
             return Ok(Contents::Unclaimed);
         }
         Ok(Contents::Foreign("a cluster with other topics".to_owned()))
     }
 
-    /// Judges by the newest readable image; `None` if there is none.
+    /// Infers the owner from the latest readable image. Returns `None` if there is no such image.
     async fn contents_by_images(&self) -> Result<Option<Contents>, StoreError> {
         let store = self.store.as_ref();
         let images = StoredImage::list(store).await?;
@@ -59,7 +62,7 @@ impl Claimant {
                 Ok(stored) => stored,
                 Err(reason) => {
                     let url = store.url(&image.key());
-                    tracing::warn!(url, reason, "damaged image of the metadata in the store");
+                    tracing::warn!(url, reason, "damaged metadata image in object storage");
                     continue;
                 }
             };
@@ -77,7 +80,7 @@ impl Claimant {
         // Without a readable image, only the offset can be compared.
         let next = self.quorum.image().provenance.offset + 1;
         let is_ahead = images.last().is_some_and(|newest| newest.id.offset > next);
-        let owner = "a cluster that is ahead of this one, in damaged images";
+        let owner = "a cluster whose metadata images are damaged and ahead of this cluster";
         Ok(is_ahead.then(|| Contents::Foreign(owner.to_owned())))
     }
 
@@ -95,4 +98,4 @@ impl Claimant {
 }
 
 /// Describes a cluster that was formatted separately, with the same cluster id.
-pub(super) const SAME_ID: &str = "a cluster with this node's cluster id and another history";
+pub(super) const SAME_ID: &str = "a cluster with this node's cluster id but a different history";

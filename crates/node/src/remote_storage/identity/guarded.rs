@@ -1,8 +1,10 @@
-//! A store that serves requests only while the bucket is known to be this cluster's.
+//! An object store wrapper that serves requests only while the bucket is known to belong to this
+//! cluster.
 //!
-//! A bucket can be emptied, and a directory unmounted, between two checks. So a response that says "nothing is there" is
-//! passed on only if the identity is still there afterwards. A directory is also checked before every write, because a
-//! write below an empty mount point succeeds, and is hidden by the next mount.
+//! A bucket can be emptied, or a directory unmounted, between two checks. A "not found" response or
+//! an empty listing is therefore trusted only if the identity is still present afterward. A
+//! directory is also checked before every write, because a write under an empty mount point
+//! succeeds and is then hidden by the next mount.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,29 +20,29 @@ use super::object::{IDENTITY, Identity};
 use super::ownership::Ownership;
 use crate::remote_storage::images::NewPartitions;
 
-/// Time for which a request waits for the check.
+/// How long a request waits for the identity check.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(10);
 
-pub(super) const CREATION_PENDING: &str = "the identity of the bucket is not confirmed yet; the active controller \
-    creates it, and needs the same store settings and credentials as the brokers";
+pub(super) const CREATION_PENDING: &str = "the identity of the bucket is not confirmed yet; the active controller creates it, and needs \
+     the same object storage settings and credentials as the brokers";
 
-/// The result of the check, as all stores of a node share it.
+/// The result of the identity check, shared by all object stores of a node.
 #[derive(Debug)]
 pub(crate) struct Guard {
     store: Arc<dyn ObjectStore>,
     is_directory: bool,
     ownership: watch::Receiver<Ownership>,
-    /// The start of the last read of the identity that matched.
+    /// Start time of the last read that found the expected identity.
     matched_at: Mutex<Option<Instant>>,
     mismatch: Notify,
 }
 
-/// A store in the bucket that `guard` checks.
+/// An object store in the bucket that `guard` checks.
 #[derive(Debug)]
 pub(crate) struct Guarded {
     pub store: Arc<dyn ObjectStore>,
     pub guard: Arc<Guard>,
-    /// Set for the store of snapshots.
+    /// Set for the object store that holds partition snapshots.
     pub new_partitions: Option<NewPartitions>,
 }
 
@@ -56,7 +58,7 @@ impl Guard {
         }
     }
 
-    /// True while the bucket may be used.
+    /// Returns true while the bucket may be used.
     pub(crate) fn is_open(&self) -> bool {
         matches!(*self.ownership.borrow(), Ownership::Own(_))
     }
@@ -66,7 +68,8 @@ impl Guard {
         self.mismatch.notified().await;
     }
 
-    /// True if a read that began after this call finds `expected`. Concurrent callers share one read.
+    /// Returns true if a read that started after this call finds `expected`. Concurrent callers
+    /// share one read.
     pub(super) async fn matches(&self, expected: &Identity) -> Result<bool, StoreError> {
         let called_at = Instant::now();
         let mut matched_at = self.matched_at.lock().await;
@@ -217,7 +220,7 @@ mod tests {
 
     use super::*;
 
-    /// A store whose check has passed, and is never repeated.
+    /// Returns a guarded store whose check has passed and is never repeated.
     async fn checked(store: Arc<dyn ObjectStore>) -> Guarded {
         let identity = Identity {
             id: "bucket".to_owned(),

@@ -1,7 +1,8 @@
-//! Pure. The relation of a stored image to the metadata of a node with the same cluster id.
+//! Determines how a stored image relates to the metadata of a node with the same cluster ID.
+//! Performs no I/O.
 //!
-//! Operators choose cluster ids, and give one again. Ids of topics and of processes are random, so two images that share
-//! one are of the same history.
+//! Operators choose cluster IDs and sometimes reuse them. Topic IDs and broker incarnation IDs are
+//! random, so two images that share such an ID have a common history.
 
 use ottla_metadata::MetadataImage;
 
@@ -9,17 +10,19 @@ use crate::remote_storage::images::RESTORE_GAP;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relation {
-    /// The image is of this node's cluster.
+    /// The image belongs to this node's cluster.
     Own,
-    /// It has no topics and is not ahead, so it may be of this cluster. Nothing else outlasts the restarts of its brokers.
+    /// The image has no topics and is not ahead, so it may belong to this cluster. Only topic IDs
+    /// survive broker restarts.
     Unproven,
-    /// It is of a cluster that was formatted apart from this one.
+    /// The image belongs to a separately formatted cluster.
     Foreign,
-    /// It is of a cluster that was restored in this one's place.
+    /// The image belongs to a restored cluster that has replaced this cluster.
     Successor,
 }
 
-/// Compares `stored` with the metadata that a node had at its start, and has now.
+/// Compares `stored` with the node's metadata at startup (`first`) and its current metadata
+/// (`now`).
 pub(super) fn relation(
     stored: &MetadataImage,
     first: &MetadataImage,
@@ -34,7 +37,8 @@ pub(super) fn relation(
     }
 }
 
-/// True if an image of the same history at `offset` is so far ahead of `own` that only a restore explains it.
+/// Returns true if an image with the same history at `offset` is so far ahead of `own` that only a
+/// restore explains it.
 pub(super) fn is_restored(offset: i64, own: &MetadataImage) -> bool {
     offset - own.provenance.offset >= RESTORE_GAP / 2
 }

@@ -1,21 +1,26 @@
-//! The identity of the bucket, which a node checks before it uses the bucket (ADR 10).
+//! The bucket's identity, which a node verifies before using the bucket (ADR 10).
 //!
-//! A wrong prefix, a directory that is not mounted and an emptied bucket all look like a new bucket. So the bucket holds a
-//! random id in `identity.json`, and the metadata log holds the same id as a cluster-wide setting. The active controller
-//! creates both in three steps, each of which can be repeated after a crash:
+//! A wrong prefix, an unmounted directory and an emptied bucket all look like a new bucket. To tell
+//! them apart, the bucket holds a random ID in `identity.json`, and the metadata log holds the same
+//! ID as a cluster-wide setting. The active controller creates both in three steps, each of which
+//! is safe to repeat after a crash:
 //!
 //! 1. It records `creating:ID`. Only in this state is a bucket without an identity expected.
-//! 2. It writes the object, unless one exists. Of two clusters that start on one bucket, only one succeeds.
-//! 3. It records `ID`. From then on, every node rejects a bucket that does not have this id.
+//! 2. It writes the object if it is absent. If two clusters start on the same bucket, only one
+//!    write succeeds.
+//! 3. It records `ID`. From then on, every node rejects a bucket that does not have this ID.
 //!
-//! A cluster may have used its bucket before it had an identity, and its active controller may be one that creates none.
-//! Without a recorded id, the contents of the bucket show whose it is.
+//! A cluster may have used its bucket before the bucket had an identity, and some controllers never
+//! create an identity. Without a recorded ID, ownership is inferred from the bucket's contents.
 //!
 //! # Layout
-//! - `object`: the identity in the bucket; `recorded`: the identity in the metadata log
-//! - `ownership`: one check of both; `contents`: the owner of a bucket by its other objects; `history`: by an image
-//! - `running`: the task that repeats the check, and creates the identity
-//! - `guarded`: a store that serves requests only while the check passes
+//! - `object`: the identity in the bucket
+//! - `recorded`: the identity in the metadata log
+//! - `ownership`: compares the two identities
+//! - `contents`: infers the owner from the bucket's other objects
+//! - `history`: infers the owner from a metadata image
+//! - `running`: the task that repeats the check and creates the identity
+//! - `guarded`: an object store that serves requests only while the check passes
 mod contents;
 mod guarded;
 mod history;

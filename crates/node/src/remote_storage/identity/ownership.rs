@@ -1,4 +1,4 @@
-//! One check that the bucket belongs to this cluster. The check changes nothing.
+//! A read-only check that the bucket belongs to this cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +15,14 @@ use crate::quorum::QuorumHandle;
 use crate::remote_storage::images::{IMAGES, StoredImage};
 use crate::remote_storage::tiering::needs_bucket;
 
-/// The setting with which an operator gives up a bucket.
+/// The setting that lets an operator abandon a bucket.
 pub(super) const REPLACE_ID: &str = "ottla.remote.storage.replace.id";
 
 /// The value of that setting for a cluster that has recorded no id.
 const NO_ID: &str = "none";
 
-/// Time for a node of a cluster to read the metadata up to an object that the active controller has just written.
+/// Time allowed for this node's metadata to catch up with an object that the active controller has
+/// just written.
 const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -30,9 +31,9 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) enum Ownership {
     /// The check has not finished, or the active controller has not created the identity yet.
     Pending,
-    /// The bucket has not responded so far, for this reason.
+    /// The bucket has not been reachable yet. Holds the error.
     Unreachable(String),
-    /// The bucket may be used. It has this identity, if it has one.
+    /// The bucket may be used. Holds its identity, if any.
     Own(Option<Arc<Identity>>),
     Rejected(Rejection),
 }
@@ -46,7 +47,7 @@ pub(super) struct Rejection {
     pub stops_node: bool,
 }
 
-/// The next step towards a confirmed identity. Only the active controller takes it.
+/// The next step toward a confirmed identity. Only the active controller performs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     ChooseId,
@@ -54,11 +55,11 @@ pub(super) enum Step {
     Confirm(String),
 }
 
-/// The node that checks.
+/// The node that performs the check.
 pub(super) struct Claimant {
     pub store: Arc<dyn ObjectStore>,
     pub cluster_id: String,
-    /// Its metadata at its start.
+    /// The node's metadata at startup.
     pub first: Arc<MetadataImage>,
     pub quorum: Arc<QuorumHandle>,
     pub is_by_itself: bool,
@@ -117,7 +118,8 @@ impl Claimant {
         })
     }
 
-    /// A restored cluster inherits the identity, so only its images tell it from the lost cluster.
+    /// Checks a bucket whose ID matches. A restored cluster inherits the identity, so only its
+    /// images distinguish it from the original cluster.
     async fn check_matching(
         &self,
         found: &Arc<Identity>,
@@ -143,7 +145,7 @@ impl Claimant {
     }
 
     pub(super) fn other_cluster(&self, cluster_id: &str) -> String {
-        format!("cluster {cluster_id}, and this is cluster {}", self.cluster_id)
+        format!("cluster {cluster_id}, but this is cluster {}", self.cluster_id)
     }
 
     fn foreign(&self, owner: &str) -> Ownership {
@@ -163,7 +165,7 @@ impl Claimant {
             Some(found) => format!("the id {}", found.id),
             None => format!("no {IDENTITY}"),
         };
-        self.lost(&format!("has {found}, and this cluster's bucket has the id {id}"), id)
+        self.lost(&format!("has {found}, but this cluster's bucket has the id {id}"), id)
     }
 
     fn lost(&self, detail: &str, id: &str) -> Ownership {
@@ -179,10 +181,10 @@ impl Claimant {
 
     fn superseded(&self) -> Ownership {
         Ownership::Rejected(Rejection {
-            detail: format!("another cluster was restored from {} in this one's place", self.url()),
+            detail: format!("another cluster was restored from {} to replace this cluster", self.url()),
             hint: format!(
-                "keep this node down: both clusters would delete each other's objects. If the restored cluster is given up, \
-                 delete {}",
+                "keep this node down: the two clusters would delete each other's objects. If \
+                 the restored cluster has been abandoned, delete {}",
                 self.store.url(IMAGES)
             ),
             stops_node: true,

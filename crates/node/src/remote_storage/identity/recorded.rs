@@ -1,5 +1,5 @@
-//! The bucket's id in the metadata log. It is a cluster-wide broker setting, because Apache Kafka and earlier releases
-//! keep such a setting without knowing its name.
+//! The bucket's ID in the metadata log. It is stored as a cluster-wide broker setting, because
+//! Apache Kafka and earlier releases preserve such settings even if they do not recognize the name.
 
 use ottla_metadata::config::tiering::STORE_ID;
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
@@ -14,7 +14,7 @@ use crate::quorum::QuorumHandle;
 const CREATING: &str = "creating:";
 const ALTER_CONFIGS_VERSION: i16 = 1;
 
-/// The cluster's knowledge of its bucket.
+/// The bucket identity as recorded in the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Recorded {
     Nothing,
@@ -57,14 +57,15 @@ impl Recorded {
         }
     }
 
-    /// Commits this value through the controller in this process. False if the metadata no longer has `previous`.
+    /// Commits this value through the controller in this process. Returns false if the current
+    /// value is no longer `previous`.
     pub(super) async fn replace(
         &self,
         previous: &Self,
         quorum: &QuorumHandle,
     ) -> Result<bool, String> {
-        // A controller that was just elected may not have published the last records of its predecessor. It responds to a
-        // validation only after it has.
+        // A newly elected controller may not have published its predecessor's last records yet. A
+        // validate-only request completes only after they are published.
         self.request(quorum, true).await?;
         if Self::of(&quorum.image()) != *previous {
             return Ok(false);

@@ -27,22 +27,23 @@ use crate::storage::random_id;
 
 const CHECK: JobKind = JobKind {
     name: "bucket-identity",
-    summary: "The bucket cannot be reached, or is not this cluster's",
-    hint: "Diskless topics, tiering, snapshots and Iceberg tables wait. Check ottla.remote.storage.url, the endpoint and \
-           the credentials, and that a directory is mounted.",
+    summary: "The bucket cannot be reached, or does not belong to this cluster",
+    hint: "Diskless topics, tiering, snapshots and Iceberg tables are blocked. Check \
+         ottla.remote.storage.url, the endpoint and the credentials, and that a directory is \
+         mounted.",
     grace: JobKind::GRACE,
 };
 
-/// Time between two reads of an identity that has matched.
+/// Interval between reads of an identity that has matched.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Time between two checks of a bucket that was rejected.
+/// Interval between checks of a rejected bucket.
 const REJECTED_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Time for which a starting broker waits for the first result.
+/// How long a starting broker waits for the first result.
 const START_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// The task. It ends with this value.
+/// Handle to the task, which is aborted on drop.
 pub(crate) struct IdentityCheck {
     pub guard: Arc<Guard>,
     ownership: watch::Receiver<Ownership>,
@@ -96,11 +97,11 @@ impl IdentityCheck {
         Self { guard, ownership, _task: tasks }
     }
 
-    /// Waits a moment for the first result. `first` is the metadata at the start of the broker.
+    /// Waits briefly for the first result. `first` is the metadata at broker startup.
     ///
     /// # Errors
-    /// The bucket is rejected, and the broker has topics that need it, or no topics at all. Failing here stops a rolling
-    /// restart with a wrong URL at its first broker.
+    /// The bucket is rejected, and the broker has topics that need it or no topics at all. Failing
+    /// here halts a rolling restart with a wrong URL at the first broker.
     pub(crate) async fn admit_broker(&self, first: &MetadataImage) -> Result<(), StartError> {
         let mut ownership = self.ownership.clone();
         let decided = ownership.wait_for(|now| *now != Ownership::Pending);
@@ -109,7 +110,7 @@ impl IdentityCheck {
             Ownership::Rejected(rejection)
                 if rejection.stops_node || needs_bucket(first) || first.topics.is_empty() =>
             {
-                Err(StartError::new("cannot use the store", &rejection.detail)
+                Err(StartError::new("cannot use object storage", &rejection.detail)
                     .hint(&rejection.hint))
             }
             _ => Ok(()),
@@ -146,13 +147,14 @@ impl Task {
         }
     }
 
-    /// Reads only the identity. False if it has changed, or if that is not known.
+    /// Rereads only the identity. Returns false if it has changed or cannot be read.
     async fn still_matches(&self) -> bool {
         let Ownership::Own(Some(identity)) = self.ownership.borrow().clone() else { return true };
         self.guard.matches(&identity).await == Ok(true)
     }
 
-    /// Checks and publishes the result. Returns the pause before the next attempt; `None` if none is needed.
+    /// Runs the check and publishes the result. Returns the delay before the next attempt, or
+    /// `None` if no retry is needed.
     async fn attempt(
         &mut self,
         claimant: &Claimant,
@@ -188,7 +190,7 @@ impl Task {
             (_, Some(step)) => Some(self.take(claimant, recorded, step).await),
             (Ownership::Own(_), None) => {
                 if matches!(previous, Ownership::Rejected(_)) {
-                    tracing::info!("the bucket is this cluster's again");
+                    tracing::info!("the bucket belongs to this cluster again");
                 }
                 self.job.succeeded("");
                 self.reminder = Reminder::default();
@@ -201,7 +203,7 @@ impl Task {
         }
     }
 
-    /// Takes a step, and returns the pause before the next check.
+    /// Performs a step and returns the delay before the next check.
     async fn take(&mut self, claimant: &Claimant, recorded: &Recorded, step: Step) -> Duration {
         let Claimant { store, quorum, cluster_id, .. } = claimant;
         let outcome = match step {

@@ -1,7 +1,9 @@
-//! The object `heartbeat.json`, which the active controller keeps rewriting while the cluster can be restored.
+//! The `heartbeat.json` object, which the active controller rewrites periodically while snapshots
+//! are enabled.
 //!
-//! A restore waits for the object to change, and does not rely on its age. So it works right after a crash, on a copy of
-//! the bucket, and on a machine whose clock is off by minutes.
+//! A restore detects a running cluster by waiting for the object to change, rather than by relying
+//! on its age. This works right after a crash, on a copy of the bucket, and on a machine whose
+//! clock is off by minutes.
 
 use std::time::Duration;
 
@@ -13,17 +15,17 @@ use crate::remote_storage::requests::in_time;
 
 const HEARTBEAT: &str = "heartbeat.json";
 
-/// Bounds of the time between two heartbeats. Within them, it is the snapshot interval.
+/// The heartbeat interval is the snapshot interval, clamped to these bounds.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// Time that a restore allows beyond the interval, for a slow write or an election.
 const SLACK: Duration = Duration::from_secs(5);
 
-/// Time between two reads by a restore.
+/// How often a restore polls the heartbeat.
 const READ_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Age from which a restore does not wait for another heartbeat.
+/// If the heartbeat is older than this, a restore does not wait for another.
 const STALE_MS: i64 = 15 * 60 * 1000;
 
 /// Writes a heartbeat, and returns the time until the next is due.
@@ -44,7 +46,8 @@ pub(super) async fn delete(store: &dyn ObjectStore) -> Result<(), StoreError> {
     in_time(store, HEARTBEAT, store.delete(HEARTBEAT)).await
 }
 
-/// Waits for the next heartbeat, and returns the node id of its writer; `None` if none comes.
+/// Waits for the next heartbeat and returns its writer's node ID, or `None` if no heartbeat
+/// arrives.
 pub(crate) async fn running_controller(
     store: &dyn ObjectStore,
     now_ms: i64,
@@ -65,7 +68,7 @@ pub(crate) async fn running_controller(
     Ok(None)
 }
 
-/// A damaged object is read as `null`.
+/// Reads the heartbeat. A corrupt object is returned as `null`.
 async fn read(store: &dyn ObjectStore) -> Result<Option<Value>, StoreError> {
     match in_time(store, HEARTBEAT, store.get(HEARTBEAT)).await {
         Err(StoreError::NotFound { .. }) => Ok(None),

@@ -1,10 +1,11 @@
-//! Images of the cluster's metadata in the store, from which a lost cluster is restored.
+//! Images of the cluster metadata in object storage, from which a lost cluster can be restored.
 //!
 //! # Layout
-//! - `stored`: names and contents of the objects
-//! - `writer`: the active controller's uploads; `new_partitions`: those that a new diskless partition waits for
+//! - `stored`: object names and contents
+//! - `writer`: the active controller's uploads
+//! - `new_partitions`: the upload that a new diskless partition waits for
 //! - `heartbeat`: the object that tells a restore that the cluster is still running
-//! - `running`: the uploads as a task of the node
+//! - `running`: the background task that performs the uploads
 mod heartbeat;
 mod new_partitions;
 mod running;

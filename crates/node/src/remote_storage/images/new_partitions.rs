@@ -1,7 +1,8 @@
-//! Has an image name a diskless partition before its first manifest is written, and so before it acknowledges a record.
+//! Ensures that a stored image includes a diskless partition before its first manifest is written,
+//! and therefore before it acknowledges any record.
 //!
-//! The active controller's image may come a moment later, and a restore would not know the topic. Committed metadata is
-//! the same on every node, so the partition's leader uploads its own.
+//! The active controller's upload may lag, and a restore in that window would not know the topic.
+//! Committed metadata is identical on every node, so the partition leader uploads its own image.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,8 @@ use super::writer::{WriteError, Writer};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 
-/// Time for the quorum's image to get a partition that the broker has already, and the interval of the looks at it.
+/// Timeout and polling interval while waiting for the quorum's image to include a partition that
+/// the broker already has.
 const PUBLISH_TIME_MAX: Duration = Duration::from_secs(10);
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -26,7 +28,7 @@ pub(crate) struct NewPartitions {
     quorum: Arc<QuorumHandle>,
     node_id: i32,
     file: Arc<Values>,
-    /// The writer, and an image that is not newer than the store's.
+    /// The writer, and an image that is no newer than the latest image in the bucket.
     stored: Mutex<(Writer, Arc<MetadataImage>)>,
 }
 
@@ -51,7 +53,8 @@ impl NewPartitions {
         }
     }
 
-    /// Returns when the object with this key may be written, or says why it may not yet.
+    /// Waits until the object with this key may be written, or returns the reason why it cannot be
+    /// written yet.
     pub(crate) async fn admit(&self, key: &str) -> Result<(), String> {
         let first = SnapshotObject::parse(key).filter(|object| object.manifest == Some(1));
         let Some(SnapshotObject { topic_id, index, .. }) = first else { return Ok(()) };

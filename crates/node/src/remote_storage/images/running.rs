@@ -31,10 +31,10 @@ const IMAGE: JobKind = JobKind {
 /// Time between two searches for images while snapshots are off. A late upload, or another node, may have added one.
 const PURGE_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
-/// Time for the last image of a node that stops.
+/// Timeout for uploading the final image at shutdown.
 const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// The task. It ends with this value.
+/// Handle to the task, which stops on drop.
 pub(crate) struct Images {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
@@ -52,7 +52,7 @@ struct Task {
     heartbeat_job: Job,
 }
 
-/// The work of this node at one moment.
+/// The work that this node is currently responsible for.
 #[derive(Clone, Copy)]
 enum Duty {
     /// Another node is the active controller, or the bucket must not be used.
@@ -88,7 +88,7 @@ impl Images {
         Self { stop, task: tokio::spawn(task.run(writer, stopped)) }
     }
 
-    /// Ends the task, with a last image if the metadata has changed.
+    /// Stops the task, uploading a final image if the metadata has changed.
     pub(crate) async fn stop(self) {
         let _ = self.stop.send(());
         let _ = self.task.await;
@@ -116,9 +116,9 @@ impl Task {
         let failure = match timeout(STOP_TIME_MAX, finish).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {} s", STOP_TIME_MAX.as_secs()),
+            Err(_) => format!("no response within {} s", STOP_TIME_MAX.as_secs()),
         };
-        tracing::warn!(error = failure, "the store may lack the last changes of the metadata");
+        tracing::warn!(error = failure, "object storage may be missing the latest metadata changes");
     }
 
     async fn keep_images(&self, writer: &mut Writer) {
@@ -146,7 +146,8 @@ impl Task {
                 }
                 Err(error) => {
                     if reminder.is_due() {
-                        tracing::warn!(%error, "cannot write the metadata to the store yet: a restore would lack its changes");
+                        tracing::warn!(%error, "cannot write the metadata to object storage yet: a restore would miss \
+                             recent changes");
                     }
                     RETRY_PAUSE
                 }
@@ -175,7 +176,8 @@ impl Task {
         Ok(())
     }
 
-    /// Runs beside the images, so that a long upload does not interrupt the heartbeat.
+    /// Writes heartbeats concurrently with the images, so that a long upload does not interrupt
+    /// them.
     async fn keep_heartbeat(&self) {
         loop {
             let outcome = match self.duty() {

@@ -1,6 +1,8 @@
-//! Images as objects: `metadata/CLUSTERID/OFFSET-EPOCH.checkpoint`, each a snapshot in KRaft's format.
+//! Stores images as `metadata/CLUSTERID/OFFSET-EPOCH.checkpoint` objects in KRaft's snapshot
+//! format.
 //!
-//! The newest image is that of the highest offset, whenever it was written: a deposed controller cannot hide it.
+//! The latest image is the image with the highest offset, regardless of when it was written, so a
+//! late upload from a deposed controller cannot shadow it.
 
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
@@ -12,8 +14,8 @@ use crate::remote_storage::requests::in_time;
 pub(crate) const IMAGES: &str = "metadata/";
 pub(crate) const SNAPSHOTS: &str = "snapshots/";
 
-/// Least distance between the offsets of an image and of the cluster that is restored from it. A cluster takes years for so
-/// many records.
+/// Minimum offset gap between an image and a cluster restored from it. A cluster takes years to
+/// write this many records.
 pub(crate) const RESTORE_GAP: i64 = 1_000_000_000;
 
 /// The name of an image.
@@ -24,7 +26,7 @@ pub(crate) struct StoredImage {
 }
 
 impl StoredImage {
-    /// The images of all clusters in a store, oldest first.
+    /// Lists the images of all clusters in the bucket, oldest first.
     pub(crate) async fn list(store: &dyn ObjectStore) -> Result<Vec<Self>, StoreError> {
         let objects = in_time(store, IMAGES, list_all(store, IMAGES)).await?;
         let mut images: Vec<Self> =
@@ -61,7 +63,7 @@ impl StoredImage {
     }
 }
 
-/// An object of a partition's snapshots.
+/// An object that belongs to a partition's snapshots.
 pub(crate) struct SnapshotObject {
     pub topic_id: Uuid,
     pub index: i32,

@@ -1,4 +1,4 @@
-//! Uploads of the committed metadata by the active controller.
+//! Uploads the committed metadata to object storage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,16 +11,18 @@ use super::stored::{IMAGES, StoredImage};
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
 use crate::remote_storage::requests::in_time;
 
-/// Images that stay in the store. The older ones stand in for a damaged one.
+/// Number of images to retain. Older images are a fallback if the latest is corrupt.
 const KEPT: usize = 3;
 
-/// Average time between two uploads while the metadata keeps changing, unless the interval asks for less.
+/// Average time between uploads while the metadata keeps changing, unless the snapshot interval
+/// requires less.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// Pauses that a quiet cluster saves up, so that a few changes in a row are all written at once.
+/// Burst allowance that an idle cluster accumulates, so that a few consecutive changes are each
+/// uploaded immediately.
 const SAVED_MAX: Duration = Duration::from_secs(30);
 
-/// Rate that makes the pause after a large image longer.
+/// Upload rate limit, which lengthens the pause after a large image.
 const BYTES_PER_SECOND: u64 = 100_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +32,8 @@ pub(super) enum WriteError {
     #[error("{0}")]
     Encoding(String),
     #[error(
-        "{url} is ahead of this controller's metadata; hint: if the cluster was set back to a backup, delete {folder}"
+        "{url} is ahead of this controller's metadata; hint: if the cluster was restored from \
+         a backup, delete {folder}"
     )]
     Behind { url: String, folder: String },
 }
@@ -38,9 +41,9 @@ pub(super) enum WriteError {
 pub(super) struct Writer {
     store: Arc<dyn ObjectStore>,
     cluster_id: String,
-    /// The newest image in the store, as far as this controller knows.
+    /// The latest image in the bucket, as far as this controller knows.
     written: Option<Arc<MetadataImage>>,
-    /// End of the pauses of all uploads so far, if none had been saved.
+    /// When the pauses for all uploads so far would end without the burst allowance.
     paid_until: Instant,
 }
 
@@ -49,18 +52,19 @@ impl Writer {
         Self { store, cluster_id, written: None, paid_until: Instant::now() }
     }
 
-    /// Notes that another controller may write.
+    /// Forgets the last upload, because another controller may write now.
     pub(super) fn resign(&mut self) {
         self.written = None;
     }
 
-    /// Uploads an image unless the store has its content, and deletes old ones. Returns the pause before the next upload.
+    /// Uploads an image unless its content is already stored, and deletes old images. Returns the
+    /// delay before the next upload.
     pub(super) async fn write(
         &mut self,
         image: Arc<MetadataImage>,
     ) -> Result<Duration, WriteError> {
         if self.written.as_ref().is_some_and(|written| has_same_content(written, &image)) {
-            // The next comparison is quick then.
+            // This makes the next comparison a pointer comparison.
             self.written = Some(image);
             return Ok(Duration::ZERO);
         }
@@ -93,8 +97,8 @@ impl Writer {
         Ok(owed.saturating_sub(SAVED_MAX))
     }
 
-    /// Deletes all images of this cluster, and returns their number. The oldest goes first, so that an interruption never
-    /// leaves a restore with an older image than before.
+    /// Deletes all images of this cluster and returns how many there were. The oldest is deleted
+    /// first, so that an interruption never makes a restore use an older image.
     pub(super) async fn delete_all(&mut self) -> Result<usize, StoreError> {
         self.written = None;
         let store = self.store.as_ref();
@@ -107,7 +111,7 @@ impl Writer {
     }
 }
 
-/// True if only records without an effect lie between two images.
+/// Returns true if two images differ only in their provenance.
 fn has_same_content(one: &Arc<MetadataImage>, other: &Arc<MetadataImage>) -> bool {
     Arc::ptr_eq(one, other)
         || **one == MetadataImage { provenance: one.provenance, ..MetadataImage::clone(other) }

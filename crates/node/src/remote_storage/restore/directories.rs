@@ -1,7 +1,7 @@
-//! The directories that a restore fills.
+//! The target directories of a restore.
 //!
-//! A file in the metadata directory is written before anything else and removed last. No node starts while it is there,
-//! and the next restore empties the directories that it names.
+//! A marker file in the metadata directory is written first and removed last. A node will not start
+//! while the marker exists, and the next restore empties the directories listed in it.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -23,12 +23,13 @@ use crate::storage::{configured_paths, explained, random_id};
 const UNFINISHED: &str = "ottla-restore-unfinished";
 const UNFINISHED_BYTES_MAX: u64 = 1 << 20;
 
-/// Names that an empty directory may have: the file system's, and those of a restore that has just begun.
+/// Entries allowed in an empty directory, created by the file system or by a restore that has just
+/// started.
 const HARMLESS: [&str; 2] = ["lost+found", ".lock"];
 
 /// The directories of the node, locked.
 pub(super) struct Directories {
-    /// The directories of `log.dirs`, then the metadata directory if it is another.
+    /// The directories in `log.dirs`, followed by the metadata directory if it is separate.
     all: Vec<Directory>,
     for_logs: usize,
     metadata: usize,
@@ -57,10 +58,11 @@ impl Directory {
 }
 
 impl Directories {
-    /// Locks the directories, removes what an earlier restore has left unfinished, and marks them.
+    /// Locks the directories, writes the marker file, and removes the remains of an unfinished
+    /// restore.
     ///
     /// # Errors
-    /// One is not empty, in use, or cannot be written.
+    /// A directory is not empty, is in use, or is not writable.
     pub(super) fn claim(
         config: &ServerConfig,
         disk: &Arc<dyn Disk>,
@@ -76,7 +78,7 @@ impl Directories {
             read => read.map_err(failed(&marker))?,
         };
         let unfinished = String::from_utf8_lossy(&unfinished);
-        // Opening a directory changes it, so all are looked at first.
+        // Opening a directory modifies it, so check all directories first.
         for path in
             paths.iter().filter(|path| !unfinished.lines().any(|line| *path == Path::new(line)))
         {
@@ -100,7 +102,7 @@ impl Directories {
         Ok(Self { all, for_logs, metadata })
     }
 
-    /// Takes the directories of `log.dirs` in turn.
+    /// Picks a directory from `log.dirs`, round-robin.
     pub(super) fn for_log(&self, number: usize) -> &Directory {
         &self.all[number % self.for_logs]
     }
@@ -109,15 +111,16 @@ impl Directories {
         self.all[..self.for_logs].iter().map(|directory| directory.id).collect()
     }
 
-    /// That of the metadata log.
+    /// Returns the directory of the metadata log.
     pub(super) fn metadata(&self) -> &Directory {
         &self.all[self.metadata]
     }
 
-    /// Leaves the directories as a node does that stops in order, and lets one start on them.
+    /// Leaves the directories as a clean shutdown would, and removes the marker so that a node can
+    /// start.
     ///
     /// # Errors
-    /// The disk fails.
+    /// An I/O error occurs.
     pub(super) fn finish(
         self,
         cluster_id: &str,
@@ -147,16 +150,17 @@ impl Directories {
     }
 }
 
-/// Keeps a node from starting on half of a cluster.
+/// Prevents a node from starting on a partially restored cluster.
 ///
 /// # Errors
-/// A restore into this metadata directory has not ended, or the disk cannot tell.
+/// A restore into this metadata directory has not finished, or the marker file cannot be checked.
 pub(crate) fn refuse_unfinished(disk: &dyn Disk, directory: &Path) -> Result<(), StartError> {
     match disk.exists(&directory.join(UNFINISHED)) {
         Ok(false) => Ok(()),
-        Ok(true) => Err(StartError::directory(directory, "a restore into it has not ended")
+        Ok(true) => Err(StartError::directory(directory, "a restore into it has not finished")
             .hint("wait for `ottla storage restore`, or run it again")),
-        // A file cannot hold a restore. Opening the directory reports that mistake.
+        // The path is a file, so it cannot hold a restore. Opening the directory reports this
+        // error.
         Err(error) if error.kind() == ErrorKind::NotADirectory => Ok(()),
         Err(error) => Err(StartError::directory_failed(directory, &error)
             .hint("check the disk, and that the node's user may read and write the directory")),
@@ -182,7 +186,8 @@ fn empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<()> {
     disk.sync_dir(path)
 }
 
-/// The entries of a directory that count. One of the node's `own` directories may lie within another.
+/// Lists the entries that make a directory non-empty. The node's `own` directories are skipped,
+/// because they may be nested.
 fn contents(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<Vec<Entry>> {
     let mut entries = match disk.read_dir(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -198,6 +203,6 @@ fn contents(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<Vec<Ent
 fn failed(path: &Path) -> impl Fn(io::Error) -> StartError {
     move |error| {
         StartError::directory_failed(path, &error)
-            .hint("check that the directory can be written to and has room, then restore again")
+            .hint("check that the directory is writable and has free space, then restore again")
     }
 }

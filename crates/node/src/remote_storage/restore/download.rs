@@ -1,4 +1,5 @@
-//! One partition from the store: its snapshot and journal, then the remote segments that were copied since.
+//! Downloads one partition from object storage: first its snapshot and journal, then any remote
+//! segments uploaded later.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,14 +17,16 @@ use super::gaps::gaps;
 use super::listing::SnapshotFolders;
 use super::records::Failure;
 
-/// Attempts at one partition while the store fails, and the pause between them.
+/// Maximum attempts per partition on transient object storage errors, and the backoff between
+/// attempts.
 const ATTEMPTS: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Allowance for comparing a broker's clock with the bucket's, which has whole seconds.
+/// Tolerance for comparing a broker's clock with object timestamps, which have one-second
+/// resolution.
 const CLOCK_SLACK_MS: i64 = 2_000;
 
-/// The store of the lost cluster.
+/// The lost cluster's data in object storage.
 pub(super) struct Source<'a> {
     pub store: Arc<dyn ObjectStore>,
     pub logs: LogStore,
@@ -33,20 +36,20 @@ pub(super) struct Source<'a> {
     pub now_ms: i64,
 }
 
-/// One partition, as far as the store has it.
+/// The data that object storage holds for one partition.
 #[derive(Default)]
 pub(super) struct Downloaded {
     /// `None` in a dry run.
     pub log: Option<Log>,
     pub snapshot: Option<Stored>,
     pub segments: FoundSegments,
-    /// A sentence on the first segments, if they are gone.
+    /// A message about the earliest segments, if they no longer exist.
     pub expired: Option<String>,
-    /// A sentence for each damaged or missing object.
+    /// One message per damaged or missing object.
     pub damaged: Vec<String>,
 }
 
-/// The reason for which an attempt has ended.
+/// Why an attempt failed.
 enum Fault {
     /// Another attempt may succeed.
     Passing(StoreError),
@@ -56,7 +59,7 @@ enum Fault {
 }
 
 impl Source<'_> {
-    /// Builds the log of a partition in `directory`; without one it only looks.
+    /// Rebuilds a partition's log in `directory`. With `None`, only inspects the bucket.
     pub(super) async fn download(
         &self,
         partition: &PartitionId,
@@ -69,7 +72,7 @@ impl Source<'_> {
             match self.attempt(partition, &mut downloaded).await {
                 Ok(()) => return Ok(downloaded),
                 Err(Fault::Passing(error)) if attempts < ATTEMPTS => {
-                    tracing::warn!(%partition, %error, "the store has failed, trying again");
+                    tracing::warn!(%partition, %error, "object storage request failed, will retry");
                 }
                 Err(Fault::Passing(error)) => return Err(error.into()),
                 Err(Fault::Damage(error)) => return Err(error.into()),
@@ -80,7 +83,7 @@ impl Source<'_> {
         }
     }
 
-    /// An empty log with the settings of its topic.
+    /// Creates an empty log with its topic's configuration.
     pub(super) fn create(
         &self,
         partition: &PartitionId,
@@ -107,7 +110,7 @@ impl Source<'_> {
         };
         into.snapshot = into.despite_damage(described)?.flatten();
         if let Some(log) = into.log.as_mut().filter(|_| into.snapshot.is_some()) {
-            // After damage the log keeps the records before it.
+            // If an object is damaged, the log keeps the records that precede it.
             let rebuilt = self.logs.rebuild(partition, log).await;
             into.snapshot = into.despite_damage(rebuilt)?.flatten().or(into.snapshot.take());
             let missing = self.logs.missing_journal_object(partition);
@@ -150,7 +153,7 @@ impl Source<'_> {
         known: &[RemoteSegment],
         into: &mut Downloaded,
     ) {
-        // A backup does not set a diskless partition back.
+        // Restoring a backup does not roll back a diskless partition.
         let Some(snapshot) = into.snapshot.as_ref().filter(|snapshot| !snapshot.is_claimed) else {
             return;
         };
@@ -179,7 +182,8 @@ impl Source<'_> {
         }
     }
 
-    /// Has the log go on after the last leader's last segment, if that is beyond its end.
+    /// Restarts the log after the latest leader's last remote segment, if that segment extends past
+    /// the log end offset.
     async fn adopt(&self, partition: &PartitionId, into: &mut Downloaded) -> Result<(), Fault> {
         let segments = into.segments.whole.iter().map(|found| &found.segment);
         let last = segments.max_by_key(|segment| (last_epoch(segment), segment.end_offset));
@@ -210,7 +214,7 @@ impl Source<'_> {
         let sentence = |gap: std::ops::Range<i64>| {
             let (first, last) = (gap.start, gap.end - 1);
             let folder = self.store.url(&partition.folder());
-            format!("no whole segment in {folder} has the offsets {first} to {last}")
+            format!("no complete segment in {folder} has the offsets {first} to {last}")
         };
         into.expired = gaps.before.filter(|_| into.snapshot.is_some()).map(sentence);
         into.damaged.extend(gaps.within.into_iter().map(sentence));
@@ -218,14 +222,14 @@ impl Source<'_> {
 }
 
 impl Downloaded {
-    /// The highest leader epoch that the store knows.
+    /// Returns the highest leader epoch found in object storage.
     pub(super) fn leader_epoch(&self) -> Option<i32> {
         let segments = self.segments.whole.iter().map(|found| last_epoch(&found.segment));
         let snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.leader_epoch);
         segments.chain([snapshot, self.log.as_ref().and_then(Log::latest_epoch)]).max().flatten()
     }
 
-    /// Notes damage, and passes other faults on.
+    /// Records damage and propagates any other error.
     fn despite_damage<T>(&mut self, read: Result<T, impl Into<Fault>>) -> Result<Option<T>, Fault> {
         match read.map_err(Into::into) {
             Err(Fault::Damage(sentence)) => {

@@ -1,17 +1,18 @@
-//! Pure. Offsets of a tiered log that no remote segment has.
+//! Finds the offsets of a tiered log that no remote segment covers. Performs no I/O.
 
 use std::ops::Range;
 
-/// The offsets that are gone.
+/// The missing offset ranges.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Gaps {
-    /// Before the first segment. Retention and DeleteRecords go on after a snapshot, and leave this.
+    /// The gap before the first segment. Retention or DeleteRecords can cause it by running after
+    /// the snapshot.
     pub before: Option<Range<i64>>,
-    /// Behind a segment. No deletion leaves these.
+    /// Gaps after a segment. Regular deletion never causes these.
     pub within: Vec<Range<i64>>,
 }
 
-/// The parts of `remote` that are in none of the `segments`, which are ordered by their starts.
+/// Returns the parts of `remote` that no segment covers. `segments` must be sorted by start offset.
 pub(super) fn gaps(remote: Range<i64>, segments: impl Iterator<Item = Range<i64>>) -> Gaps {
     let (mut gaps, mut covered) = (Gaps::default(), remote.start);
     for segment in segments.chain(std::iter::once(remote.end..remote.end)) {

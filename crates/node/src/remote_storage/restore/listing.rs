@@ -1,4 +1,5 @@
-//! The partitions that have objects below `snapshots/`. One listing saves the requests for all others.
+//! Lists the partitions that have objects under `snapshots/`. A single listing avoids requests for
+//! all other partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use ottla_wire::Uuid;
 
 use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject};
 
-/// True for a folder with a manifest, by topic id and partition.
+/// Whether each snapshot directory has a manifest, by topic ID and partition.
 pub(super) struct SnapshotFolders(BTreeMap<(Uuid, i32), bool>);
 
 impl SnapshotFolders {
@@ -24,8 +25,8 @@ impl SnapshotFolders {
         Ok(Self(folders))
     }
 
-    /// True if a partition has a manifest. The error is the key of a folder that has lost it: a leader writes one before
-    /// its first piece.
+    /// Returns true if a partition has a manifest. A leader writes a manifest before its first
+    /// piece, so pieces without a manifest are an error, reported as the directory's key.
     pub(super) fn has_manifest(&self, partition: &PartitionId) -> Result<bool, String> {
         let PartitionId { topic_id, partition, .. } = *partition;
         match self.0.get(&(topic_id, partition)) {
@@ -34,7 +35,8 @@ impl SnapshotFolders {
         }
     }
 
-    /// Topic ids with partitions that are not in the image: created after it, or deleted shortly before.
+    /// Returns the IDs of topics with partitions that are not in the image, because they were
+    /// created after it or deleted shortly before it.
     pub(super) fn unknown_topics(&self, lost: &MetadataImage) -> Vec<String> {
         let unknown = self.0.keys().filter(|(id, index)| lost.partition(*id, *index).is_none());
         let ids: BTreeSet<Uuid> = unknown.map(|(id, _)| *id).collect();

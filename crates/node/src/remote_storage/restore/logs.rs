@@ -1,5 +1,5 @@
-//! The logs of all topics, in the order in which they depend on each other: transactions, offsets, the others, and last
-//! the list of remote segments.
+//! Restores the logs of all topics in dependency order: transaction state, consumer offsets, all
+//! other topics, and finally the remote log metadata.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -19,10 +19,10 @@ use super::report::RestoreReport;
 use super::transactions::Commits;
 use crate::error::StartError;
 
-/// Partitions that are downloaded at a time.
+/// Maximum number of concurrent partition downloads.
 const DOWNLOADS_MAX: usize = 16;
 
-/// The restore of the logs, under way.
+/// The state of an in-progress restore of the logs.
 pub(super) struct Logs<'a> {
     source: &'a Source<'a>,
     /// `None` in a dry run.
@@ -33,10 +33,10 @@ pub(super) struct Logs<'a> {
     replicas: HashMap<(Uuid, i32), (Uuid, i32)>,
     commits: Commits,
     offsets: GroupOffsets,
-    /// The logs of `__consumer_offsets`, which stay open for the groups that are set back.
+    /// The `__consumer_offsets` logs, kept open for appending offset resets.
     coordinators: BTreeMap<i32, (RestoredLog, &'a Directory)>,
     groups_set_back: BTreeSet<String>,
-    /// Partitions of which the store has nothing, by topic.
+    /// Partitions with no data in object storage, by topic.
     empty: BTreeMap<String, Vec<i32>>,
     events: Vec<Event>,
 }
@@ -66,7 +66,7 @@ impl<'a> Logs<'a> {
     /// Restores all logs. Returns the directory and leader epoch of each partition.
     ///
     /// # Errors
-    /// The store or the disk fails, or an object is damaged.
+    /// Object storage or the disk fails, or an object is damaged.
     pub(super) async fn restore(mut self) -> Result<HashMap<(Uuid, i32), (Uuid, i32)>, StartError> {
         let (source, directories) = (self.source, self.directories);
         let mut topics: Vec<&TopicImage> =
@@ -115,8 +115,8 @@ impl<'a> Logs<'a> {
             let refused =
                 StartError::new(format!("cannot restore {partition}"), found.damaged.join("; "));
             return Err(refused.hint(
-                "put the object back from a copy or an earlier version, and see that no node uses the store; \
-                 --skip-damaged goes on without its records",
+                "restore the object from a copy or an earlier version, and make sure that no \
+                 node is using the bucket; --skip-damaged continues without its records",
             ));
         }
         let report = &mut *self.report;
@@ -135,7 +135,7 @@ impl<'a> Logs<'a> {
         Ok(())
     }
 
-    /// Makes a log fit those of the coordinators, and closes it.
+    /// Reconciles a log with the coordinators' logs and closes it.
     fn complete(
         &mut self,
         partition: &PartitionId,
@@ -160,7 +160,7 @@ impl<'a> Logs<'a> {
         directory.close(log.log, log.now_ms)
     }
 
-    /// Notes the directory of a partition, and returns its new leader epoch.
+    /// Records a partition's directory and returns its new leader epoch.
     fn place(
         &mut self,
         partition: &PartitionId,
@@ -174,7 +174,7 @@ impl<'a> Logs<'a> {
         leader_epoch
     }
 
-    /// Sees that no committed offset lies beyond the end of a log.
+    /// Ensures that no committed offset is beyond the log end offset.
     fn meet_groups(&mut self, restored: &mut RestoredLog) -> Result<(), Failure> {
         let (name, log) = (restored.log.partition().clone(), &mut restored.log);
         let highest = self.offsets.highest(&name).unwrap_or(0);
@@ -190,7 +190,7 @@ impl<'a> Logs<'a> {
         Ok(())
     }
 
-    /// Writes `__remote_log_metadata` anew.
+    /// Rebuilds `__remote_log_metadata` from scratch.
     fn list_segments(&mut self) -> Result<(), Failure> {
         let topic = self.source.lost.topics.by_name(METADATA_TOPIC);
         let (Some(directories), Some(topic)) = (self.directories, topic) else { return Ok(()) };
@@ -222,5 +222,5 @@ fn partitions_of(topic: &TopicImage) -> impl Iterator<Item = PartitionId> {
 
 fn failed(name: impl std::fmt::Display, error: &Failure) -> StartError {
     StartError::caused(format!("cannot restore {name}"), error.as_ref())
-        .hint("check the store, and the room on the disk; then run the command again")
+        .hint("check object storage and the free disk space, then run the command again")
 }

@@ -1,7 +1,8 @@
-//! The metadata of the restored cluster: that of the lost one, with a single node.
+//! Builds the restored cluster's metadata by reducing the lost cluster's metadata to a single node.
 //!
-//! The lost cluster went on after its last image. So every counter leaps: broker epochs, which are offsets of the metadata
-//! log and name journals, producer ids, and leader epochs.
+//! The lost cluster kept running after its last image, so every counter jumps ahead to avoid
+//! reusing a value. This applies to producer IDs, leader epochs and broker epochs. Broker epochs
+//! are metadata log offsets and appear in journal names.
 
 use std::collections::HashMap;
 
@@ -24,30 +25,33 @@ use crate::metadata_log::snapshot_file::{self, QuorumRecords, SnapshotId};
 use crate::remote_storage::identity::Recorded;
 use crate::remote_storage::images::RESTORE_GAP;
 
-/// Leap of leader and partition epochs. Clients pass over metadata with lower ones than they have seen.
+/// Amount added to leader and partition epochs. Clients ignore metadata with epochs lower than they
+/// have already seen.
 pub(super) const EPOCH_GAP: i32 = 1_000;
 
-/// Producer ids that one record of the metadata log gives out.
+/// Number of producer IDs that one metadata record allocates.
 const PRODUCER_ID_BLOCK: i64 = 1_000;
 
-/// The restored node, and the places of its replicas.
+/// The restored node and the directories of its replicas.
 pub(super) struct SingleNode {
     pub node_id: i32,
     pub directories: Vec<Uuid>,
     /// Directory and leader epoch, by topic id and partition.
     pub replicas: HashMap<(Uuid, i32), (Uuid, i32)>,
-    /// The identity that the bucket has, which the image may be too old to know.
+    /// The bucket's actual identity, which may be newer than the image.
     pub bucket: Recorded,
 }
 
 impl SingleNode {
-    /// The metadata after a stop in order: the broker is fenced, and its epoch is the image's offset.
+    /// Builds the metadata as a clean shutdown would leave it. The broker is fenced, and its epoch
+    /// is the image's offset.
     pub(super) fn image(
         &self,
         lost: &MetadataImage,
         now_ms: i64,
     ) -> Result<MetadataImage, ApplyError> {
-        // With the time in it, a second restore from one image leaps over the first.
+        // Including the elapsed time makes a second restore from the same image jump past the
+        // first.
         let leap = RESTORE_GAP + (now_ms - lost.provenance.timestamp_ms).max(0);
         let offset = lost.provenance.offset + leap;
         let own = RegisterBrokerRecord {
@@ -94,7 +98,8 @@ impl SingleNode {
     }
 }
 
-/// False for the settings of other brokers, and for cordons, which name directories of the lost machine.
+/// Returns false for other brokers' settings, and for cordons, which refer to directories on the
+/// lost machine.
 fn keeps_setting(config: &ConfigRecord, node_id: i32) -> bool {
     let is_of_one_broker =
         config.resource_type == ResourceType::Broker.code() && !config.resource_name.is_empty();
@@ -102,7 +107,7 @@ fn keeps_setting(config: &ConfigRecord, node_id: i32) -> bool {
         || (config.resource_name == node_id.to_string() && config.name != "cordoned.log.dirs")
 }
 
-/// The settings of single brokers that a node does not take over, as `KEY of broker ID`.
+/// Lists the per-broker settings that the restored node does not inherit, as `KEY of broker ID`.
 pub(super) fn dropped_settings(lost: &MetadataImage, node_id: i32) -> Vec<String> {
     let dropped = lost.records().filter_map(|record| match record {
         MetadataRecord::Config(config) if !keeps_setting(&config, node_id) => Some(config),

@@ -1,13 +1,18 @@
-//! A node's directories from the store of a lost cluster. No node runs meanwhile, and the store is only read.
+//! Rebuilds a node's directories from a lost cluster's bucket. No node runs during the restore, and
+//! the bucket is only read.
 //!
 //! # Layout
-//! - `run`: the steps in their order; `report`: their outcome, for a person
-//! - `directories`: empty before, and refused by a node until the end
-//! - `listing`: the partitions that have snapshots
-//! - `logs`: all partitions, in the order in which they depend on each other
-//! - `download`: one partition from its snapshot, journal and remote segments; `gaps`: offsets that no segment has
-//! - `transactions`, `offsets`: repairs where snapshots of different moments disagree; `records`: their reads and appends
-//! - `metadata`: the image of a single node
+//! - `run`: the sequence of steps
+//! - `report`: the outcome, for display
+//! - `directories`: the target directories, which must be empty and stay unusable until the restore
+//!   finishes
+//! - `listing`: finds the partitions that have snapshots
+//! - `logs`: restores all partitions in dependency order
+//! - `download`: rebuilds one partition from its snapshot, journal and remote segments
+//! - `gaps`: finds offsets that no segment covers
+//! - `transactions`, `offsets`: repair inconsistencies between snapshots taken at different times
+//! - `records`: reads and appends records for those repairs
+//! - `metadata`: builds the single-node image
 mod directories;
 mod download;
 mod gaps;

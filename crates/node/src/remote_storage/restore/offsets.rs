@@ -1,7 +1,8 @@
-//! Committed offsets of groups, which may be newer than the partitions that they point into.
+//! Reconciles the groups' committed offsets, which may be newer than the restored partitions.
 //!
-//! An offset beyond a log's end would have its consumer skip the records that come next, or fall back on
-//! `auto.offset.reset`. So an empty log begins at the highest committed offset, and other offsets are set back to the end.
+//! A committed offset beyond the log end offset would make its consumer skip new records or fall
+//! back to `auto.offset.reset`. An empty log therefore starts at the highest committed offset. For
+//! any other log, such offsets are reset to the log end offset.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,18 +14,19 @@ use ottla_wire::records::EndTransactionMarker;
 
 use super::records::{Failure, RestoredLog};
 
-/// The offsets in `__consumer_offsets`, by the partition that they point into and their group.
+/// The committed offsets in `__consumer_offsets`, by topic partition and group.
 #[derive(Default)]
 pub(super) struct GroupOffsets(HashMap<TopicPartition, BTreeMap<String, Committed>>);
 
 struct Committed {
-    /// The partition of `__consumer_offsets` that has the record, and its offset there.
+    /// The partition and offset of the commit record in `__consumer_offsets`.
     place: (i32, i64),
     /// `None` for a tombstone.
     value: Option<OffsetCommitValue>,
 }
 
-/// A commit that sets a group back, for a partition of `__consumer_offsets`.
+/// A commit record that resets a group's offset, to be appended to a `__consumer_offsets`
+/// partition.
 pub(super) struct Correction {
     pub coordinator: i32,
     pub group: String,
@@ -64,13 +66,13 @@ impl GroupOffsets {
         }
     }
 
-    /// The highest offset that a group has committed for a partition.
+    /// Returns the highest offset that any group has committed for a partition.
     pub(super) fn highest(&self, partition: &TopicPartition) -> Option<i64> {
         let committed = self.0.get(partition)?.values();
         committed.filter_map(|committed| Some(committed.value.as_ref()?.offset)).max()
     }
 
-    /// The commits that set groups back to the `end` of a partition.
+    /// Builds the commits that reset offsets beyond `end` to `end`.
     pub(super) fn corrections(
         &self,
         partition: &TopicPartition,

@@ -1,4 +1,4 @@
-//! Reads and appends of the internal topics' records, in logs that no broker serves yet.
+//! Reads and appends internal topic records in logs that no broker serves yet.
 
 use bytes::Bytes;
 use ottla_log::{AppendOrigin, Isolation, LeaderAppend, Log, ReadOptions, Verification};
@@ -14,7 +14,7 @@ const APPEND_BYTES: usize = 16 << 10;
 
 pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// A log that is being restored, and the leader epoch in which the restore adds to it.
+/// A log that is being restored, and the leader epoch for records that the restore appends.
 pub(super) struct RestoredLog {
     pub log: Log,
     pub leader_epoch: i32,
@@ -36,7 +36,7 @@ impl RestoredLog {
                 min_one_batch: true,
                 isolation: Isolation::LogEnd,
             })?;
-            // The last batch may be cut.
+            // The last batch may be partial.
             for batch in Batches::new(read.slice.read()?).map_while(Result::ok) {
                 let header = *batch.view().header();
                 for record in batch.records(BATCH_BYTES_MAX)?.iter() {
@@ -52,7 +52,7 @@ impl RestoredLog {
         Ok(())
     }
 
-    /// Appends records, as keys and values.
+    /// Appends key-value pairs as records.
     pub(super) fn append(
         &mut self,
         records: impl IntoIterator<Item = (Option<Bytes>, Option<Bytes>)>,

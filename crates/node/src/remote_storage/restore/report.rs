@@ -5,7 +5,7 @@
 #[non_exhaustive]
 pub struct RestoreReport {
     pub cluster_id: String,
-    /// URL of the store.
+    /// The object storage URL.
     pub url: String,
     pub node_id: i32,
     /// Time of the last change of the metadata.
@@ -14,7 +14,7 @@ pub struct RestoreReport {
     pub partitions: usize,
     /// Partitions with a snapshot.
     pub snapshots: usize,
-    /// Times of the oldest and the newest of these.
+    /// Times of the oldest and newest snapshots.
     pub snapshots_ms: Option<(i64, i64)>,
     /// Snapshots whose later records are in a journal.
     pub journaled: usize,
@@ -22,19 +22,20 @@ pub struct RestoreReport {
     /// SCRAM credentials.
     pub credentials: usize,
     pub acls: usize,
-    /// Open transactions that were ended, one for each partition; none in a dry run.
+    /// Open transactions that were completed, counted once per partition. Zero in a dry run.
     pub committed_transactions: usize,
     pub aborted_transactions: usize,
-    /// Topics of which the store has no records, and as `TOPIC-INDEX` such partitions of others that a group has read.
+    /// Topics with no records in object storage. Also lists, as `TOPIC-INDEX`, individual empty
+    /// partitions that a group had consumed from.
     pub empty_topics: Vec<String>,
-    /// Groups with an offset beyond the end of its partition; none in a dry run.
+    /// Groups that had a committed offset beyond the log end offset. Empty in a dry run.
     pub groups_set_back: Vec<String>,
-    /// Settings of single brokers that do not apply to this node.
+    /// Per-broker settings that do not apply to this node.
     pub dropped_settings: Vec<String>,
     /// Topic ids with snapshots of partitions that are not in the metadata.
     pub unknown_topics: Vec<String>,
-    /// A sentence for each partition whose first remote segments are gone since its snapshot.
+    /// One message per partition whose earliest remote segments were deleted after its snapshot.
     pub expired: Vec<String>,
-    /// A sentence for each damaged or missing object that was skipped.
+    /// One message per damaged or missing object that was skipped.
     pub damaged: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! The steps of a restore: the newest image, the directories, the logs, and last the metadata log.
+//! Runs a restore: reads the latest image, prepares the directories, restores the logs, and finally
+//! writes the metadata log.
 
 use std::sync::Arc;
 
@@ -28,22 +29,22 @@ use crate::remote_storage::store::segment_store;
 use crate::remote_storage::tiering::tiered_topics;
 use crate::storage::random_id;
 
-/// A restore of the cluster in the store that a configuration names, into the directories that it names.
+/// Restores a cluster from the configured bucket into the configured directories.
 pub struct Restore<'a> {
     config: &'a ServerConfig,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
-    /// Only looks at the store.
+    /// Only inspects the bucket and writes nothing.
     pub is_dry_run: bool,
-    /// Goes on without the records of damaged and missing objects.
+    /// Continues without the records in damaged or missing objects.
     pub skips_damaged: bool,
     /// Does not check that the cluster has stopped.
     pub is_forced: bool,
 }
 
 impl<'a> Restore<'a> {
-    /// A restore for the node that will be started with `config`.
+    /// Prepares a restore for the node that will be started with `config`.
     #[must_use]
     pub fn new(
         config: &'a ServerConfig,
@@ -62,18 +63,19 @@ impl<'a> Restore<'a> {
         }
     }
 
-    /// Restores. Runs on a tokio runtime, and blocks its thread while the disk works.
+    /// Runs the restore. Requires a tokio runtime and blocks its thread during disk I/O.
     ///
     /// # Errors
-    /// The configuration is not that of a single node, a directory is not empty, the cluster is still running, the
-    /// store has no cluster or a damaged object, or the store or the disk fails.
+    /// The configuration is not for a standalone node, a directory is not empty, the cluster is
+    /// still running, the bucket holds no cluster or has a damaged object, or object storage or the
+    /// disk fails.
     pub async fn run(&self) -> Result<RestoreReport, StartError> {
         let (config, node_id) = (self.config, node_id(self.config)?);
         if !self.is_dry_run {
             require_single_node(config, node_id)?;
         }
         let store = segment_store(config)?;
-        let store = store.ok_or_else(|| StartError::config(STORE_URL, "names no store"))?;
+        let store = store.ok_or_else(|| StartError::config(STORE_URL, "is not set"))?;
         if !self.is_dry_run && !self.is_forced {
             require_stopped(store.as_ref(), self.clock.now_ms()).await?;
         }
@@ -115,13 +117,13 @@ impl<'a> Restore<'a> {
         let image = node.image(&lost, source.now_ms).map_err(|error| unusable(&error))?;
         write_log(directories.metadata(), config, node_id, &image).map_err(|error| {
             StartError::caused("cannot write the metadata log", error.as_ref())
-                .hint("check the room on the disk; then run the command again")
+                .hint("check the free disk space, then run the command again")
         })?;
         directories.finish(&cluster_id, node_id, image.provenance.offset)?;
         Ok(report)
     }
 
-    /// The identity that the restored node expects of its bucket.
+    /// Returns the bucket identity that the restored node should expect.
     async fn identity(
         &self,
         store: &dyn ObjectStore,
@@ -132,7 +134,7 @@ impl<'a> Restore<'a> {
         match (Identity::read(store).await.map_err(unreachable)?, Recorded::of(lost)) {
             (Some(found), _) if found.cluster_id != report.cluster_id => {
                 let detail = format!(
-                    "{url} is of cluster {}, and the metadata is of cluster {}",
+                    "{url} belongs to cluster {}, but the metadata belongs to cluster {}",
                     found.cluster_id, report.cluster_id
                 );
                 Err(StartError::new("cannot tell which cluster to restore", detail).hint(
@@ -147,14 +149,15 @@ impl<'a> Restore<'a> {
             (None, Recorded::Confirmed(_)) => {
                 let detail = format!("{url} does not exist, so other objects may be missing too");
                 Err(StartError::new("cannot restore from an incomplete bucket", detail).hint(
-                    "copy all objects below the prefix; --skip-damaged continues without this one",
+                    "copy all objects under the prefix; --skip-damaged continues without this \
+                     object",
                 ))
             }
             (None, _) => Ok(Recorded::Nothing),
         }
     }
 
-    /// The image, with `__remote_log_metadata` if it is older than that topic.
+    /// Adds `__remote_log_metadata` to an image that has tiered topics but predates that topic.
     fn completed(&self, lost: MetadataImage) -> Result<MetadataImage, StartError> {
         let is_tiered = tiered_topics(&lost).next().is_some();
         if !is_tiered || lost.topics.by_name(METADATA_TOPIC).is_some() {
@@ -170,14 +173,15 @@ fn require_single_node(config: &ServerConfig, node_id: i32) -> Result<(), StartE
     if membership.is_by_itself && membership.is_broker {
         return Ok(());
     }
-    let detail = "a restore makes a single node, and this configuration needs other nodes";
+    let detail = "a restore creates a single node, but this configuration needs other nodes";
     Err(StartError::new("cannot restore a node of a cluster", detail).hint(
-        "set process.roles=broker,controller, remove controller.quorum.voters, and name only this node in \
-         controller.quorum.bootstrap.servers; add the other nodes afterwards",
+        "set process.roles=broker,controller, remove controller.quorum.voters, and list only \
+         this node in controller.quorum.bootstrap.servers; add the other nodes afterward",
     ))
 }
 
-/// Two clusters in one bucket would fence each other's journals and delete each other's snapshots.
+/// Fails if the cluster is still running. Two clusters in one bucket would fence each other's
+/// journals and delete each other's snapshots.
 async fn require_stopped(store: &dyn ObjectStore, now_ms: i64) -> Result<(), StartError> {
     let Some(node_id) = running_controller(store, now_ms).await.map_err(unreachable)? else {
         return Ok(());
@@ -189,26 +193,27 @@ async fn require_stopped(store: &dyn ObjectStore, now_ms: i64) -> Result<(), Sta
     ))
 }
 
-/// The cluster id and the metadata of the cluster in a store.
+/// Returns the cluster ID and the latest metadata in the bucket.
 async fn newest_image(store: &dyn ObjectStore) -> Result<(String, MetadataImage), StartError> {
     let images = StoredImage::list(store).await.map_err(unreachable)?;
     let Some(newest) = images.last() else {
         let detail = format!("{} has no image of a cluster's metadata", store.url(""));
         return Err(StartError::new("cannot find a cluster to restore", detail).hint(format!(
-            "give the URL that the lost cluster had in {STORE_URL}, with its prefix; a cluster with \
+            "specify the lost cluster's {STORE_URL}, including its prefix; a cluster with \
              {SNAPSHOT_INTERVAL}=-1 cannot be restored"
         )));
     };
     let url = store.url(&newest.key());
     if let Some(other) = images.iter().find(|other| other.cluster_id != newest.cluster_id) {
-        let detail = format!("{url} and {} are of two clusters", store.url(&other.key()));
+        let detail = format!("{url} and {} belong to different clusters", store.url(&other.key()));
         return Err(StartError::new("cannot tell which cluster to restore", detail)
-            .hint("move the folder of the other cluster out of metadata/"));
+            .hint("move the other cluster's directory out of metadata/"));
     }
     let image = newest.read(store).await.map_err(unreachable)?.map_err(|reason| {
         StartError::new(format!("cannot read {url}"), reason).hint(match images.len() {
-            1 => "put the object back from a copy or an earlier version",
-            _ => "move it away to restore from the image before it, which lacks the last changes",
+            1 => "restore the object from a copy or an earlier version",
+            _ => "move the object away to restore from the previous image, which lacks the latest \
+                 changes",
         })
     })?;
     let levels = image.features.iter().map(|(name, level)| (name.as_str(), *level));
@@ -220,13 +225,13 @@ async fn newest_image(store: &dyn ObjectStore) -> Result<(String, MetadataImage)
 }
 
 fn unreachable(error: StoreError) -> StartError {
-    StartError::new("cannot read the store", error).hint(
+    StartError::new("cannot read from object storage", error).hint(
         "check the URL, the credentials (AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AZURE_STORAGE_KEY, or \
          GOOGLE_APPLICATION_CREDENTIALS), and ottla.remote.storage.endpoint and .region after --override",
     )
 }
 
 fn unusable(error: &dyn std::error::Error) -> StartError {
-    StartError::caused("cannot use the metadata in the store", error)
+    StartError::caused("cannot use the metadata in object storage", error)
         .hint("restore with the version that the lost cluster had")
 }

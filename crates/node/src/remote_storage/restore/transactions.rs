@@ -1,8 +1,13 @@
-//! Ends the transactions that snapshots have caught open.
+//! Completes the transactions that were open when the snapshots were taken.
 //!
-//! The snapshot of a coordinator may be older or newer than that of a partition. A transaction is committed only if the
-//! coordinator's records show that of this very one. Then all transactional ids are removed: the coordinator's epochs may be
-//! behind those in partitions, and a producer of the lost cluster must not commit records that are gone.
+//! A coordinator's snapshot may be older or newer than a partition's snapshot. An open transaction
+//! is committed only if the coordinator's records show a commit for exactly that transaction;
+//! otherwise it is aborted. With KIP-890, the producer epoch identifies the transaction. Older
+//! clients reuse an epoch, so their transactions are matched by time.
+//!
+//! All transactional IDs are also removed. The coordinator's producer epochs may be lower than the
+//! epochs in the partitions, and a producer from the lost cluster must not be able to commit
+//! records that no longer exist.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -18,17 +23,19 @@ use super::report::RestoreReport;
 #[derive(Default)]
 pub(super) struct Commits(HashMap<i64, Vec<Commit>>);
 
-/// A record of a transaction whose commit is decided.
+/// A transaction that the coordinator decided to commit.
 struct Commit {
     producer_epoch: i16,
-    /// The epoch is the one after that of the transaction's records, and no other transaction has it (KIP-890).
+    /// True if the commit bumped the epoch of the transaction's records by one, which makes the
+    /// epoch unique to this commit (KIP-890).
     is_bumped: bool,
     started_ms: i64,
     updated_ms: i64,
 }
 
 impl Commits {
-    /// Notes the commits of a partition of `__transaction_state`, and removes its transactional ids.
+    /// Collects the commits in a `__transaction_state` partition and appends tombstones for its
+    /// transactional IDs.
     pub(super) fn take_from(&mut self, log: &mut RestoredLog) -> Result<(), Failure> {
         let mut ids = BTreeSet::new();
         log.read(|_, record| {

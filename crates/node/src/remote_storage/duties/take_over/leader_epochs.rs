@@ -46,7 +46,7 @@ enum RaiseError {
          restored from a backup and no other cluster uses the bucket, delete {folder}"
     )]
     ImagesAhead { partitions: usize, folder: String },
-    #[error("the controller answered {}", .0.name())]
+    #[error("the controller returned {}", .0.name())]
     Controller(ErrorCode),
 }
 
@@ -112,8 +112,9 @@ impl LeaderEpochs {
                 partitions = missing.len(),
                 topic = image.topics.by_id(first.topic_id).map(|topic| &*topic.name),
                 partition = first.partition,
-                "object storage has partitions that the metadata lacks, as after a restore from a backup; hint: add \
-                 them again with `ottla topics --alter`, and a diskless topic serves their records"
+                "object storage has partitions that the metadata lacks, as after a restore \
+                 from a backup; hint: add them again with `ottla topics --alter`; a diskless \
+                 topic will then serve their records"
             );
         }
         while !missing.is_empty() {
@@ -137,7 +138,7 @@ impl LeaderEpochs {
         let mut has_warned = false;
         while let Err(error) = self.raise(stored).await {
             if matches!(error, RaiseError::ImagesAhead { .. }) && !has_warned {
-                tracing::warn!(%error, "diskless topics and snapshots wait");
+                tracing::warn!(%error, "diskless topics and snapshots are blocked");
                 has_warned = true;
             }
             job.failed("", error);
