@@ -1,20 +1,22 @@
-//! Kafka's Admin: typed operations on a cluster.
+//! The admin client: typed operations on a cluster.
 //!
-//! Every operation returns a result per item, in the order of the request. As in Kafka's own admin client, moved
-//! controllers, coordinators and leaders are looked up again until `default.api.timeout.ms` has passed.
+//! Every operation returns one result per item, in request order. As in Kafka's admin client, when
+//! a controller, coordinator or leader moves, the operation looks it up again and retries until
+//! `default.api.timeout.ms` expires.
 //!
 //! # Layout
-//! - `topics`, `describe_topics`: creating and deleting topics; their partitions and replicas
-//! - `configs`: configuration of topics, brokers, groups
-//! - `offsets`: offsets by time, deleting records
-//! - `groups`, `group_description`, `streams_groups`, `group_offsets`: groups, their members and committed offsets
+//! - `topics`, `describe_topics`: creating, deleting and describing topics
+//! - `configs`: topic, broker and group configuration
+//! - `offsets`: looking up offsets and deleting records
+//! - `groups`, `group_description`, `streams_groups`, `group_offsets`: groups, their members and
+//!   committed offsets
 //! - `share_groups`: share groups and their start offsets
-//! - `log_dirs`, `producers`: log directories and producer states of single brokers
-//! - `placement`, `quorum`: replicas and leaders of partitions; the controllers
-//! - `transactions`: transactional ids, and hanging transactions
-//! - `cluster`, `features`: nodes, supported versions, feature levels
-//! - `acls`, `scram`, `quotas`, `delegation_tokens`: permissions, users and their limits
-//! - `routing`: asking the controller, a coordinator, each leader
+//! - `log_dirs`, `producers`: log directories and producer state on individual brokers
+//! - `placement`, `quorum`: partition reassignment and leader election; the controller quorum
+//! - `transactions`: transactional IDs and hanging transactions
+//! - `cluster`, `features`: nodes, API versions and feature levels
+//! - `acls`, `scram`, `quotas`, `delegation_tokens`: permissions, credentials and quotas
+//! - `routing`: sending requests to the controller, a coordinator or partition leaders
 
 mod acls;
 mod cluster;
@@ -68,7 +70,7 @@ pub use transactions::{
     TransactionDescription, TransactionListing, TransactionToAbort, TransactionsFilter,
 };
 
-/// Types of Kafka's security that operations take and return.
+/// Security types that admin operations take and return.
 pub use ottla_security::Principal;
 pub use ottla_security::acl::{
     Acl, AclFilter, Operation as AclOperation, PatternFilter, PatternType,
@@ -84,25 +86,27 @@ use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::metrics::ClientKind;
 
-/// Kafka's Admin: operations on a [`Cluster`]. Cheap to clone; closing is dropping the cluster.
+/// An admin client for a [`Cluster`]. Cheap to clone. Connections close when the cluster is
+/// dropped.
 #[derive(Clone, Debug)]
 pub struct Admin {
     cluster: Cluster,
 }
 
 impl Admin {
-    /// Operations over `cluster`.
+    /// Creates an admin client that uses `cluster`.
     pub fn new(cluster: Cluster) -> Self {
         cluster.push_metrics(ClientKind::Admin, cluster.config(), &[]);
         Self { cluster }
     }
 
-    /// The cluster that the operations go to.
+    /// Returns the cluster that this client uses.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The id under which brokers know the metrics of this client: see [`Cluster::client_instance_id`].
+    /// Returns the ID that identifies this client's metrics to brokers. See
+    /// [`Cluster::client_instance_id`].
     pub async fn client_instance_id(&self, timeout: Duration) -> Result<Uuid, Error> {
         self.cluster.client_instance_id(timeout).await
     }

@@ -1,17 +1,18 @@
-//! A cluster as clients see it: bootstrap, metadata, routing, retries.
+//! The client's view of a cluster: bootstrapping, metadata, request routing and retries.
 //!
-//! Connections are opened when first needed: one a broker for data, another for coordination, because brokers
-//! respond in order and a long poll must not hold up a heartbeat. Of all requests only those that routing needs
-//! are understood here: Metadata, FindCoordinator and ApiVersions.
+//! Connections are opened on first use. Each broker gets one connection for data and another for
+//! coordination, because brokers respond in order and a long poll must not delay a heartbeat. This
+//! module interprets only the requests that routing needs: Metadata, FindCoordinator and
+//! ApiVersions.
 //!
 //! # Layout
-//! - `metadata`: brokers, topics and partitions at one moment (pure)
-//! - `refresh`: fetching metadata, and starting over from the bootstrap list
-//! - `coordinators`: coordinators of groups and transactional ids
-//! - `pool`: connections by broker, and backoff between attempts to connect
-//! - `retry`: number and pace of attempts
-//! - `target`: the broker that a request is for, and bootstrap addresses
-//! - `telemetry`: pushes the client's metrics
+//! - `metadata`: a snapshot of brokers, topics and partitions (no I/O)
+//! - `refresh`: fetching metadata and rebootstrapping
+//! - `coordinators`: group and transaction coordinator lookup
+//! - `pool`: connections per broker, with reconnect backoff
+//! - `retry`: retry limits and backoff
+//! - `target`: request targets and bootstrap addresses
+//! - `telemetry`: pushing client metrics
 
 mod coordinators;
 mod metadata;
@@ -48,10 +49,11 @@ use crate::error::{Error, ErrorKind};
 use coordinators::Coordinators;
 use pool::{Peer, Pool, Purpose};
 
-/// Futures that are compiled here, and not once for each request in every crate that awaits one.
+/// A boxed future. It is compiled once in this crate instead of once per request type in every
+/// crate that awaits it.
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// A connection to a cluster; cheap to clone, all clones share connections and metadata.
+/// A handle to a cluster. Cheap to clone; all clones share connections and metadata.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -64,12 +66,12 @@ struct Inner {
     pool: Pool,
     image: RwLock<Arc<MetadataImage>>,
     fetched_at: Mutex<Option<Instant>>,
-    /// Start of the time in which no metadata could be fetched.
+    /// When metadata fetches started failing.
     failing_since: Mutex<Option<Instant>>,
-    /// Start of the time in which no bootstrap name had an address.
+    /// When all bootstrap host names started failing to resolve.
     unresolved_since: Mutex<Option<Instant>>,
     refreshing: tokio::sync::Mutex<()>,
-    /// The next look-up asks several brokers.
+    /// Whether the next metadata refresh queries several brokers.
     asks_several: AtomicBool,
     coordinators: Coordinators,
 }
@@ -84,12 +86,13 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Prepares for a cluster; connects with the first request. Must be used inside a tokio runtime.
+    /// Creates a handle that connects on the first request. Must be used inside a tokio runtime.
+    /// Fails if the bootstrap list is empty or malformed.
     pub fn new(config: ClientConfig) -> Result<Cluster, Error> {
         Self::in_world(config, Arc::new(SystemClock::new()), Arc::new(OsRandom), Arc::new(Tcp))
     }
 
-    /// As [`new`](Self::new), with clock, randomness and network of the caller's choice.
+    /// Like [`new`](Self::new), but with a custom clock, random number source and network.
     pub fn in_world(
         config: ClientConfig,
         clock: Arc<dyn Clock>,
@@ -115,22 +118,24 @@ impl Cluster {
         })
     }
 
-    /// Its configuration.
+    /// Returns the client configuration.
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
     }
 
-    /// Wall-clock time in milliseconds, for record timestamps. Time-outs follow the monotonic clock.
+    /// Returns the wall-clock time in milliseconds, for record timestamps. Timeouts use monotonic
+    /// time.
     pub fn now_ms(&self) -> i64 {
         self.inner.clock.now_ms()
     }
 
-    /// Random numbers for jitter and for choosing among equals.
+    /// Returns the random number source used for jitter and tie-breaking.
     pub fn random(&self) -> &Arc<dyn Random> {
         &self.inner.random
     }
 
-    /// Sends `request` to one node once, in the newest version that both sides support.
+    /// Sends `request` to a node without retrying, using the highest version that both sides
+    /// support.
     pub async fn call<R: Request>(&self, node_id: i32, request: &R) -> Result<R::Response, Error> {
         let connection = self.connection(&Target::Node(node_id)).await?;
         let version =
@@ -138,8 +143,8 @@ impl Cluster {
         connection.call(request, version, self.inner.config.request_timeout).await
     }
 
-    /// Sends `request` to `target`, which is looked up first, and again while the network fails, until
-    /// `default.api.timeout.ms` has passed. Error codes inside the response are left to the caller.
+    /// Looks up `target` and sends `request` to it. Retries network failures until
+    /// `default.api.timeout.ms` expires. The caller must check the error codes in the response.
     pub async fn send<R: Request>(
         &self,
         target: &Target,
@@ -150,8 +155,9 @@ impl Cluster {
         answered.map(|(response, _)| response)
     }
 
-    /// As [`send`](Self::send), for requests whose fields depend on the version: `build` gets the newest
-    /// version inside `versions` that both sides support. Returns that version as well.
+    /// Like [`send`](Self::send), for requests whose fields depend on the version. `build` receives
+    /// the highest version in `versions` that both sides support, and that version is returned with
+    /// the response.
     pub async fn send_versioned<R: Request>(
         &self,
         target: &Target,
@@ -170,7 +176,8 @@ impl Cluster {
         }
     }
 
-    /// Sends to `target` once; the response may take `timeout` (`None`: `request.timeout.ms`).
+    /// Sends a request to `target` without retrying. Waits up to `timeout` for the response, or
+    /// `request.timeout.ms` if it is `None`.
     pub async fn attempt<R: Request>(
         &self,
         target: &Target,
@@ -182,7 +189,7 @@ impl Cluster {
         self.ask(&connection, versions, build, timeout).await
     }
 
-    /// Sends a request that routing itself depends on to any broker.
+    /// Sends a request to any broker. Used for the requests that routing itself depends on.
     async fn ask_any<R: Request>(
         &self,
         build: &(impl Fn(i16) -> R + Send + Sync),
@@ -206,7 +213,7 @@ impl Cluster {
         Ok((connection.call(&build(version), version, timeout).await?, version))
     }
 
-    /// A connection to the broker that `target` stands for.
+    /// Returns a connection to the broker that `target` resolves to.
     pub async fn connection(&self, target: &Target) -> Result<Connection, Error> {
         self.connect(target).await
     }
@@ -217,7 +224,7 @@ impl Cluster {
 
     async fn find_connection(&self, target: &Target) -> Result<Connection, Error> {
         let (node, purpose) = match target {
-            // Only the active controller has the latest metadata, and decides.
+            // Only the active controller has the latest metadata and can make changes.
             Target::Any if self.inner.config.asks_controllers() => {
                 (self.controller().await?, Purpose::Data)
             }
@@ -236,7 +243,7 @@ impl Cluster {
         })
     }
 
-    /// A node with the identity that the broker shall check (KIP-1242).
+    /// Returns the node's address and the expected identity for the broker to verify (KIP-1242).
     fn peer(&self, node: &Node) -> Peer {
         let config = &self.inner.config;
         let is_checked = config.cluster_check && !config.keeps_metadata();
@@ -245,18 +252,18 @@ impl Cluster {
         Peer { address: node.address(), expected }
     }
 
-    /// Counts the attempts of an operation, limited by `default.api.timeout.ms` and `retries`.
+    /// Creates the retry state for an operation, limited by `default.api.timeout.ms` and `retries`.
     pub fn retry(&self, operation: &str) -> Retry {
         self.retry_within(operation, self.inner.config.api_timeout)
     }
 
-    /// As [`retry`](Self::retry), with another time limit.
+    /// Like [`retry`](Self::retry), but with a custom timeout.
     pub fn retry_within(&self, operation: &str, limit: Duration) -> Retry {
         self.attempts(operation, limit, self.inner.config.retries)
     }
 
-    /// As [`retry_within`](Self::retry_within), limited by time alone: for waiting until a cluster can be
-    /// reached, which `retries` does not count.
+    /// Like [`retry_within`](Self::retry_within), but limited only by time. Use it to wait for a
+    /// cluster to become reachable, which does not count toward `retries`.
     pub fn wait_within(&self, operation: &str, limit: Duration) -> Retry {
         self.attempts(operation, limit, u32::MAX)
     }
@@ -280,15 +287,17 @@ impl Cluster {
         }
     }
 
-    /// Returns true if an error may pass by itself: as [`Error::is_retriable`] and, once a broker has let this client in, a
-    /// refused login or certificate. Those are changed while clients run, and issuers of tokens are away for a while.
+    /// Returns whether an error may be transient. This covers [`Error::is_retriable`] and, once the
+    /// client has authenticated successfully, authentication failures. Credentials and certificates
+    /// are rotated while clients run, and token issuers can be temporarily unavailable.
     pub fn may_pass(&self, error: &Error) -> bool {
         let is_refusal = error.kind() == ErrorKind::Authentication;
         error.is_retriable() || is_refusal && self.inner.pool.is_admitted()
     }
 
-    /// Ends all connections; requests without a response fail with [`Error::Closed`]. A client that a broker asks for its
-    /// metrics pushes them once more before, which takes 100 ms at most.
+    /// Closes all connections. In-flight requests fail with [`Error::Closed`]. If a broker
+    /// subscribes to the client's metrics, they are first pushed one last time, which takes at most
+    /// 100 ms.
     pub async fn close(&self) {
         self.inner.pool.telemetry.close().await;
         self.inner.pool.close();
@@ -323,9 +332,9 @@ impl Cluster {
         outcome.unwrap_or(Err(Error::Closed))
     }
 
-    /// Fails once no bootstrap name has had an address for `bootstrap.resolve.timeout.ms` (KIP-909).
+    /// Fails if no bootstrap host name has resolved for `bootstrap.resolve.timeout.ms` (KIP-909).
     async fn limit_resolving(&self, addresses: &[String]) -> Result<(), Error> {
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "the names have no address");
+        let mut last = io::Error::new(io::ErrorKind::NotFound, "the host names did not resolve to any address");
         for address in addresses {
             match self.inner.pool.resolve(address).await {
                 Ok(found) if found.is_empty() => {}

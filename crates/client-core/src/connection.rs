@@ -1,9 +1,10 @@
-//! Connections as clients see them: configured by [`ClientConfig`], failing with the client's [`Error`].
+//! Client connections, which are configured by [`ClientConfig`] and return the client's [`Error`]
+//! type.
 //!
-//! The connection itself is `ottla-connection`, which servers use as well.
+//! This is a wrapper around `ottla-connection`, which servers use as well.
 //!
 //! # Layout
-//! - `versions`: APIs and features of a broker
+//! - `versions`: the APIs and features that a broker supports
 
 mod versions;
 
@@ -21,13 +22,14 @@ use crate::config::ClientConfig;
 use crate::error::Error;
 use crate::metrics::{RequestMeter, Timing};
 
-/// The way to brokers: TCP, or a simulation.
+/// The transport used to reach brokers: TCP or a simulation.
 pub trait Network: Send + Sync {
-    /// Connects to `host:port`; the caller sets the time limit.
+    /// Connects to `host:port`. The caller enforces the timeout.
     fn connect<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Connecting<'a>;
 
-    /// Looks up the addresses of `host:port`, in the order in which to try them. Each is passed to
-    /// [`connect`](Self::connect) on its own. Without names to look up it is the address itself.
+    /// Resolves `host:port` to addresses, in the order in which to try them. Each address is passed
+    /// to [`connect`](Self::connect) separately. The default implementation returns `address`
+    /// unchanged.
     fn resolve<'a>(&'a self, address: &'a str) -> Resolving<'a> {
         Box::pin(std::future::ready(Ok(vec![address.to_owned()])))
     }
@@ -45,7 +47,7 @@ impl Network for Tcp {
     }
 }
 
-/// A client's network with its configuration, in the shape that a connection wants.
+/// Adapts a client's network and configuration to `ottla_connection::Network`.
 struct ConfiguredNetwork<'a> {
     network: &'a dyn Network,
     config: &'a ClientConfig,
@@ -61,7 +63,7 @@ impl ottla_connection::Network for ConfiguredNetwork<'_> {
     }
 }
 
-/// The settings of a connection that a client's configuration names.
+/// Derives the connection options from a client configuration.
 pub(crate) fn options(config: &ClientConfig) -> ConnectionOptions {
     ConnectionOptions {
         client_id: config.client_id.clone(),
@@ -69,7 +71,7 @@ pub(crate) fn options(config: &ClientConfig) -> ConnectionOptions {
         connect_timeout: config.connect_timeout,
         request_timeout: config.request_timeout,
         idle_timeout: config.idle_timeout,
-        // -1 leaves the size to the operating system.
+        // -1 selects the operating system's default size.
         send_buffer_bytes: u32::try_from(config.send_buffer).ok(),
         receive_buffer_bytes: u32::try_from(config.receive_buffer).ok(),
         ..ConnectionOptions::default()
@@ -112,22 +114,22 @@ impl Connection {
         Self { meter: Some(Arc::new(meter)), ..self }
     }
 
-    /// `host:port` of the broker.
+    /// Returns the broker's `host:port`.
     pub fn address(&self) -> &str {
         self.inner.address()
     }
 
-    /// APIs and features of the broker.
+    /// Returns the APIs and features that the broker supports.
     pub fn versions(&self) -> &BrokerVersions {
         &self.versions
     }
 
-    /// Returns true once the connection has ended.
+    /// Returns whether the connection is closed.
     pub fn is_closed(&self) -> bool {
         self.inner.is_closed()
     }
 
-    /// Number of requests without a response yet.
+    /// Returns the number of requests awaiting a response.
     pub fn in_flight(&self) -> usize {
         self.inner.in_flight()
     }
@@ -137,12 +139,12 @@ impl Connection {
         self.inner.is_throttled()
     }
 
-    /// Ends the connection; requests without a response fail with `reason`.
+    /// Closes the connection. In-flight requests fail with `reason`.
     pub fn close(&self, reason: Error) {
         self.inner.close(reason);
     }
 
-    /// Sends a request in `version` and awaits its response.
+    /// Sends a request using `version` and waits up to `timeout` for the response.
     pub async fn call<R: Request>(
         &self,
         request: &R,
@@ -155,7 +157,8 @@ impl Connection {
         Ok(response)
     }
 
-    /// Queues a request in `version`; requests are written in the order in which these calls return.
+    /// Queues a request using `version`. Requests are written in the order in which these calls
+    /// return.
     pub async fn start<R: Request>(
         &self,
         request: &R,
@@ -165,7 +168,8 @@ impl Connection {
         Ok(Pending { response, timing: self.timing(R::API_KEY) })
     }
 
-    /// Writes a request that gets no response (Produce with `acks=0`); returns once it was written.
+    /// Sends a request that gets no response (Produce with `acks=0`), and returns once it has been
+    /// written.
     pub async fn start_unanswered<R: Request>(
         &self,
         request: &R,
@@ -175,7 +179,7 @@ impl Connection {
         Ok(self.inner.start_unanswered(request, version).await?)
     }
 
-    /// Counts a request, and begins to time it, while a broker asks for metrics.
+    /// Counts a request and starts timing it, if a broker subscribes to metrics.
     fn timing(&self, api: ApiKey) -> Option<Timing> {
         self.meter.as_ref()?.begin(api)
     }
@@ -188,7 +192,7 @@ impl From<ottla_connection::Connection> for Connection {
     }
 }
 
-/// The response to a request that was queued.
+/// The pending response to a queued request.
 #[derive(Debug)]
 pub struct Pending<T> {
     response: PendingResponse<T>,
@@ -196,7 +200,7 @@ pub struct Pending<T> {
 }
 
 impl<T> Pending<T> {
-    /// Awaits the response. If it does not come in time, the connection ends.
+    /// Waits for the response. Closes the connection if `timeout` expires.
     pub async fn answer(self, timeout: Duration) -> Result<T, Error> {
         let response = self.response.response(timeout).await?;
         self.timing.into_iter().for_each(Timing::answered);

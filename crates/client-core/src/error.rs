@@ -1,4 +1,4 @@
-//! Errors of clients.
+//! Client error types.
 
 mod kind;
 
@@ -19,12 +19,12 @@ use crate::topic_partition::TopicPartition;
 pub struct ApiError {
     /// The protocol's code.
     pub code: ErrorCode,
-    /// The broker's message, where it sent one.
+    /// The broker's error message, if it sent one.
     pub message: Option<String>,
 }
 
 impl ApiError {
-    /// `Ok` for `NONE`, otherwise the error.
+    /// Returns `Ok` if `code` is `NONE`, and the corresponding error otherwise.
     pub fn check(code: i16, message: Option<String>) -> Result<(), ApiError> {
         match ErrorCode::from_code(code) {
             ErrorCode::None => Ok(()),
@@ -32,7 +32,7 @@ impl ApiError {
         }
     }
 
-    /// An error with the protocol's default message.
+    /// Creates an error with the protocol's default message.
     pub fn new(code: ErrorCode) -> Self {
         Self { code, message: None }
     }
@@ -55,49 +55,50 @@ impl fmt::Display for ApiError {
 
 impl std::error::Error for ApiError {}
 
-/// One result for each item of a request, in its order.
+/// One result per request item, in request order.
 pub type PerItem<K, T> = Vec<(K, Result<T, ApiError>)>;
 
-/// The reason for which an operation failed as a whole.
+/// An error that fails a whole operation.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A property has a value that can't be used.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// None of the addresses in `bootstrap.servers` has an IP address.
+    /// None of the host names in `bootstrap.servers` could be resolved.
     #[error("no resolvable bootstrap address among {addresses}: {source}")]
     Resolve {
-        /// The names.
+        /// The bootstrap addresses.
         addresses: String,
         /// The last failure.
         source: Arc<io::Error>,
     },
-    /// TCP refused or lost.
+    /// The TCP connection was refused or lost.
     #[error("could not connect to {address}: {}", describe(source))]
     Connect {
         /// `host:port`.
         address: String,
-        /// Failure of the operating system.
+        /// The underlying I/O error.
         source: Arc<io::Error>,
     },
-    /// `socket.connection.setup.timeout.ms` passed.
+    /// `socket.connection.setup.timeout.ms` expired.
     #[error("could not connect to {address}: no answer within {timeout_ms} ms")]
     ConnectTimeout {
         /// `host:port`.
         address: String,
-        /// The limit.
+        /// The timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// The connection ended before the response arrived.
+    /// The connection closed before the response arrived.
     #[error("connection to {address} was closed{}", after(detail))]
     Disconnected {
         /// `host:port`.
         address: String,
-        /// The reason, where known.
+        /// The reason, or empty if unknown.
         detail: String,
     },
-    /// TLS failed for a reason that another attempt does not change: certificates, host names, versions.
+    /// The TLS handshake failed for a non-retriable reason, such as a certificate, host name or
+    /// version mismatch.
     #[error("SSL handshake with {address} failed: {detail}")]
     Tls {
         /// `host:port`.
@@ -105,22 +106,22 @@ pub enum Error {
         /// The reason.
         detail: String,
     },
-    /// `request.timeout.ms` passed.
+    /// `request.timeout.ms` expired.
     #[error("{api} to {address} got no answer within {timeout_ms} ms")]
     RequestTimeout {
         /// The request's name.
         api: &'static str,
         /// `host:port`.
         address: String,
-        /// The limit.
+        /// The timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// The whole operation took longer than it may.
+    /// The operation, including its retries, timed out.
     #[error("{operation} did not finish within {timeout_ms} ms{}", because(last))]
     Timeout {
         /// The operation.
         operation: String,
-        /// The limit.
+        /// The timeout in milliseconds.
         timeout_ms: u64,
         /// The failure of the last attempt.
         last: Option<Box<Error>>,
@@ -132,7 +133,7 @@ pub enum Error {
         api: &'static str,
         /// `host:port`.
         address: String,
-        /// The ranges, where both sides have one.
+        /// The version ranges, if both sides support the API.
         detail: String,
     },
     /// The response could not be decoded.
@@ -142,10 +143,10 @@ pub enum Error {
         api: &'static str,
         /// `host:port`.
         address: String,
-        /// The problem.
+        /// The decoding error.
         detail: String,
     },
-    /// A request has a value that the negotiated version can't carry.
+    /// A request contains a value that the negotiated version cannot represent.
     #[error("{api} version {version} can't express this request: {detail}")]
     Inexpressible {
         /// The request's name.
@@ -155,13 +156,13 @@ pub enum Error {
         /// The field.
         detail: String,
     },
-    /// Metadata does not know this node.
+    /// The node is not in the cluster metadata.
     #[error("node {node_id} is not in the cluster metadata")]
     UnknownNode {
-        /// Its id.
+        /// The node ID.
         node_id: i32,
     },
-    /// The cluster refused.
+    /// The cluster responded with an error code.
     #[error(transparent)]
     Api(#[from] ApiError),
     /// A record waited longer than `delivery.timeout.ms`.
@@ -169,11 +170,11 @@ pub enum Error {
         "Expiring {count} record(s) for {partition}:{age_ms} ms has passed since batch creation"
     )]
     Expired {
-        /// Its partition.
+        /// The record's partition.
         partition: TopicPartition,
         /// Number of records in its batch.
         count: i32,
-        /// Age of the batch.
+        /// The age of the batch in milliseconds.
         age_ms: u64,
     },
     /// Records from a broker could not be decoded.
@@ -183,7 +184,7 @@ pub enum Error {
         partition: TopicPartition,
         /// The offset at which reading stopped; seek past it to continue.
         offset: i64,
-        /// The problem.
+        /// The decoding error.
         detail: String,
     },
     /// A partition has no position, and `auto.offset.reset` is `none`.
@@ -197,7 +198,7 @@ pub enum Error {
     Truncated {
         /// The partition.
         partition: TopicPartition,
-        /// The position before.
+        /// The consumer's position before the truncation.
         offset: i64,
     },
     /// The member is not part of the group's current generation.
@@ -206,22 +207,23 @@ pub enum Error {
          assignment; it is likely that the consumer was kicked out of the group."
     )]
     CommitFailed,
-    /// The transaction can't be committed. `Producer::abort_transaction` ends it, and the next one can begin.
+    /// The transaction cannot be committed. Call `Producer::abort_transaction` before beginning a
+    /// new transaction.
     #[error("{detail}")]
     TransactionFailed {
         /// The explanation.
         detail: String,
-        /// The failure that ended the transaction.
+        /// The error that caused the transaction to fail.
         #[source]
         cause: Box<Error>,
     },
-    /// The transactional producer can only be closed, for example because another one with the same
-    /// `transactional.id` has fenced it.
+    /// The transactional producer hit a fatal error and must be closed, for example because another
+    /// producer with the same `transactional.id` fenced it.
     #[error("{detail}")]
     ProducerFailed {
         /// The explanation.
         detail: String,
-        /// The failure that ended the producer.
+        /// The fatal error.
         #[source]
         cause: Box<Error>,
     },
@@ -240,7 +242,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns true if another attempt, perhaps at another broker, may succeed.
+    /// Returns whether a retry, possibly against another broker, may succeed.
     pub fn is_retriable(&self) -> bool {
         match self {
             Error::Connect { .. }
@@ -253,7 +255,8 @@ impl Error {
         }
     }
 
-    /// The protocol's error code, if the cluster responded with one, now or when the transaction or its producer failed.
+    /// Returns the protocol error code, if any. For a failed transaction or producer, this is the
+    /// code of the cause.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Error::Api(refusal) => Some(refusal.code),
@@ -272,7 +275,8 @@ impl From<ErrorCode> for Error {
     }
 }
 
-/// Variants and messages are the same on both sides, so that callers need not know the connection's own error.
+/// Maps each connection error to a variant with the same name and message, so that callers need
+/// only one error type.
 impl From<ottla_connection::Error> for Error {
     fn from(error: ottla_connection::Error) -> Self {
         use ottla_connection::Error as Source;
@@ -302,7 +306,7 @@ impl From<ottla_connection::Error> for Error {
                 Error::Inexpressible { api, version, detail }
             }
             Source::Refused { code } => code.into(),
-            // Clients close their connections with an error of their own.
+            // Clients pass their own `Error` as the reason when they close a connection.
             Source::Closed { reason } => reason.downcast_ref().cloned().unwrap_or(Error::Closed),
         }
     }

@@ -1,12 +1,13 @@
-//! Kafka client without producer and consumer: reaching a cluster, and operations on it.
+//! The core of the Kafka client: cluster access and admin operations. The producer and consumer are
+//! separate crates.
 //!
 //! # Layout
-//! - `config`: Kafka's property names, read into plain structs
-//! - `connection`: one connection to a broker (`ottla-connection`, configured for clients)
-//! - `cluster`: bootstrap, metadata, routing, retries
-//! - `admin`: typed operations on the cluster
-//! - `members`: subscriptions and assignments of group members, for consumers and for describing groups
-//! - `metrics`: measurements for brokers that ask for them
+//! - `config`: parses Kafka client properties into plain structs
+//! - `connection`: a connection to one broker (`ottla-connection`, configured for clients)
+//! - `cluster`: bootstrapping, metadata, routing and retries
+//! - `admin`: typed admin operations
+//! - `members`: member subscriptions and assignments, used by consumers and to describe groups
+//! - `metrics`: client metrics for brokers that request them
 
 #![warn(missing_docs)]
 
@@ -25,5 +26,5 @@ pub use config::ClientConfig;
 pub use error::{ApiError, Error, ErrorKind, PerItem};
 pub use topic_partition::{TopicPartition, by_topic};
 
-/// The protocol's messages and types, which the signatures of this crate use.
+/// The protocol messages and types that appear in this crate's API.
 pub use ottla_wire as wire;

@@ -1,8 +1,8 @@
-//! Members of consumer groups: their identity, and the subscriptions and assignments that they exchange through the
-//! coordinator. Pure.
+//! The identity of a consumer group member, and the subscriptions and assignments that members
+//! exchange through the coordinator. Performs no I/O.
 //!
-//! Each blob starts with a 16-bit version; a newer version than ours is read as the newest we know, because
-//! Kafka only ever adds fields at the end.
+//! Each serialized message starts with a 16-bit version. An unknown newer version is decoded as the
+//! latest known version, which is safe because Kafka only ever appends fields.
 
 use std::sync::Arc;
 
@@ -21,8 +21,8 @@ use crate::topic_partition::{TopicPartition, by_topic};
 pub struct GroupMetadata {
     /// `group.id`.
     pub group_id: String,
-    /// Member id. Classic protocol: assigned by the coordinator, empty outside the group. Consumer protocol: chosen by
-    /// the consumer.
+    /// The member ID. With the classic protocol, the coordinator assigns it, and it is empty while
+    /// the consumer is not in the group. With the consumer protocol, the consumer generates it.
     pub member_id: String,
     /// Generation, or member epoch with the consumer protocol; -1 outside the group.
     pub generation: i32,
@@ -31,7 +31,7 @@ pub struct GroupMetadata {
 }
 
 impl GroupMetadata {
-    /// Names a group alone, for a consumer that chose its partitions itself.
+    /// Creates metadata with only a group ID, for a consumer that assigns its partitions manually.
     pub fn new(group_id: impl Into<String>) -> Self {
         Self {
             group_id: group_id.into(),
@@ -42,16 +42,16 @@ impl GroupMetadata {
     }
 }
 
-/// A member's subscription, for the leader of its group.
+/// A member's subscription, as sent to the group leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subscription {
-    /// Topics it subscribes to.
+    /// The subscribed topics.
     pub topics: Vec<String>,
-    /// Data of the assignor.
+    /// The assignor's user data.
     pub user_data: Option<Bytes>,
-    /// Partitions it owns.
+    /// The partitions that the member owns.
     pub owned: Vec<TopicPartition>,
-    /// The generation in which they were assigned, if any.
+    /// The generation in which the owned partitions were assigned, if any.
     pub generation: Option<i32>,
     /// `client.rack`.
     pub rack_id: Option<String>,
@@ -91,12 +91,12 @@ pub fn encode_subscription(subscription: &Subscription) -> Bytes {
     encode(&message)
 }
 
-/// Decodes an assignment; `None` if the bytes are malformed. No bytes at all are an empty assignment.
+/// Decodes an assignment, or returns `None` if it is malformed. Empty input is an empty assignment.
 pub fn assignment(bytes: &Bytes) -> Option<Vec<TopicPartition>> {
     assignment_with_data(bytes).map(|(partitions, _)| partitions)
 }
 
-/// As [`assignment`], with the assignor's user data.
+/// Like [`assignment`], but also returns the assignor's user data.
 pub fn assignment_with_data(bytes: &Bytes) -> Option<(Vec<TopicPartition>, Option<Bytes>)> {
     if bytes.is_empty() {
         return Some((Vec::new(), None));
@@ -117,7 +117,7 @@ pub fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
     encode_assignment_with_data(partitions, None)
 }
 
-/// As [`encode_assignment`], with user data of the assignor.
+/// Like [`encode_assignment`], but includes the assignor's user data.
 pub fn encode_assignment_with_data(
     partitions: &[TopicPartition],
     user_data: Option<Bytes>,

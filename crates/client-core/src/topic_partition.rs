@@ -1,4 +1,4 @@
-//! The name of one partition.
+//! The identifier of a topic partition.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_java::order::HashCode;
 
-/// A topic and a partition index; cheap to clone, shown as Kafka shows it: `topic-0`.
+/// A topic name and a partition index. Cheap to clone. Displayed as `topic-0`, as in Kafka.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     /// Topic name.
@@ -16,7 +16,7 @@ pub struct TopicPartition {
 }
 
 impl TopicPartition {
-    /// Names partition `partition` of `topic`.
+    /// Creates the identifier for `partition` of `topic`.
     pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
         Self { topic: topic.into(), partition }
     }
@@ -42,7 +42,7 @@ impl HashCode for TopicPartition {
     }
 }
 
-/// Groups items of partitions by topic, as the protocol's requests have them.
+/// Groups per-partition items by topic, which is how protocol requests nest them.
 pub fn by_topic<Q, T>(
     items: impl IntoIterator<Item = (TopicPartition, Q)>,
     mut entry: impl FnMut(i32, Q) -> T,
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn partitions_have_the_order_of_a_java_hash_map() {
-        // As Apache's tools gave them.
+        // The order that Apache Kafka's tools printed.
         let expected = [("alpha", 2), ("alpha", 0), ("hollow", 0), ("alpha", 1), ("hollow", 1)]
             .map(|(topic, partition)| TopicPartition::new(topic, partition));
         let mut partitions = expected.clone();

@@ -1,4 +1,6 @@
-//! Creates a topic and lists all of them: `cargo run -p ottla-client --example admin -- 127.0.0.1:9092 greetings`.
+//! Creates a topic, then lists all topics.
+//!
+//! `cargo run -p ottla-client --example admin -- 127.0.0.1:9092 greetings`
 
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Admin, ClientConfig, Cluster, Error, ErrorCode};

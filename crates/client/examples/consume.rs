@@ -1,5 +1,6 @@
-//! Reads a topic as a member of a group, until Ctrl-C: `cargo run -p ottla-client --example consume -- 127.0.0.1:9092
-//! greetings`.
+//! Reads a topic as a member of a consumer group until Ctrl-C is pressed.
+//!
+//! `cargo run -p ottla-client --example consume -- 127.0.0.1:9092 greetings`
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Consume, transform, produce in transactions with `ottla-client`, as a member of a group.
+//! A transactional consume-transform-produce loop that runs as a member of a consumer group.
 //!
-//! Copies every record with its value reversed and ends when there is nothing more to copy. A transaction that can only
-//! be aborted is aborted and copied again from the group's offsets; any other failure ends the program, for its caller
-//! to start it again.
+//! Copies every record with its value reversed and exits when there is nothing left to copy. After
+//! an abortable error, it aborts the transaction and resumes from the group's committed offsets.
+//! After any other error it exits, and the caller is expected to restart it.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -53,7 +53,7 @@ async fn main() -> ExitCode {
     match copied.await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("the end: {error}");
+            eprintln!("fatal error: {error}");
             ExitCode::FAILURE
         }
     }
@@ -81,7 +81,7 @@ async fn copy_all(consumer: &mut Consumer, producer: &Producer, output: &str) ->
     }
 }
 
-/// One transaction, committed when this returns.
+/// Copies `records` in one transaction and commits it.
 async fn copy(
     consumer: &Consumer,
     producer: &Producer,
@@ -110,17 +110,17 @@ async fn copy(
     repeated(|| producer.commit_transaction()).await
 }
 
-/// Calls again for as long as the cluster does not answer in time.
+/// Retries `call` for as long as it times out.
 async fn repeated(call: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
     loop {
         match call().await {
-            Err(error) if error.kind() == ErrorKind::Timeout => eprintln!("again: {error}"),
+            Err(error) if error.kind() == ErrorKind::Timeout => eprintln!("retrying: {error}"),
             outcome => return outcome,
         }
     }
 }
 
-/// Goes back to what the group has committed.
+/// Seeks back to the group's committed offsets.
 async fn rewind(consumer: &mut Consumer) -> Result<(), Error> {
     let assigned = consumer.assignment();
     for (partition, committed) in consumer.committed(&assigned).await? {

@@ -12,7 +12,7 @@ async fn main() -> Result<(), Error> {
     let producer = Producer::new(ProducerConfig::new(&bootstrap))?;
     let mut deliveries = Vec::new();
     for number in 0..10 {
-        // Waits for room in the buffer, not for the broker: records go out in batches.
+        // This waits for buffer space, not for the broker, so records are sent in batches.
         deliveries
             .push(producer.send(ProducerRecord::new(&*topic, format!("hello {number}"))).await?);
     }

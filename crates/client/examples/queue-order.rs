@@ -1,4 +1,5 @@
-//! Order by key: workers share one partition, and the steps of each order are done one after the other, also when one fails.
+//! Ordering by key: several workers share one partition, yet the steps of each order are processed
+//! in sequence, even when a step fails.
 //!
 //! `cargo run -p ottla-client --example queue-order`
 
@@ -17,7 +18,7 @@ pub const ORDERS: usize = 5;
 pub const STEPS: [&str; 4] = ["placed", "paid", "packed", "shipped"];
 const WORKERS: usize = 3;
 
-/// The steps that are done, by order.
+/// The completed steps of each order.
 type Done = BTreeMap<String, Vec<String>>;
 
 #[tokio::main]
@@ -28,7 +29,7 @@ async fn main() -> Outcome {
     Ok(())
 }
 
-/// Returns the steps of each order as they were done.
+/// Returns the steps of each order in the sequence in which they completed.
 pub async fn run(address: &str) -> Outcome<Done> {
     let queue = Queue::create(address, "orders").await?;
     queue.configure(&[("share.ordering", "key")]).await?;
@@ -50,7 +51,7 @@ async fn work(number: usize, mut consumer: ShareConsumer, done: Arc<Mutex<Done>>
         for job in consumer.poll(POLL).await? {
             let order = job.key_str().unwrap_or_default();
             let step = job.value_str().unwrap_or_default();
-            // Each payment is slow, and fails once. Packing waits for it all the same.
+            // Each payment is slow and fails once. Packing still waits for the payment.
             if step == "paid" && job.delivery_count == 1 {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 println!("worker {number}: {order} is not {step} yet");

@@ -1,4 +1,4 @@
-//! Retries with a pause, and dead letters for the jobs that fail for good.
+//! Retries with a backoff, and a dead-letter queue for jobs that fail permanently.
 //!
 //! `cargo run -p ottla-client --example queue-retries`
 
@@ -18,7 +18,7 @@ async fn main() -> Outcome {
     Ok(())
 }
 
-/// Returns the dead letters.
+/// Returns the values of the dead-letter records.
 pub async fn run(address: &str) -> Outcome<Vec<String>> {
     let queue = Queue::create(address, "mails").await?;
     let dead_letters = format!("dlq.{}", queue.name);
@@ -60,7 +60,7 @@ fn send_mail(to: &str, attempt: i16) -> AcknowledgeType {
     }
 }
 
-/// Dead letters are records of an ordinary topic.
+/// Reads the dead-letter queue, which is an ordinary topic.
 async fn read(address: &str, topic: &str, count: usize) -> Outcome<Vec<String>> {
     let settings = [("bootstrap.servers", address), ("auto.offset.reset", "earliest")];
     let mut consumer = Consumer::new(ConsumerConfig::from_pairs(settings)?)?;

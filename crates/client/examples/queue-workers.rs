@@ -21,7 +21,7 @@ async fn main() -> Outcome {
     Ok(())
 }
 
-/// Returns the jobs in the order in which they were done.
+/// Returns the jobs in order of completion.
 pub async fn run(address: &str) -> Outcome<Vec<String>> {
     let queue = Queue::create(address, "thumbnails").await?;
     queue.send((0..JOBS).map(|job| (job.to_string(), format!("picture-{job}.jpg")))).await?;
@@ -47,7 +47,8 @@ async fn work(
             tokio::time::sleep(Duration::from_millis(50)).await;
             println!("worker {number}: {picture}");
             done.lock().await.push(picture.to_owned());
-            // The next poll sends this. If the worker dies before, another one gets the job.
+            // The next poll sends the acknowledgement. If this worker crashes first, another worker
+            // gets the job.
             consumer.acknowledge(&job, AcknowledgeType::Accept)?;
         }
     }

@@ -26,20 +26,21 @@
 //! ```
 //!
 //! # Cargo features
-//! All features are on by default. Without them the crate needs no C compiler, and a setting that needs a disabled
-//! feature returns an error that names it.
+//! All features are on by default. Without them the crate needs no C compiler, and a setting that
+//! needs a disabled feature returns an error that names the feature.
 //! - `tls`: `security.protocol=SSL` and `SASL_SSL`, and `https` token endpoints
 //! - `oauth`: `sasl.mechanism=OAUTHBEARER`
 //! - `zstd`: writing and reading Zstandard batches
 //! - `lz4-hc`: values of `compression.lz4.level` other than the default
 //!
 //! # Layout
-//! The parts are crates of their own; this one re-exports them and tests them together (`tests/simulation`):
-//! - [`admin`], [`cluster`], [`config`], [`connection`] (`ottla-client-core`): operations on a cluster, metadata,
-//!   connections
+//! The components are separate crates. This crate re-exports them and tests them together
+//! (`tests/simulation`):
+//! - [`admin`], [`cluster`], [`config`], [`connection`] (`ottla-client-core`): admin operations,
+//!   metadata and connections
 //! - [`producer`] (`ottla-producer`)
 //! - [`consumer`] (`ottla-consumer`)
-//! - [`wire`] (`ottla-wire`): Kafka's messages, for requests that no method covers
+//! - [`wire`] (`ottla-wire`): Kafka protocol messages, for requests that have no dedicated method
 
 #![warn(missing_docs)]
 
@@ -62,12 +63,12 @@ pub use consumer::{
 };
 pub use producer::{Producer, ProducerConfig, ProducerRecord, RecordMetadata};
 
-/// Compiles the examples of the manual's page.
+/// Compiles the examples in `docs/client.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/client.md")]
 struct ClientPage;
 
-/// Compiles the examples of the page on queues.
+/// Compiles the examples in `docs/queues.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/queues.md")]
 struct QueuesPage;

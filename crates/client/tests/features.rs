@@ -1,4 +1,5 @@
-//! Settings that need a Cargo feature. Run with `--no-default-features` and with each feature alone.
+//! Tests for settings that need a Cargo feature. Run with `--no-default-features` and with each
+//! feature individually.
 
 use ottla_client::ProducerConfig;
 

@@ -1,4 +1,5 @@
-//! A user's program: it names `ottla_client` alone, and with it the types in the signatures of all clients.
+//! Checks that a program that depends only on `ottla_client` can name the types in the signatures
+//! of all clients.
 
 use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, OffsetAndMetadata,
@@ -40,7 +41,7 @@ fn invalid_settings_are_named() {
     assert!(matches!(&error, ConfigError::Invalid { key, .. } if key == "max.poll.records"));
 }
 
-/// Compiled, not run: there is no cluster.
+/// Compiled but not run, because there is no cluster.
 #[expect(dead_code, reason = "shows that a program can be written")]
 mod program {
     use super::*;

@@ -1,8 +1,9 @@
-//! Opening a connection, sending requests and awaiting their responses.
+//! Opens connections, sends requests and awaits their responses.
 //!
-//! A request is encoded by its caller, queued (at most [`REQUESTS_QUEUED_MAX`]) and written by the task that
-//! owns the socket. Peers respond in order, so a response that does not come in time ends the connection:
-//! nothing behind it would arrive either. All requests without a response then fail with the first reason.
+//! The caller encodes a request and adds it to a queue of up to [`REQUESTS_QUEUED_MAX`] entries,
+//! from which the task that owns the socket writes it. Peers respond in order, so a request timeout
+//! closes the connection: no later response could arrive either. All in-flight requests then fail
+//! with the first error.
 
 use std::ops::RangeInclusive;
 use std::pin::Pin;
@@ -28,10 +29,11 @@ use crate::response::{Awaited, PendingResponse, Received};
 use crate::security::{Renewal, encrypt, log_in};
 use crate::versions::{self, VersionRanges, newest_version};
 
-/// Futures that are compiled here, and not once for each request in every crate that awaits one.
+/// A boxed future. It is compiled once in this crate instead of once per request type in every
+/// crate that awaits it.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// A request without its type.
+/// A type-erased request.
 trait Body: Sync {
     fn encode_body(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError>;
 }
@@ -42,7 +44,7 @@ impl<M: Message> Body for M {
     }
 }
 
-/// Requests of one connection that wait to be written.
+/// Maximum number of requests per connection that are waiting to be written.
 pub const REQUESTS_QUEUED_MAX: usize = 128;
 
 /// An open connection; clones share it. It closes when the last clone is dropped.
@@ -52,7 +54,7 @@ pub struct Connection {
     pub(crate) shared: Arc<Shared>,
     api_versions: Arc<ApiVersionsResponse>,
     ranges: Arc<VersionRanges>,
-    /// Its requests are part of a login, for which all others wait.
+    /// Whether this handle sends authentication requests, for which all other requests wait.
     is_for_login: bool,
 }
 
@@ -65,14 +67,15 @@ pub(crate) struct Shared {
     pub(crate) in_flight: AtomicUsize,
     /// End of the throttle time of the latest response that had one.
     pub(crate) throttled_until: Mutex<Option<Instant>>,
-    /// Set for sessions that end.
+    /// Set if the SASL session has a limited lifetime.
     renewal: OnceLock<Renewal>,
     ended: OnceLock<Error>,
     pub(crate) close: Notify,
 }
 
 impl Shared {
-    /// Records why the connection ended. Only the first reason counts, later ones are its consequences.
+    /// Records why the connection closed. Only the first reason is kept, because later errors are
+    /// its consequences.
     pub(crate) fn end(&self, reason: Error) {
         let _ = self.ended.set(reason);
     }
@@ -86,9 +89,11 @@ impl Shared {
 }
 
 impl Connection {
-    /// Connects to `address` (`host:port`) and negotiates versions; tries all addresses behind the name.
+    /// Connects to `address` (`host:port`) and negotiates versions, trying every address that the
+    /// host name resolves to.
     ///
-    /// Callers that connect again after a failure keep a [`Dialer`] instead, which goes on where it stopped.
+    /// Callers that reconnect after a failure should keep a [`Dialer`] instead, which resumes with
+    /// the next address.
     pub async fn open(
         network: &dyn Network,
         address: &str,
@@ -103,7 +108,8 @@ impl Connection {
         }
     }
 
-    /// Encrypts a stream to `address` and logs in, as the options say, and negotiates versions.
+    /// Sets up a connection on an open stream: performs TLS and SASL as configured, and negotiates
+    /// versions.
     pub(crate) async fn over(
         stream: Stream,
         address: &str,
@@ -139,7 +145,7 @@ impl Connection {
         };
         connection.negotiate(None, timeout).await?;
         let lifetime = log_in(&connection, &options.security, login, timeout).await?;
-        // Peers look at the expected identity once a client has logged in.
+        // Peers check the expected identity only after authentication.
         if expected.is_some() {
             connection.negotiate(expected, timeout).await?;
         }
@@ -151,42 +157,44 @@ impl Connection {
         Ok(connection)
     }
 
-    /// The same connection for the requests of a login.
+    /// Returns a handle to this connection for sending authentication requests.
     pub(crate) fn for_login(&self) -> Self {
         Self { is_for_login: true, ..self.clone() }
     }
 
-    /// `host:port` of the peer.
+    /// Returns the peer's `host:port`.
     pub fn address(&self) -> &str {
         &self.shared.address
     }
 
-    /// The peer's response to ApiVersions: its version ranges and features.
+    /// Returns the peer's ApiVersions response, with its version ranges and features.
     pub fn api_versions(&self) -> &ApiVersionsResponse {
         &self.api_versions
     }
 
-    /// The newest version of `R` inside `wanted` that both sides support.
+    /// Returns the highest version of `R` in `wanted` that both sides support. Fails with
+    /// `Error::UnsupportedVersion` if there is none.
     pub fn newest_version<R: Request>(&self, wanted: &RangeInclusive<i16>) -> Result<i16, Error> {
         newest_version::<R>(&self.ranges, self.address(), wanted)
     }
 
-    /// Returns true once the connection has ended.
+    /// Returns whether the connection is closed.
     pub fn is_closed(&self) -> bool {
         self.shared.ended.get().is_some() || self.requests.is_closed()
     }
 
-    /// Number of requests without a response yet.
+    /// Returns the number of requests awaiting a response.
     pub fn in_flight(&self) -> usize {
         self.shared.in_flight.load(Ordering::Relaxed)
     }
 
-    /// Returns true while the peer throttles this connection; requests wait until it ends.
+    /// Returns whether the peer is throttling this connection. New requests wait until the throttle
+    /// time has passed.
     pub fn is_throttled(&self) -> bool {
         self.shared.throttled_until.lock().is_some_and(|until| until > Instant::now())
     }
 
-    /// Ends the connection; requests without a response fail with [`Error::Closed`] and this reason.
+    /// Closes the connection. In-flight requests fail with [`Error::Closed`] and `reason`.
     pub fn close(&self, reason: impl std::error::Error + Send + Sync + 'static) {
         self.end(Error::Closed { reason: Arc::new(reason) });
     }
@@ -196,7 +204,7 @@ impl Connection {
         self.shared.close.notify_one();
     }
 
-    /// Sends a request in `version` and awaits its response.
+    /// Sends a request using `version` and waits up to `timeout` for the response.
     pub async fn call<R: Request>(
         &self,
         request: &R,
@@ -206,8 +214,8 @@ impl Connection {
         self.exchange(R::API_KEY, version, request, timeout).await?.decode()
     }
 
-    /// Queues a request in `version`, after the throttle time of earlier responses (KIP-219); requests are
-    /// written in the order in which these calls return.
+    /// Queues a request using `version`, after waiting out any throttle time (KIP-219). Requests
+    /// are written in the order in which these calls return.
     pub async fn start<R: Request>(
         &self,
         request: &R,
@@ -217,7 +225,8 @@ impl Connection {
         Ok(PendingResponse { awaited, decode: Received::decode::<R::Response> })
     }
 
-    /// Writes a request that gets no response (Produce with `acks=0`); returns once it was written.
+    /// Sends a request that gets no response (Produce with `acks=0`), and returns once it has been
+    /// written.
     pub async fn start_unanswered<R: Request>(
         &self,
         request: &R,
@@ -265,7 +274,8 @@ impl Connection {
             Some(renewal) => Some(renewal.pass(self).await?),
             None => None,
         };
-        // Counted once there is room: a caller that is dropped while it waits leaves nothing behind.
+        // Count the request only after reserving a slot, so that a canceled caller does not leak
+        // the count.
         let room = self.requests.reserve().await.map_err(|_| self.shared.reason())?;
         let correlation_id = self.shared.next_correlation_id.fetch_add(1, Ordering::Relaxed);
         let chunks = encode(&self.shared.client_id, correlation_id, api, version, body)?;
@@ -330,7 +340,7 @@ fn encode(
         })?;
     let pieces = writer.into_chunks().into_iter().filter_map(|chunk| match chunk {
         Chunk::Bytes(bytes) => Some(bytes),
-        // Slots stand for records in files, which only fetch responses have.
+        // Slots are placeholders for records in files, and occur only in fetch responses.
         Chunk::Slot { .. } => None,
     });
     Ok(pieces.collect())

@@ -1,4 +1,4 @@
-//! Resolving `host:port` and connecting to its addresses, each with a time limit of its own.
+//! Resolves `host:port` and connects to its addresses, with a separate timeout for each.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -31,16 +31,17 @@ impl fmt::Debug for Stream {
 /// An attempt to connect.
 pub type Connecting<'a> = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>>;
 
-/// A look-up of addresses.
+/// A pending address lookup.
 pub type Resolving<'a> = Pin<Box<dyn Future<Output = io::Result<Vec<String>>> + Send + 'a>>;
 
-/// The way to peers: TCP, or a simulation.
+/// The transport used to reach peers: TCP or a simulation.
 pub trait Network: Send + Sync {
-    /// Connects to `host:port`; the caller sets the time limit.
+    /// Connects to `host:port`. The caller enforces the timeout.
     fn connect<'a>(&'a self, address: &'a str, options: &'a ConnectionOptions) -> Connecting<'a>;
 
-    /// Looks up the addresses of `host:port`, in the order in which to try them. Each is passed to
-    /// [`connect`](Self::connect) on its own. Without names to look up it is the address itself.
+    /// Resolves `host:port` to addresses, in the order in which to try them. Each address is passed
+    /// to [`connect`](Self::connect) separately. The default implementation returns `address`
+    /// unchanged.
     fn resolve<'a>(&'a self, address: &'a str) -> Resolving<'a> {
         Box::pin(std::future::ready(Ok(vec![address.to_owned()])))
     }
@@ -69,16 +70,16 @@ impl Network for Tcp {
     }
 }
 
-/// Windows resolves `localhost` to `::1` first and takes about two seconds to report a refused connection, while a
-/// broker on `localhost` usually listens on `127.0.0.1` alone.
+/// Windows resolves `localhost` to `::1` first and takes about two seconds to report a refused
+/// connection, while a broker on `localhost` usually listens only on `127.0.0.1`.
 fn try_ipv6_loopback_last(addresses: &mut [SocketAddr]) {
     addresses.sort_by_key(|address| address.is_ipv6() && address.ip().is_loopback());
 }
 
-/// Opens connections to one peer and remembers which of its addresses are still to be tried.
+/// Opens connections to one peer and tracks which of its addresses have not been tried yet.
 ///
-/// An address that does not respond uses up its attempt, and the next attempt goes to the next address. Once all
-/// were tried, or a connection was opened, the name is looked up again.
+/// If an address times out, the attempt fails and the next attempt uses the next address. The host
+/// name is resolved again after all addresses have been tried or a connection has succeeded.
 #[derive(Debug)]
 pub struct Dialer {
     address: String,
@@ -86,18 +87,18 @@ pub struct Dialer {
 }
 
 impl Dialer {
-    /// A dialer for `host:port`.
+    /// Creates a dialer for `host:port`.
     pub fn new(address: impl Into<String>) -> Self {
         Self { address: address.into(), untried: VecDeque::new() }
     }
 
-    /// Returns true if the last look-up found addresses that no attempt has gone to.
+    /// Returns whether any address from the last lookup has not been tried yet.
     pub fn has_untried(&self) -> bool {
         !self.untried.is_empty()
     }
 
-    /// Connects to the next address and negotiates versions. Addresses that refuse at once cost no time, so the
-    /// attempt goes on behind them.
+    /// Connects to the next address and negotiates versions. A refused connection costs no time, so
+    /// the same attempt then continues with the following address.
     pub async fn open(
         &mut self,
         network: &dyn Network,
@@ -109,16 +110,16 @@ impl Dialer {
         }
         let mut outcome = Err(Error::Connect {
             address: self.address.clone(),
-            source: Arc::new(io::Error::new(io::ErrorKind::NotFound, "the name has no address")),
+            source: Arc::new(io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address")),
         });
-        // Taken off before the attempt, so that one that is cancelled counts too.
+        // Remove the address first, so that it counts as tried even if the attempt is canceled.
         while let Some(next) = self.untried.pop_front() {
             outcome = self.within_limit(network.connect(&next, options), options).await;
             if !matches!(outcome, Err(Error::Connect { .. })) {
                 break;
             }
         }
-        // Boxed: callers nest the future of a connection deeply.
+        // Boxed because callers nest this future deeply.
         let opening: Pin<Box<dyn Future<Output = Result<Connection, Error>> + Send + '_>> =
             Box::pin(Connection::over(outcome?, &self.address, options));
         let connection = opening.await?;
@@ -144,7 +145,7 @@ impl Dialer {
 }
 
 async fn connect_to_any(address: &str, options: &ConnectionOptions) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address");
     for resolved in lookup_host(address).await? {
         match connect_to(resolved, options).await {
             Ok(stream) => return Ok(stream),
@@ -165,7 +166,7 @@ fn socket(address: SocketAddr, options: &ConnectionOptions) -> io::Result<TcpSoc
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
-    // Firewalls forget idle connections, and a peer that vanished sends no end.
+    // Firewalls drop idle connections, and a peer that disappears never closes its side.
     socket.set_keepalive(true)?;
     if let Some(size) = options.send_buffer_bytes {
         socket.set_send_buffer_size(size)?;

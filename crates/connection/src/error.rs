@@ -1,4 +1,4 @@
-//! Failures of a connection.
+//! Connection errors.
 
 use std::fmt;
 use std::io;
@@ -8,7 +8,7 @@ use ottla_wire::ErrorCode;
 
 use crate::security::AuthenticationError;
 
-/// The reason for which a connection could not be opened, or a request got no response.
+/// An error from opening a connection or waiting for a response.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     /// Resolving the name or connecting failed.
@@ -16,7 +16,7 @@ pub enum Error {
     Connect {
         /// `host:port`.
         address: String,
-        /// Failure of the operating system.
+        /// The underlying I/O error.
         source: Arc<io::Error>,
     },
     /// The attempt to connect took longer than `connect_timeout`.
@@ -24,35 +24,35 @@ pub enum Error {
     ConnectTimeout {
         /// `host:port`.
         address: String,
-        /// The limit.
+        /// The timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// The connection ended before the response arrived.
+    /// The connection closed before the response arrived.
     #[error("connection to {address} was closed{}", Detail(detail))]
     Disconnected {
         /// `host:port`.
         address: String,
-        /// Reason, where known.
+        /// The reason, or empty if unknown.
         detail: String,
     },
-    /// The response took longer than the request allows.
+    /// The request timed out.
     #[error("{api} to {address} got no answer within {timeout_ms} ms")]
     RequestTimeout {
         /// Name of the API.
         api: &'static str,
         /// `host:port`.
         address: String,
-        /// The limit.
+        /// The timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// Both sides have no version of this API in common.
+    /// The two sides have no version of this API in common.
     #[error("{address} does not support {api}{detail}")]
     UnsupportedVersion {
         /// Name of the API.
         api: &'static str,
         /// `host:port`.
         address: String,
-        /// The version ranges, where both sides have one.
+        /// The version ranges, if both sides support the API.
         detail: String,
     },
     /// The response could not be decoded.
@@ -62,36 +62,36 @@ pub enum Error {
         api: &'static str,
         /// `host:port`.
         address: String,
-        /// The decoder's complaint.
+        /// The decoding error.
         detail: String,
     },
-    /// The request has a value that the negotiated version can't carry.
+    /// The request contains a value that the negotiated version cannot represent.
     #[error("{api} version {version} can't express this request: {detail}")]
     Inexpressible {
         /// Name of the API.
         api: &'static str,
         /// The negotiated version.
         version: i16,
-        /// The encoder's complaint.
+        /// The encoding error.
         detail: String,
     },
-    /// The peer refused to negotiate versions.
+    /// The peer rejected the ApiVersions request.
     #[error("{}", code.message())]
     Refused {
         /// The peer's error code.
         code: ErrorCode,
     },
-    /// The owner closed the connection, for a reason of its own; or one side refused the other
-    /// ([`authentication`](Self::authentication)).
+    /// The owner closed the connection, or authentication failed (see
+    /// [`authentication`](Self::authentication)).
     #[error("{reason}")]
     Closed {
-        /// The owner's reason.
+        /// Why the connection was closed.
         reason: Arc<dyn std::error::Error + Send + Sync>,
     },
 }
 
 impl Error {
-    /// The refusal, if this side and the peer did not accept each other.
+    /// Returns the TLS or SASL error, or `None` if this is not an authentication failure.
     pub fn authentication(&self) -> Option<&AuthenticationError> {
         match self {
             Error::Closed { reason } => reason.downcast_ref(),
@@ -114,7 +114,7 @@ fn describe(source: &io::Error) -> String {
     }
 }
 
-/// A detail behind a colon, or nothing.
+/// Formats a detail after a colon, or nothing if the detail is empty.
 struct Detail<'a>(&'a str);
 
 impl fmt::Display for Detail<'_> {

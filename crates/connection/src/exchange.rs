@@ -1,6 +1,7 @@
-//! The task that owns a socket: writes queued requests, hands responses to their callers in order.
+//! The task that owns a socket. It writes queued requests and passes responses to their callers in
+//! order.
 //!
-//! It reads and writes at the same time, so that a peer that writes before it reads can't block it.
+//! It reads and writes concurrently, so a peer that writes before reading cannot deadlock it.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,20 +25,20 @@ use crate::frame::next_frame;
 use crate::options::ConnectionOptions;
 use crate::security::AuthenticationError;
 
-/// Buffers that one system call writes.
+/// Maximum number of buffers per write system call.
 const WRITE_SLICES_MAX: usize = 64;
 
-/// Time for the peer's last words after it has taken no more.
+/// How long to keep reading after a write fails.
 const LAST_WORDS: Duration = Duration::from_millis(100);
 
-/// The beginning of an answer by TLS to a request in the clear.
+/// The first bytes of the alert that a TLS listener sends in response to a plaintext request.
 const TLS_ALERT: [u8; 2] = [0x15, 3];
 
-/// The end of a connection in the clear before it was of use.
+/// The reason reported when a plaintext connection closes right after it was opened.
 const CLOSED_EARLY: &str =
-    "the broker closed it; hint: if it asks for TLS or a login, see security.protocol";
+    "the broker closed it; hint: if the broker requires TLS or SASL, see security.protocol";
 
-/// An encoded request on its way to the socket.
+/// An encoded request waiting to be written.
 #[derive(Debug)]
 pub(crate) struct QueuedRequest {
     pub(crate) correlation_id: i32,
@@ -45,12 +46,12 @@ pub(crate) struct QueuedRequest {
     pub(crate) reply_to: ReplyTo,
 }
 
-/// The caller's end of a request.
+/// The channel that notifies the caller of a request.
 #[derive(Debug)]
 pub(crate) enum ReplyTo {
-    /// Takes the response, from its header on.
+    /// Receives the response, including its header.
     Response(oneshot::Sender<Bytes>),
-    /// Takes the news that the request was written.
+    /// Notified once the request has been written.
     Written(oneshot::Sender<()>),
 }
 
@@ -100,8 +101,8 @@ impl Exchange {
             reason = &mut read => reason,
             written = write(outgoing.as_mut(), &mut self.queued, &unanswered, &self.shared, &last_used) => {
                 match written {
-                    Ok(()) => "its last user is gone".into(),
-                    // The peer may have said why before it closed.
+                    Ok(()) => "it is no longer in use".into(),
+                    // The peer may have sent an explanation before closing.
                     Err(error) => {
                         let last_words = tokio::time::timeout(LAST_WORDS, read).await;
                         last_words.unwrap_or(Reason::Failure(error))
@@ -109,7 +110,7 @@ impl Exchange {
                 }
             }
             () = idle(self.idle_timeout, &last_used, &self.shared) => "it was idle".into(),
-            () = self.shared.close.notified() => "it was given up".into(),
+            () = self.shared.close.notified() => "this side closed it".into(),
         };
         let reason = reason.into_error(&self.shared.address);
         tracing::debug!(address = %self.shared.address, %reason, "connection ended");
@@ -118,11 +119,11 @@ impl Exchange {
     }
 }
 
-/// The end of a connection.
+/// Why a connection closed.
 enum Reason {
     Detail(String),
     Failure(io::Error),
-    /// The peer has answered a request in the clear by an alert.
+    /// The peer responded to a plaintext request with a TLS alert.
     ExpectsTls,
 }
 
@@ -135,13 +136,14 @@ impl Reason {
                 let detail = "it expects TLS; hint: set security.protocol to SSL or SASL_SSL";
                 return AuthenticationError::Tls { address, detail: detail.to_owned() }.into();
             }
-            // In TLS 1.3 a server refuses a certificate after the handshake has ended for the client.
+            // In TLS 1.3, the server rejects a client certificate only after the client has
+            // finished its handshake.
             Reason::Failure(error) => match TlsFailure::of(&error) {
                 Some(failure) => {
                     let detail = failure.to_string();
                     return AuthenticationError::Tls { address, detail }.into();
                 }
-                // TLS has words of its own for it, which help nobody.
+                // The TLS library's message for this case is unhelpful.
                 None if error.kind() == io::ErrorKind::UnexpectedEof => {
                     "the peer closed it".to_owned()
                 }
@@ -193,7 +195,8 @@ impl Responses<'_> {
                     }
                 }
                 Ok(None) => match half.read_buf(&mut buffer).await {
-                    // A peer that asks for a login still tells its versions.
+                    // A peer that requires SASL still responds to ApiVersions before it closes the
+                    // connection.
                     Ok(0) if !self.has_tls && !self.has_login && responses <= 1 => {
                         return CLOSED_EARLY.into();
                     }
@@ -207,14 +210,14 @@ impl Responses<'_> {
 
     fn deliver(&self, frame: Bytes) -> Result<(), String> {
         let Some(prefix) = frame.first_chunk::<4>() else {
-            return Err(format!("a response of {} bytes", frame.len()));
+            return Err(format!("received a response of only {} bytes", frame.len()));
         };
         let correlation_id = i32::from_be_bytes(*prefix);
         let (expected, caller) =
-            self.unanswered.lock().pop_front().ok_or("a response that nothing asked for")?;
+            self.unanswered.lock().pop_front().ok_or("received a response with no matching request")?;
         self.shared.in_flight.fetch_sub(1, Ordering::Relaxed);
         if correlation_id != expected {
-            return Err(format!("a response with correlation id {correlation_id}, not {expected}"));
+            return Err(format!("received a response with correlation id {correlation_id}, expected {expected}"));
         }
         // Fails if the caller was dropped before its response came.
         let _ = caller.send(frame);
@@ -273,11 +276,11 @@ async fn write_all(
             pieces.pop_front();
         }
     }
-    // TLS keeps bytes back until then.
+    // TLS buffers data until it is flushed.
     half.flush().await
 }
 
-/// Returns once the connection had no traffic for `timeout`; never without a timeout.
+/// Returns once the connection has been idle for `timeout`. Never returns if `timeout` is `None`.
 async fn idle(timeout: Option<Duration>, last_used: &Mutex<Instant>, shared: &Shared) {
     let Some(timeout) = timeout else { return std::future::pending().await };
     loop {

@@ -1,16 +1,18 @@
-//! Frames: a 32-bit length and that many bytes. Pure.
+//! Splits a byte stream into frames, each prefixed with a 32-bit length. Performs no I/O.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Most room that is reserved at once for a frame that was announced but has not arrived.
+/// Maximum capacity to reserve up front for a frame whose body has not arrived yet.
 const RESERVE_BYTES_MAX: usize = 1 << 20;
 
-/// Least room of a read.
+/// Minimum buffer space for a read.
 const READ_BYTES_MIN: usize = 16 << 10;
 
-/// Takes the next complete frame, of at most `bytes_max`, off the front of `buffer`.
+/// Removes the next complete frame from the front of `buffer`. Fails if its length is negative or
+/// exceeds `bytes_max`.
 ///
-/// An incomplete frame gets room in proportion to the bytes that have arrived, so a wrong length costs little.
+/// The buffer grows in proportion to the bytes received so far, so a bogus length cannot force a
+/// large allocation.
 pub(crate) fn next_frame(buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<Bytes>, String> {
     let Some(prefix) = buffer.first_chunk::<4>() else {
         buffer.reserve(READ_BYTES_MIN);
@@ -20,7 +22,7 @@ pub(crate) fn next_frame(buffer: &mut BytesMut, bytes_max: usize) -> Result<Opti
     let length = usize::try_from(length)
         .ok()
         .filter(|length| *length <= bytes_max)
-        .ok_or_else(|| format!("a frame of {length} bytes"))?;
+        .ok_or_else(|| format!("received a frame with an invalid length of {length} bytes"))?;
     let missing = (length + 4).saturating_sub(buffer.len());
     if missing > 0 {
         let room = missing.min(RESERVE_BYTES_MAX.max(buffer.len()));

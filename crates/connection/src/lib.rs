@@ -1,18 +1,20 @@
-//! A connection to one broker or controller: TLS, login, version negotiation, pipelined requests, responses in order.
+//! A connection to one broker or controller, with TLS, SASL authentication, version negotiation and
+//! request pipelining.
 //!
-//! Clients use it to reach brokers, and servers to reach each other. It knows framing, headers and versions;
-//! which peer to ask, when to ask again and what a response means is up to its users.
+//! Clients use it to reach brokers, and servers use it to reach each other. It handles framing,
+//! headers and versions. Choosing a peer, retrying and interpreting responses are left to the
+//! caller.
 //!
 //! # Layout
-//! - `connection`: opening a connection, sending requests
+//! - `connection`: opening a connection and sending requests
 //! - `response`: awaiting and decoding responses
-//! - `dial`: resolving `host:port` and connecting, by TCP or inside a simulation
+//! - `dial`: resolving `host:port` and connecting, over TCP or in a simulation
 //! - [`security`]: TLS and SASL
 //! - `exchange`: the task that owns the socket
-//! - `frame`: length-prefixed frames (pure)
-//! - `throttle`: throttle times in responses (pure)
-//! - `versions`: ApiVersions, and the newest version that both sides support
-//! - `options`, `error`: settings of a connection, and its failures
+//! - `frame`: length-prefixed frames (no I/O)
+//! - `throttle`: throttle times in responses (no I/O)
+//! - `versions`: ApiVersions and version selection
+//! - `options`, `error`: connection settings and errors
 
 mod connection;
 mod dial;

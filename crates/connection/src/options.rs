@@ -1,4 +1,4 @@
-//! Settings of a connection.
+//! Connection settings.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use crate::security::Security;
 /// The identity of the node that a connection is meant for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedPeer {
-    /// The id of its cluster.
+    /// The cluster ID.
     pub cluster_id: String,
-    /// Its node id.
+    /// The node ID.
     pub node_id: i32,
 }
 
@@ -18,22 +18,24 @@ pub struct ExpectedPeer {
 pub struct ConnectionOptions {
     /// Client id in the header of each request, for the peer's logs, metrics and quotas.
     pub client_id: String,
-    /// TLS and login.
+    /// The TLS and SASL configuration.
     pub security: Security,
-    /// Sent with the first request: a peer that is another node refuses with REBOOTSTRAP_REQUIRED (KIP-1242).
-    /// Peers before Kafka 4.4 do not check it.
+    /// The identity to send in ApiVersions, or `None` to skip the check. A different node rejects
+    /// the request with `REBOOTSTRAP_REQUIRED` (KIP-1242). Peers older than Kafka 4.4 do not check
+    /// it.
     pub expected_peer: Option<ExpectedPeer>,
-    /// Limit for looking up a name, for connecting to each of its addresses, and for the handshake of TLS.
+    /// The timeout for the DNS lookup, for connecting to each address, and for the TLS handshake.
     pub connect_timeout: Duration,
-    /// Limit for the negotiation of versions and for each step of a login; each later request brings its own.
+    /// The timeout for version negotiation and for each authentication step. Later requests specify
+    /// their own timeouts.
     pub request_timeout: Duration,
     /// A connection without traffic for this long closes; `None` keeps it open.
     pub idle_timeout: Option<Duration>,
-    /// Largest response; a longer one ends the connection.
+    /// The maximum response size in bytes. A larger response closes the connection.
     pub response_bytes_max: usize,
-    /// Socket send buffer; `None` leaves the size to the operating system.
+    /// The socket send buffer size in bytes, or `None` for the operating system's default.
     pub send_buffer_bytes: Option<u32>,
-    /// Socket receive buffer; `None` leaves the size to the operating system.
+    /// The socket receive buffer size in bytes, or `None` for the operating system's default.
     pub receive_buffer_bytes: Option<u32>,
 }
 

@@ -1,4 +1,4 @@
-//! Responses: awaited, then decoded into the type that the caller asked for.
+//! Awaits responses and decodes them into the type that the caller expects.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::throttle::throttle_time;
 use crate::versions;
 
-/// The response to a request that was queued.
+/// The pending response to a queued request.
 #[derive(Debug)]
 pub struct PendingResponse<T> {
     pub(crate) awaited: Awaited,
@@ -23,13 +23,13 @@ pub struct PendingResponse<T> {
 }
 
 impl<T> PendingResponse<T> {
-    /// Awaits the response. If it does not come in time, the connection ends.
+    /// Waits for the response. Closes the connection if `timeout` expires.
     pub async fn response(self, timeout: Duration) -> Result<T, Error> {
         (self.decode)(self.awaited.response(timeout).await?)
     }
 }
 
-/// A request without a response yet.
+/// A request that is awaiting its response.
 #[derive(Debug)]
 pub(crate) struct Awaited {
     pub(crate) api: ApiKey,
@@ -59,7 +59,7 @@ impl Awaited {
     }
 }
 
-/// A response as it came, from its header on. The task that read it checked its correlation id.
+/// A raw response, including its header. The socket task has already checked its correlation ID.
 pub(crate) struct Received {
     api: ApiKey,
     version: i16,
@@ -68,7 +68,7 @@ pub(crate) struct Received {
 }
 
 impl Received {
-    /// Decodes the response. If it is malformed, the connection ends.
+    /// Decodes the response. Closes the connection if it is malformed.
     pub(crate) fn decode<T: Message>(self) -> Result<T, Error> {
         let (mut reader, version) = self.body()?;
         let response = T::decode(&mut reader, version).map_err(|error| self.malformed(&error))?;
@@ -76,7 +76,7 @@ impl Received {
         Ok(response)
     }
 
-    /// The bytes after the header, and the version in which they were written.
+    /// Returns a reader for the response body, and the version that the body is encoded in.
     fn body(&self) -> Result<(Reader<'_>, i16), Error> {
         let mut reader = Reader::new(&self.bytes);
         decode_response_header(&mut reader, self.api, self.version)

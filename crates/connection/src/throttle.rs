@@ -1,4 +1,4 @@
-//! Throttle times in responses (KIP-219): how long the peer wants no further request.
+//! Extracts throttle times from responses (KIP-219).
 
 use std::any::Any;
 use std::time::Duration;
@@ -14,8 +14,9 @@ macro_rules! throttle_time_of {
     };
 }
 
-/// The time for which the peer wants no further request. In the versions that are negotiated with brokers from
-/// 2.1 on, the client does the waiting; older versions were held back by the broker itself.
+/// Returns how long to wait before sending another request. With the API versions of brokers from
+/// 2.1 onward, the client does the waiting. With older versions, the broker delayed the response
+/// instead.
 pub(crate) fn throttle_time(response: &dyn Any) -> Duration {
     throttle_time_of!(response;
         AddOffsetsToTxnResponse,

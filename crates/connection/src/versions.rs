@@ -11,7 +11,7 @@ use ottla_wire::{ApiKey, ErrorCode, Message};
 use crate::error::Error;
 use crate::options::ExpectedPeer;
 
-/// Lowest and highest version that a peer supports, by API key as sent.
+/// The lowest and highest version that a peer supports, by raw API key.
 pub type VersionRanges = BTreeMap<i16, (i16, i16)>;
 
 pub(crate) fn ranges(response: &ApiVersionsResponse) -> VersionRanges {
@@ -21,7 +21,8 @@ pub(crate) fn ranges(response: &ApiVersionsResponse) -> VersionRanges {
     response.api_keys.iter().map(range).collect()
 }
 
-/// The newest version of `R` inside `wanted` that both this crate and the peer at `address` support.
+/// Returns the highest version of `R` in `wanted` that both this crate and the peer at `address`
+/// support. Fails with `Error::UnsupportedVersion` if there is none.
 pub fn newest_version<R: Request>(
     ranges: &VersionRanges,
     address: &str,
@@ -54,7 +55,8 @@ fn newest_common(
     Ok(newest)
 }
 
-/// The first request of every connection. From version 5 on the peer checks whether it is the expected one.
+/// Builds the first request of every connection. Since version 5, the peer verifies that it is the
+/// expected node.
 pub(crate) fn request(expected: Option<&ExpectedPeer>) -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "ottla".to_owned(),
@@ -65,16 +67,17 @@ pub(crate) fn request(expected: Option<&ExpectedPeer>) -> ApiVersionsRequest {
     }
 }
 
-/// The version of ApiVersions for the next attempt, after the peer refused `refused`.
+/// Returns the ApiVersions version to try after the peer rejected version `refused`.
 pub(crate) fn fallback(response: &ApiVersionsResponse, refused: i16) -> i16 {
     let key = ApiKey::ApiVersions.number();
     let offered = response.api_keys.iter().find(|api| api.api_key == key);
-    // Brokers before 2.4 refuse with an empty list. Strictly lower, so that the attempts end.
+    // Brokers older than 2.4 send an empty list. Always choose a lower version, so that negotiation
+    // terminates.
     offered.map_or(0, |api| api.max_version.clamp(0, refused - 1))
 }
 
-/// The version in which a response to ApiVersions was written: a peer that does not support the requested
-/// version responds in version 0, which begins with the error code.
+/// Returns the version that an ApiVersions response is encoded in. A peer that does not support the
+/// requested version responds with version 0, which starts with the error code.
 pub(crate) fn response_version(reader: &Reader<'_>, requested: i16) -> i16 {
     match reader.clone().i16() {
         Ok(code) if code == ErrorCode::UnsupportedVersion.code() => 0,

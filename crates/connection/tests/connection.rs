@@ -19,10 +19,11 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 const THROTTLE: Duration = Duration::from_secs(40);
-/// Group whose heartbeat has the peer read no more.
+/// A heartbeat for this group makes the peer stop reading.
 const STALL: &str = "stall";
 
-/// Peers by address: `silent` never responds to an attempt, `closed` refuses it, others accept.
+/// Scripted peers: the address `silent` never responds, `closed` refuses connections, and all
+/// others accept them.
 struct Script {
     addresses: Vec<&'static str>,
     attempts: mpsc::UnboundedSender<String>,
@@ -165,7 +166,7 @@ async fn requests_that_were_given_up_before_they_were_queued_are_not_in_flight()
         let started = connection.start(&request, 4);
         tokio::time::timeout(Duration::from_secs(1), started).await.is_ok()
     };
-    // They fill the pipe, then the queue.
+    // The requests fill the pipe, then the queue.
     while is_queued().await {}
     let in_flight = connection.in_flight();
     assert!(!is_queued().await);

@@ -1,4 +1,5 @@
-//! TLS and logins against a peer in memory, whose side of both is the one that Ottla's listeners have.
+//! Tests TLS and SASL against an in-memory peer that uses the same server-side code as Ottla's
+//! listeners.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,7 +30,7 @@ use tokio::time::Instant;
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A broker that wants TLS, a login, both, or neither.
+/// A broker that requires TLS, SASL, both or neither.
 #[derive(Clone)]
 struct Broker {
     tls: Option<ServerTls>,
@@ -85,13 +86,13 @@ impl Broker {
         }
     }
 
-    /// The time of the broker, which unsecured tokens are compared with.
+    /// Returns the broker's time, against which unsecured tokens are validated.
     fn now_ms(&self) -> i64 {
         let since = std::time::UNIX_EPOCH.elapsed().expect("after 1970");
         since.as_millis() as i64 + self.begun.elapsed().as_millis() as i64
     }
 
-    /// Answers requests until one does not belong where it comes.
+    /// Responds to requests until one is invalid in the current state.
     async fn respond(&self, mut stream: impl AsyncRead + AsyncWrite + Send + Unpin) {
         let mut session = SaslSession::default();
         while let Ok(length) = stream.read_i32().await {
@@ -189,7 +190,7 @@ async fn heartbeat(connection: &Connection) -> Result<HeartbeatResponse, Error> 
     connection.call(&HeartbeatRequest::default(), 4, TIMEOUT).await
 }
 
-/// Connects and asks once.
+/// Connects and sends one request.
 async fn ask(broker: &Broker, pairs: &[(&str, &str)]) -> Result<(), AuthenticationError> {
     let connected = async {
         let connection = Connection::open(broker, "localhost:9092", &options(pairs)).await?;
@@ -289,20 +290,20 @@ async fn sessions_are_renewed_before_they_end() {
     let options = options(&[SASL, ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", &jaas)]);
     let connection = Connection::open(&broker, "localhost:9092", &options).await.expect("open");
     for _ in 0..100 {
-        // Some requests are under way while a login begins.
+        // Some requests are in flight when re-authentication starts.
         let (first, second) = tokio::join!(heartbeat(&connection), heartbeat(&connection));
         first.and(second).expect("a session");
         tokio::time::advance(Duration::from_millis(1_000)).await;
     }
-    // A hundred seconds, and a login after nine or ten of them each time.
+    // Over 100 seconds, the client re-authenticates every 9 or 10 seconds.
     let handshakes = broker.handshakes.load(Ordering::Relaxed);
     assert!((10..=13).contains(&handshakes), "{handshakes}");
-    // Past the end of the session the first request logs in again.
+    // The first request after the session has expired re-authenticates.
     tokio::time::advance(Duration::from_secs(60)).await;
     heartbeat(&connection).await.expect("a new session");
 }
 
-/// Serves `responses` over HTTP, one a connection, and returns the requests that came.
+/// Serves `responses` over HTTP, one per connection, and returns the requests received.
 async fn issuer(responses: Vec<String>) -> (String, tokio::task::JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}/token", listener.local_addr().expect("an address"));

@@ -24,23 +24,23 @@ use super::polling::MetadataRefresh;
 use super::positions::{Lookup, Position, Positions};
 use super::rebalance::ActiveSubscription;
 
-/// Events of background tasks that no poll has handled yet; a task waits while the queue is full.
+/// Capacity of the queue of background events awaiting a poll. Tasks wait while it is full.
 const EVENTS_MAX: usize = 64;
 
-/// Numbers the default `client.id` of each consumer.
+/// The counter used in each consumer's default `client.id`.
 static CONSUMERS: AtomicU32 = AtomicU32::new(1);
 
 /// Event that a background task sends to the consumer.
 pub(super) enum Event {
     /// A fetch request succeeded or failed.
     Fetched(FetchOutcome),
-    /// A lookup of positions ended.
+    /// A position lookup succeeded or failed.
     PositionsFound(Result<FoundPositions, Error>),
-    /// A metadata request ended.
+    /// A metadata request succeeded or failed.
     MetadataRefreshed(Result<(), Error>),
-    /// The attempt to join with this number ended.
+    /// The join attempt with this number succeeded or failed.
     Joined(u64, Result<Joined, Error>),
-    /// The offset commit before the reconciliation with this number ended.
+    /// The offset commit for the reconciliation with this number has finished.
     Reconciled(u64),
     /// The member must rejoin, or has a new target assignment.
     GroupChanged,
@@ -61,7 +61,8 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// A Kafka consumer, with partitions of its own choice or as a member of a consumer group.
+/// A Kafka consumer. It reads manually assigned partitions, or subscribes as a member of a consumer
+/// group.
 ///
 /// ```no_run
 /// # mod ottla_client { pub use ottla_consumer::{Consumer, ConsumerConfig}; pub use ottla_client_core::Error; }
@@ -85,7 +86,7 @@ pub struct Consumer {
     pub(super) fetcher: Fetcher,
     pub(super) membership: Option<Arc<Membership>>,
     pub(super) committer: Option<Committer>,
-    /// Assignor of the application's own, instead of those in `config`.
+    /// A custom assignor that replaces the assignors in `config`.
     pub(super) assignor: Option<Arc<dyn PartitionAssignor>>,
     topic_resets: Option<TopicResets>,
     pub(super) subscribed: Option<ActiveSubscription>,
@@ -95,7 +96,7 @@ pub struct Consumer {
     pub(super) position_task: Option<AbortOnDrop>,
     pub(super) auto_commit: Option<Commit>,
     pub(super) auto_commit_at: Instant,
-    /// Moment of the last [`step`](Consumer::step).
+    /// The time of the last [`step`](Consumer::step).
     pub(super) stepped_at: Instant,
     pub(super) joins: u64,
     pub(super) fatal: Option<Error>,
@@ -155,8 +156,9 @@ impl Consumer {
         }
     }
 
-    /// Creates a consumer whose group assigns partitions by `assignor`, instead of those in
-    /// `partition.assignment.strategy`. Only the classic protocol has client-side assignors.
+    /// Creates a consumer that uses the custom `assignor` instead of
+    /// `partition.assignment.strategy`. Fails unless `group.protocol` is `classic`, the only
+    /// protocol with client-side assignors.
     pub fn with_assignor(
         config: ConsumerConfig,
         assignor: Arc<dyn PartitionAssignor>,
@@ -164,8 +166,8 @@ impl Consumer {
         Self::new(config)?.assigned_by(assignor)
     }
 
-    /// As [`with_assignor`](Self::with_assignor), for a consumer that was created [over](Self::over) a cluster and is not
-    /// subscribed yet.
+    /// Like [`with_assignor`](Self::with_assignor), for a consumer that was created with
+    /// [over](Self::over) and has not subscribed yet.
     pub fn assigned_by(mut self, assignor: Arc<dyn PartitionAssignor>) -> Result<Consumer, Error> {
         if self.config.group_protocol != GroupProtocol::Classic {
             let detail = "a client-side assignor cannot be set when group.protocol=CONSUMER";
@@ -175,8 +177,8 @@ impl Consumer {
         Ok(self)
     }
 
-    /// Has a topic's own policy decide where its partitions begin that have no committed offset, or one that the log does not
-    /// have any more. Where there is none, `auto.offset.reset` does.
+    /// Sets a per-topic offset reset policy for partitions whose committed offset is missing or out
+    /// of range. If `policy` returns `None` for a topic, `auto.offset.reset` applies.
     pub fn begin_by(
         &mut self,
         policy: impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static,
@@ -184,12 +186,13 @@ impl Consumer {
         self.topic_resets = Some(Arc::new(policy));
     }
 
-    /// The consumer's connection to the cluster.
+    /// Returns the cluster that this consumer uses.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The id under which brokers know the metrics of this consumer: see [`Cluster::client_instance_id`].
+    /// Returns the ID that identifies this consumer's metrics to brokers. See
+    /// [`Cluster::client_instance_id`].
     pub async fn client_instance_id(&self, timeout: Duration) -> Result<Uuid, Error> {
         self.cluster.client_instance_id(timeout).await
     }
@@ -206,17 +209,18 @@ impl Consumer {
         Ok(())
     }
 
-    /// The assigned partitions.
+    /// Returns the assigned partitions.
     pub fn assignment(&self) -> Vec<TopicPartition> {
         self.positions.assigned()
     }
 
-    /// The consumer's membership in its group; `None` without `group.id`.
+    /// Returns the consumer's group metadata, or `None` if `group.id` is not set.
     pub fn group_metadata(&self) -> Option<GroupMetadata> {
         self.membership.as_ref().map(|membership| membership.metadata())
     }
 
-    /// Sets the position of `partition`: the next poll reads from `offset`.
+    /// Sets the position of `partition`, so that the next poll reads from `offset`. Fails if the
+    /// offset is negative or the partition is not assigned.
     pub fn seek(&mut self, partition: &TopicPartition, offset: i64) -> Result<(), Error> {
         if offset < 0 {
             return Err(misuse("seek offset must not be a negative number".to_owned()));
@@ -246,20 +250,21 @@ impl Consumer {
         self.set_paused(partitions, false)
     }
 
-    /// The paused partitions.
+    /// Returns the paused partitions.
     pub fn paused(&self) -> Vec<TopicPartition> {
         let paused = self.positions.iter().filter(|(_, state)| state.paused);
         paused.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Number of records between the position and the end of the partition in the last fetch response; `None` before
-    /// the first one.
+    /// Returns the distance from the position to the end offset in the last fetch response, or
+    /// `None` if either is not known yet.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         let state = self.positions.get(partition)?;
         Some((state.end? - state.position.ok()?.offset).max(0))
     }
 
-    /// Finds, for each partition, the first record with at least this timestamp; `None` if there is none.
+    /// Finds the first record in each partition with a timestamp at or after the given time, in
+    /// milliseconds since the Unix epoch. The result is `None` if there is no such record.
     pub async fn offsets_for_times(
         &mut self,
         times: &[(TopicPartition, i64)],
@@ -277,7 +282,7 @@ impl Consumer {
         Ok(found.collect())
     }
 
-    /// The first offset of each partition.
+    /// Returns the log start offset of each partition.
     pub async fn beginning_offsets(
         &mut self,
         partitions: &[TopicPartition],
@@ -285,7 +290,8 @@ impl Consumer {
         self.offsets_at(partitions, OffsetSpec::Earliest).await
     }
 
-    /// The end offset of each partition: the high watermark, or the last stable offset for `read_committed`.
+    /// Returns the end offset of each partition: the high watermark, or the last stable offset with
+    /// `read_committed`.
     pub async fn end_offsets(
         &mut self,
         partitions: &[TopicPartition],
@@ -293,13 +299,13 @@ impl Consumer {
         self.offsets_at(partitions, OffsetSpec::Latest).await
     }
 
-    /// The partitions of `topic`; empty if it does not exist.
+    /// Returns the partitions of `topic`, or an empty list if it does not exist.
     pub async fn partitions_of(&mut self, topic: &str) -> Result<Vec<TopicPartition>, Error> {
         let image = self.cluster.metadata_of(&[topic]).await?;
         Ok(image.partitions_of(topic))
     }
 
-    /// [`partitions_of`](Self::partitions_of) under the name that Kafka's Java client has for it.
+    /// An alias for [`partitions_of`](Self::partitions_of) that matches the Java client's name.
     pub async fn partitions_for(&mut self, topic: &str) -> Result<Vec<TopicPartition>, Error> {
         self.partitions_of(topic).await
     }
@@ -309,8 +315,9 @@ impl Consumer {
         self.end(timeout, true).await
     }
 
-    /// Closes the consumer like [`close`](Self::close), but the group keeps its partitions for it until its session has
-    /// timed out: Kafka's `GroupMembershipOperation.REMAIN_IN_GROUP`.
+    /// Like [`close`](Self::close), but does not leave the group, so the partitions stay assigned
+    /// until the session times out. Corresponds to Kafka's
+    /// `GroupMembershipOperation.REMAIN_IN_GROUP`.
     pub async fn close_and_remain_in_group(self, timeout: Duration) -> Result<(), Error> {
         self.end(timeout, false).await
     }
@@ -350,7 +357,7 @@ impl Consumer {
     /// Leaves the group, if the consumer is subscribed.
     pub(super) async fn leave_group(&mut self, reason: &str) {
         let Some(subscribed) = self.subscribed.take() else { return };
-        // Stops a join under way, which would bring the member back.
+        // Cancel any join in progress, which would add the member back to the group.
         let is_joining = subscribed.joining.is_some();
         let has_joined = subscribed.reconciler.is_some();
         drop(subscribed);
@@ -412,7 +419,8 @@ impl Consumer {
     }
 }
 
-/// A random member id: with the consumer protocol members choose their own (KIP-1082).
+/// Generates a random member ID. With the consumer protocol, members generate their own IDs
+/// (KIP-1082).
 fn random_member_id(cluster: &Cluster) -> String {
     let mut bytes = [0; 16];
     cluster.random().fill(&mut bytes);

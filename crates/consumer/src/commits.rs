@@ -16,13 +16,14 @@ use super::client::{Consumer, misuse};
 use super::group::{self, Membership};
 use super::positions::Position;
 
-/// Commits that may wait for the one in flight; more are refused.
+/// Maximum number of queued commits. Further commits are rejected.
 const COMMITS_MAX: usize = 100;
 
 /// Offsets to commit, by partition.
 pub(super) type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
-/// An offset commit under way; resolves when the coordinator has answered. Dropping it does not cancel the commit.
+/// A future for an offset commit, which resolves when the coordinator responds. Dropping it does
+/// not cancel the commit.
 #[must_use = "the commit may fail: await it for the result"]
 pub struct Commit(oneshot::Receiver<Result<(), Error>>);
 
@@ -43,7 +44,7 @@ impl Future for Commit {
 /// Handle of the task that sends commits.
 pub(super) struct Committer(mpsc::Sender<PendingCommit>);
 
-/// A commit that waits for its turn.
+/// A queued commit.
 struct PendingCommit {
     offsets: Offsets,
     /// Whether to retry while a topic does not exist.
@@ -86,7 +87,7 @@ impl Consumer {
         commit.await
     }
 
-    /// [`commit`](Self::commit) under the name that Kafka's Java client has for it.
+    /// An alias for [`commit`](Self::commit) that matches the Java client's name.
     pub async fn commit_sync(&mut self) -> Result<(), Error> {
         self.commit().await
     }
@@ -100,8 +101,9 @@ impl Consumer {
         commit.await
     }
 
-    /// As [`commit_offsets`](Self::commit_offsets), but fails at once if a topic does not exist, with
-    /// `UnknownTopicOrPartition` or `UnknownTopicId`. The offsets of the other topics are committed then.
+    /// Like [`commit_offsets`](Self::commit_offsets), but fails immediately with
+    /// `UnknownTopicOrPartition` or `UnknownTopicId` if a topic does not exist. The offsets of the
+    /// other topics are still committed.
     pub async fn commit_existing(
         &mut self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
@@ -115,7 +117,7 @@ impl Consumer {
         self.begin_commit(as_offsets(self.positions.consumed()), true)
     }
 
-    /// [`commit_later`](Self::commit_later) under the name that Kafka's Java client has for it.
+    /// An alias for [`commit_later`](Self::commit_later) that matches the Java client's name.
     pub fn commit_async(&mut self) -> Result<Commit, Error> {
         self.commit_later()
     }
@@ -128,7 +130,8 @@ impl Consumer {
         self.begin_commit(offsets.iter().cloned().collect(), true)
     }
 
-    /// The committed offsets of the group; `None` for partitions without one.
+    /// Returns the group's committed offsets, with `None` for partitions that have none. Fails if
+    /// `group.id` is not set.
     pub async fn committed(
         &mut self,
         partitions: &[TopicPartition],
@@ -150,7 +153,7 @@ impl Consumer {
         self.auto_commit = self.commit_automatically(self.positions.consumed());
     }
 
-    /// Starts to commit `consumed` if `enable.auto.commit` is on.
+    /// Starts committing `consumed` if `enable.auto.commit` is true.
     pub(super) fn commit_automatically(
         &mut self,
         consumed: Vec<(TopicPartition, Position)>,
@@ -159,7 +162,8 @@ impl Consumer {
         self.submit(as_offsets(consumed))
     }
 
-    /// Starts to commit, if there is something to commit and the consumer may; failures are logged.
+    /// Starts a commit if there are offsets and the consumer is allowed to commit. Failures are
+    /// logged.
     pub(super) fn submit(&mut self, offsets: Offsets) -> Option<Commit> {
         if offsets.is_empty() || !self.is_member() {
             return None;
@@ -169,8 +173,9 @@ impl Consumer {
         submitted.inspect_err(|error| tracing::warn!(%error, "offset commit dropped")).ok()
     }
 
-    /// Resolves when all commits so far have an answer, that before a join under way as well. A member that leaves the
-    /// group before cannot commit any more.
+    /// Returns a future that resolves once all earlier commits have completed, including the commit
+    /// that precedes a join in progress. If the member left the group sooner, those commits would
+    /// fail.
     pub(super) fn earlier_commits(&self) -> Option<Commit> {
         self.committer.as_ref()?.submit(Offsets::new(), false).ok()
     }
@@ -182,11 +187,13 @@ impl Consumer {
             return Err(misuse(detail));
         }
         if offsets.is_empty() {
-            // As in Kafka: it waits for the commits before it, and there is nothing that the group could refuse.
+            // As in Kafka, an empty commit only waits for earlier commits. There is nothing for the
+            // group to reject.
             return self.committer.as_ref().ok_or(Error::Closed)?.submit(offsets, waits_for_topics);
         }
         if self.is_rebalancing() {
-            // The coordinator would read it after the join request that is on its way, and refuse the old generation.
+            // The coordinator would handle the commit after the in-flight JoinGroup request and
+            // reject the old generation.
             return Err(ErrorCode::RebalanceInProgress.into());
         }
         if !self.is_member() {
@@ -195,7 +202,8 @@ impl Consumer {
         self.committer.as_ref().ok_or(Error::Closed)?.submit(offsets, waits_for_topics)
     }
 
-    /// Whether the consumer may commit: as an active member, or with partitions that it assigned itself.
+    /// Returns whether the consumer may commit, which requires active membership or manual
+    /// assignment.
     fn is_member(&self) -> bool {
         let generation = self.membership.as_ref().map(|own| own.metadata().generation);
         self.subscribed.is_none() || generation.is_some_and(|generation| generation >= 0)

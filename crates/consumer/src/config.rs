@@ -11,7 +11,7 @@ use ottla_java::duration::parse_duration;
 use super::assignors::Assignor;
 use super::group::GroupTiming;
 
-/// `auto.offset.reset`: the first position in a partition without a valid committed offset.
+/// `auto.offset.reset`: where to start in a partition that has no valid committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetReset {
     /// The first record.
@@ -24,10 +24,10 @@ pub enum OffsetReset {
     None,
 }
 
-/// `group.protocol`: the protocol by which members share the partitions.
+/// `group.protocol`: the rebalance protocol that assigns partitions to members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// The classic protocol: the group's leader, a member, assigns partitions.
+    /// The classic protocol: the member that leads the group assigns partitions.
     Classic,
     /// The consumer protocol (KIP-848): the group coordinator assigns partitions.
     Consumer,
@@ -44,19 +44,19 @@ pub struct ConsumerConfig {
     pub group_instance_id: Option<String>,
     /// `group.protocol`.
     pub group_protocol: GroupProtocol,
-    /// `group.remote.assignor`, of the consumer protocol; `None` leaves the choice to the coordinator.
+    /// `group.remote.assignor` (consumer protocol only). `None` lets the coordinator choose.
     pub remote_assignor: Option<String>,
-    /// `session.timeout.ms`, of the classic protocol.
+    /// `session.timeout.ms` (classic protocol only).
     pub session_timeout: Duration,
-    /// `heartbeat.interval.ms`, of the classic protocol.
+    /// `heartbeat.interval.ms` (classic protocol only).
     pub heartbeat_interval: Duration,
     /// `max.poll.interval.ms`.
     pub poll_interval_max: Duration,
     /// `max.poll.records`.
     pub poll_records_max: usize,
-    /// `partition.assignment.strategy`, of the classic protocol, in order of preference.
+    /// `partition.assignment.strategy` (classic protocol only), in order of preference.
     pub assignors: Vec<Assignor>,
-    /// `auto.commit.interval.ms`; `None` is `enable.auto.commit=false`.
+    /// `auto.commit.interval.ms`. `None` means `enable.auto.commit=false`.
     pub auto_commit: Option<Duration>,
     /// `auto.offset.reset`.
     pub offset_reset: OffsetReset,
@@ -79,7 +79,8 @@ pub struct ConsumerConfig {
 }
 
 impl ConsumerConfig {
-    /// Defaults for these bootstrap servers (`host:port`, comma-separated). Without a group id offsets can't be committed.
+    /// Creates the default configuration for a comma-separated list of `host:port` addresses.
+    /// Offsets cannot be committed without a group ID.
     pub fn new(bootstrap_servers: &str, group_id: Option<&str>) -> Self {
         Self {
             client: ClientConfig {
@@ -109,7 +110,8 @@ impl ConsumerConfig {
         }
     }
 
-    /// Reads Kafka's consumer properties from pairs. Keys without effect are logged as warnings.
+    /// Parses Kafka consumer properties from key-value pairs and logs any warnings. Fails if a
+    /// setting is missing or invalid.
     ///
     /// ```
     /// # mod ottla_client { pub use ottla_consumer::ConsumerConfig; pub use ottla_client_core::config; }
@@ -132,7 +134,8 @@ impl ConsumerConfig {
         Ok(Self::from_properties(&values)?.with_logged_warnings())
     }
 
-    /// Reads Kafka's consumer properties.
+    /// Parses Kafka consumer properties and returns the configuration with any warnings. Fails if a
+    /// setting is missing or invalid.
     pub fn from_properties(
         values: &BTreeMap<String, String>,
     ) -> Result<Configured<ConsumerConfig>, ConfigError> {
@@ -176,7 +179,7 @@ impl ConsumerConfig {
         Ok(properties.finish(config))
     }
 
-    /// Time limits of a member of a classic group.
+    /// Returns the timeouts and heartbeat interval for a classic group member.
     pub(crate) fn group_timing(&self) -> GroupTiming {
         GroupTiming {
             session_timeout: self.session_timeout,
@@ -204,7 +207,8 @@ impl ConsumerConfig {
     }
 }
 
-/// Keys that `group.protocol=consumer` refuses: the coordinator decides these.
+/// Settings that are rejected with `group.protocol=consumer`, because the coordinator controls
+/// them.
 const CLASSIC_ONLY: [&str; 3] =
     ["partition.assignment.strategy", "heartbeat.interval.ms", "session.timeout.ms"];
 

@@ -1,4 +1,4 @@
-//! The Fetch request in the versions that brokers speak. Pure.
+//! Builds Fetch requests for each supported version. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -17,12 +17,13 @@ const TOPIC_IDS_FROM: i16 = 13;
 /// First version with sessions (KIP-227).
 const SESSIONS_FROM: i16 = 7;
 
-/// Versions that can close a session.
+/// Returns the versions that can close a session.
 pub(super) fn closing_versions() -> RangeInclusive<i16> {
     SESSIONS_FROM..=*<FetchRequest as Message>::VERSIONS.end()
 }
 
-/// Versions that can carry `request`: topic ids are used only if all of them are known.
+/// Returns the versions that can represent `request`. Topic IDs are used only if all of them are
+/// known.
 pub(super) fn versions(request: &SessionRequest) -> RangeInclusive<i16> {
     let has_ids = !request.partitions.iter().any(|(_, fetch)| fetch.topic_id.is_zero())
         && !request.forgotten.iter().any(|(_, id)| id.is_zero());
@@ -79,7 +80,8 @@ pub(super) fn build(session: &SessionRequest, config: &ConsumerConfig) -> FetchR
     }
 }
 
-/// Leaves out fields that `version` does not have: the last fetched epoch before 12, forgotten topics before 7.
+/// Clears the fields that `version` lacks: the last fetched epoch before v12, and forgotten topics
+/// before v7.
 pub(super) fn in_version(request: &FetchRequest, version: i16) -> FetchRequest {
     let mut request = request.clone();
     if version < 12 {

@@ -1,4 +1,4 @@
-//! Batches of one partition from a fetch response, decoded as polls take records. Pure.
+//! The fetched batches of one partition, decoded lazily as polls take records. Performs no I/O.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -23,11 +23,11 @@ pub(super) struct ReadOptions {
     pub(super) check_crcs: bool,
     /// Whether to skip records of aborted transactions (`read_committed`).
     pub(super) committed_only: bool,
-    /// The largest record of a compressed batch that is decompressed.
+    /// Maximum decompressed size of a record in a compressed batch.
     pub(super) record_bytes_max: usize,
 }
 
-/// The room that is left in the result of a poll.
+/// The remaining capacity of a poll's result.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PollBudget {
     records: usize,
@@ -51,17 +51,18 @@ impl PollBudget {
     }
 }
 
-/// Batches of one partition that wait to be read.
+/// The buffered batches of one partition.
 pub(super) struct Fetched {
     pub(super) partition: TopicPartition,
-    /// Version of the position that they were fetched for.
+    /// The position version that the batches were fetched for.
     pub(super) version: u64,
     batches: Batches,
     /// The current batch, and its records that were not taken yet.
     current: Option<(Batch, RecordReader)>,
     /// Position after the records that were taken.
     next: Position,
-    /// Producer id and first offset of aborted transactions that begin after the current batch, by offset.
+    /// The producer ID and first offset of each aborted transaction that begins after the current
+    /// batch, sorted by offset.
     aborted: VecDeque<(i64, i64)>,
     /// Producer ids whose current transaction was aborted.
     aborting: HashSet<i64>,
@@ -118,7 +119,7 @@ impl Fetched {
         }
     }
 
-    /// Whether the data begins with an incomplete batch.
+    /// Returns whether the data begins with an incomplete batch.
     pub(super) fn is_truncated_at_start(&self) -> bool {
         let rest = self.batches.rest();
         !rest.is_empty() && Batch::first(rest).is_err()
@@ -199,7 +200,7 @@ impl Fetched {
     }
 }
 
-/// Adds the facts of its partition and its batch to a record.
+/// Builds a `ConsumerRecord` from a record and the metadata of its partition and batch.
 pub(super) fn consumer_record(
     partition: &TopicPartition,
     batch: &Batch,

@@ -1,7 +1,8 @@
-//! Fetching: at most one request in flight to each broker, and its records until a poll returns them.
+//! Fetches records and buffers them until a poll returns them. At most one request is in flight per
+//! broker.
 //!
-//! A partition is fetched only when none of its records are waiting, so `fetch.max.bytes` bounds the memory for
-//! each broker.
+//! A partition is fetched only when it has no buffered records, so `fetch.max.bytes` bounds the
+//! memory used per broker.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -28,11 +29,11 @@ use super::session::{PartitionFetch, Session};
 /// Bounds the lease of a preferred replica, since `metadata.max.age.ms` may be too long for an `Instant`.
 const LEASE_MAX: Duration = Duration::from_hours(24 * 365);
 
-/// A partition of a request in flight.
+/// A partition in an in-flight request.
 #[derive(Clone, Copy)]
 struct RequestedPartition {
     fetch: PartitionFetch,
-    /// Version of the position that it was requested for.
+    /// The position version at the time of the request.
     version: u64,
 }
 
@@ -43,7 +44,7 @@ pub(super) struct FetchOutcome {
     response: Result<FetchResponse, Error>,
 }
 
-/// An error that a poll met after it had collected records. The next poll returns it.
+/// An error that occurred after a poll had already collected records. The next poll returns it.
 struct DeferredError {
     partition: TopicPartition,
     /// Version of the position at which the error occurred.
@@ -55,7 +56,7 @@ pub(super) struct Fetcher {
     cluster: Cluster,
     events: mpsc::Sender<Event>,
     sessions: HashMap<i32, Session>,
-    /// Brokers that have not answered the last request yet.
+    /// Brokers with a request in flight.
     in_flight: HashSet<i32>,
     waiting: VecDeque<Fetched>,
     deferred_error: Option<DeferredError>,
@@ -91,8 +92,9 @@ impl Fetcher {
         self.options.record_bytes_max = bytes_max;
     }
 
-    /// Sends a request to each broker that has none in flight and no records waiting. With records of one partition
-    /// waiting, a long poll for the broker's empty partitions would delay the next fetch of that one.
+    /// Sends a request to each broker that has no request in flight and no buffered records. If one
+    /// partition still had buffered records, a long poll for the broker's idle partitions would
+    /// delay that partition's next fetch.
     pub(super) fn send(&mut self, positions: &Positions, config: &ConsumerConfig) {
         let taken = std::mem::take(&mut self.taken);
         if let Some(mut meters) = self.cluster.meters() {
@@ -133,7 +135,7 @@ impl Fetcher {
         }
     }
 
-    /// Keeps the records of a response for later polls, and acts on its errors.
+    /// Buffers a response's records for later polls and handles its errors.
     pub(super) fn responded(
         &mut self,
         outcome: FetchOutcome,
@@ -189,7 +191,7 @@ impl Fetcher {
         first_error
     }
 
-    /// Returns up to `records_max` waiting records, and moves the positions past them.
+    /// Returns up to `records_max` buffered records and advances the positions past them.
     pub(super) fn take_records(
         &mut self,
         positions: &mut Positions,
@@ -245,12 +247,12 @@ impl Fetcher {
         Ok(records)
     }
 
-    /// Closes the fetch sessions, so that brokers can free them at once.
+    /// Closes the fetch sessions, so that brokers can free them immediately.
     pub(super) async fn close(&mut self, config: &ConsumerConfig) {
         let mut requests = tokio::task::JoinSet::new();
         for (node, session) in self.sessions.drain() {
-            // A connection answers in order, so the request would wait behind a long poll; such a session is left
-            // to the broker, which evicts it.
+            // Responses arrive in order, so the request would be blocked by an in-flight long poll.
+            // In that case, leave the session for the broker to evict.
             let Some(closing) = session.close().filter(|_| !self.in_flight.contains(&node)) else {
                 continue;
             };
@@ -288,7 +290,8 @@ impl Fetcher {
         if code.is_error() {
             return self.partition_failed(key, code, positions, config);
         }
-        // The epoch of a former topic says nothing about this one, however long it stays empty.
+        // If the topic was recreated, discard the old topic's leader epoch now, even if the new
+        // topic stays empty.
         let position = state.position_in(fetch.topic_id).unwrap_or(position);
         state.position = Ok(position);
         state.topic_id = Some(fetch.topic_id);
@@ -311,7 +314,7 @@ impl Fetcher {
             return Err(Error::Unreadable {
                 partition: fetched.partition,
                 offset: position.offset,
-                detail: "the broker sent a part of a batch; raise max.partition.fetch.bytes"
+                detail: "the broker sent a partial batch; increase max.partition.fetch.bytes"
                     .to_owned(),
             });
         }
@@ -378,7 +381,7 @@ impl Fetcher {
     }
 }
 
-/// End of the records that the consumer may read.
+/// Returns the offset after the last record that the consumer may read.
 fn end(data: &PartitionData, config: &ConsumerConfig) -> i64 {
     match config.isolation {
         IsolationLevel::ReadCommitted if data.last_stable_offset >= 0 => data.last_stable_offset,
@@ -399,8 +402,9 @@ fn partition_fetch(
     bytes_max: i32,
 ) -> PartitionFetch {
     let known = image.partition(&key.topic, key.partition).map_or(-1, |p| p.leader_epoch);
-    // A leader of an epoch before that of the position was replaced and has not heard of it: it refuses this epoch, and
-    // would take the position for one beyond the log's end otherwise.
+    // A leader whose epoch is older than the position's has been replaced without knowing it.
+    // Sending the newer epoch makes it reject the fetch instead of treating the position as beyond
+    // the log end.
     let leader_epoch =
         if known < 0 { known } else { known.max(position.leader_epoch.unwrap_or(-1)) };
     PartitionFetch {
@@ -419,7 +423,8 @@ fn after_last_of(key: &TopicPartition, records: &[ConsumerRecord]) -> Option<Pos
     Some(Position { offset: last.offset + 1, leader_epoch: last.leader_epoch })
 }
 
-/// The log was truncated below the position: continues at its end in the last common epoch (KIP-320).
+/// Handles log truncation below the position by resuming at the end of the last common epoch
+/// (KIP-320).
 fn truncated(
     key: TopicPartition,
     position: Position,
@@ -434,7 +439,7 @@ fn truncated(
     Ok(())
 }
 
-/// Name of a topic in a response, which has its id instead from version 13 on.
+/// Returns the name of a topic in a response. Since version 13, responses carry only the topic ID.
 fn topic_name(
     name: &str,
     topic_id: Uuid,

@@ -1,16 +1,18 @@
-//! The consumer client.
+//! A Kafka consumer.
 //!
-//! All decisions are made inside the caller's `poll`. Background tasks do what takes time (fetching, joining,
-//! committing) and report through one bounded queue, so a dropped `poll` loses no records.
+//! All decisions are made inside the caller's `poll`. Background tasks do the slow work (fetching,
+//! joining and committing) and report through one bounded queue, so canceling a `poll` loses no
+//! records.
 //!
 //! # Layout
-//! - `client`, `polling`, `stream`, `commits`: public methods, the steps of a poll, one record at a time, offset
-//!   commits
-//! - `rebalance`: subscriptions and rebalances, with both group protocols
-//! - `positions`, `offsets`: position of each partition, and the lookup of a first one
-//! - `fetcher`, `session`, `fetch_request`, `fetched`: fetch requests, fetch sessions, decoding of records
-//! - [`group`], `assignors`: group membership, client-side assignors
-//! - `share`: the consumer of a share group
+//! - `client`, `polling`, `stream`, `commits`: the public API, the poll loop, single-record
+//!   consumption and offset commits
+//! - `rebalance`: subscriptions and rebalances for both group protocols
+//! - `positions`, `offsets`: each partition's position, and initial position lookup
+//! - `fetcher`, `session`, `fetch_request`, `fetched`: fetch requests, fetch sessions and record
+//!   decoding
+//! - [`group`], `assignors`: group membership and client-side assignors
+//! - `share`: the share consumer
 //! - `config`, `record`: configuration and record types
 
 #![warn(missing_docs)]

@@ -1,4 +1,5 @@
-//! Lookup of positions: the committed offset, or else the policy of the topic or `auto.offset.reset`.
+//! Looks up positions. Uses the committed offset if there is one, then the topic's reset policy,
+//! then `auto.offset.reset`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,13 +14,13 @@ use ottla_wire::ErrorCode;
 use super::config::OffsetReset;
 use super::positions::{Lookup, Position};
 
-/// Positions, each with the version of the lookup that it answers.
+/// Resolved positions, each with the position version that it was looked up for.
 pub(super) type FoundPositions = Vec<(TopicPartition, u64, Position)>;
 
-/// Policies of the topics that have one of their own.
+/// Per-topic overrides of the offset reset policy.
 pub(super) type TopicResets = Arc<dyn Fn(&str) -> Option<OffsetReset> + Send + Sync>;
 
-/// Looks positions up.
+/// Looks up positions.
 #[derive(Clone)]
 pub(super) struct PositionFinder {
     pub(super) cluster: Cluster,
@@ -69,13 +70,13 @@ impl PositionFinder {
         Ok(found)
     }
 
-    /// Policy of the topic, or that of the consumer.
+    /// Returns the topic's reset policy, falling back to the consumer's.
     fn reset_of(&self, key: &TopicPartition) -> OffsetReset {
         let own = self.topic_resets.as_ref().and_then(|of| of(&key.topic));
         own.unwrap_or(self.offset_reset)
     }
 
-    /// Committed offsets of the group for these partitions.
+    /// Fetches the group's committed offsets for these partitions.
     pub(super) async fn committed(
         &self,
         partitions: &[TopicPartition],

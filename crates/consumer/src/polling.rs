@@ -1,4 +1,5 @@
-//! The steps of a poll: handle events of tasks, start the tasks that are due, return records.
+//! The poll loop: handles events from background tasks, starts any tasks that are due and returns
+//! records.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use tokio::time::Instant;
 use super::client::{AbortOnDrop, Consumer, Event, not_assigned};
 use super::record::ConsumerRecord;
 
-/// Longest wait before a poll looks again for work that no event announces, such as old metadata.
+/// Maximum time between checks for work that no event signals, such as refreshing stale metadata.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Metadata requests: one at a time, with backoff while the wanted topics are missing.
@@ -23,8 +24,8 @@ pub(super) struct MetadataRefresh {
 }
 
 impl Consumer {
-    /// Returns the next records, or none after `timeout`. A member of a group must poll again within
-    /// `max.poll.interval.ms`, or it leaves the group.
+    /// Returns the next records, or an empty list if `timeout` expires. A group member must poll
+    /// again within `max.poll.interval.ms`, or it leaves the group.
     ///
     /// Cancel-safe: dropping the future interrupts the poll and loses no records.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, Error> {
@@ -38,10 +39,11 @@ impl Consumer {
         }
     }
 
-    /// Limits the size of a record in a compressed batch, for later fetches. By default there is no limit.
+    /// Limits the decompressed size of a record in a compressed batch, for subsequent fetches. By
+    /// default there is no limit.
     ///
-    /// A poll fails with [`Error::Unreadable`] at a larger record, without decompressing it. Seek past the error's offset
-    /// to continue with the next record.
+    /// When a poll reaches a larger record, it fails with [`Error::Unreadable`] without
+    /// decompressing the record. Seek past the error's offset to continue with the next record.
     pub fn limit_decompressed_record_bytes(&mut self, bytes_max: usize) {
         self.fetcher.limit_record_bytes(bytes_max);
     }
@@ -68,7 +70,7 @@ impl Consumer {
         Ok(records)
     }
 
-    /// Names the group in the error that refuses it.
+    /// Adds the group ID to a group authorization error.
     fn with_group(&self, error: Error) -> Error {
         match error {
             Error::Api(ApiError {
@@ -83,7 +85,8 @@ impl Consumer {
         }
     }
 
-    /// The offset of the next record to read. Waits for it if the position is not known yet.
+    /// Returns the offset of the next record to read, waiting up to `default.api.timeout.ms` if it
+    /// is not known yet. Fails if the partition is not assigned.
     pub async fn position(&mut self, partition: &TopicPartition) -> Result<i64, Error> {
         let limit = self.config.client.api_timeout;
         let deadline = deadline(limit);
@@ -114,7 +117,7 @@ impl Consumer {
         }
     }
 
-    /// The moment of the next step if no event comes before.
+    /// Returns when to run the next step if no event arrives first.
     pub(super) fn next_step_at(&self) -> Instant {
         let mut until = Instant::now() + LOOK_AGAIN;
         if let Some(not_before) = self.metadata_refresh.not_before.filter(|at| *at > Instant::now())
@@ -164,7 +167,7 @@ impl Consumer {
         }
     }
 
-    /// Requests metadata if it is old, or lacks a wanted topic or a leader.
+    /// Refreshes the metadata if it is stale or lacks a required topic or leader.
     fn step_metadata(&mut self) {
         let wanted = self.wanted_topics();
         let is_pattern = self.subscribed.as_ref().is_some_and(|own| own.is_pattern());
@@ -226,7 +229,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Topics to request metadata for.
+    /// Returns the topics to request metadata for.
     fn wanted_topics(&self) -> BTreeSet<String> {
         let mut wanted: BTreeSet<String> =
             self.positions.iter().map(|(key, _)| key.topic.to_string()).collect();
@@ -236,7 +239,7 @@ impl Consumer {
         wanted
     }
 
-    /// Whether metadata has these topics, and a leader for each assigned partition.
+    /// Returns whether the metadata contains these topics and a leader for each assigned partition.
     fn knows(&self, topics: &BTreeSet<String>) -> bool {
         let image = self.cluster.metadata();
         topics.iter().all(|topic| image.topic(topic).is_some())
@@ -263,7 +266,7 @@ impl Consumer {
     }
 }
 
-/// Logs an error that a later attempt may not meet; returns any other.
+/// Logs a transient error, and returns any other error.
 fn log_if_retriable(error: Error, what: &str) -> Result<(), Error> {
     let is_unsupported = error.code() == Some(ErrorCode::UnsupportedVersion);
     let passes = error.is_retriable() && !is_unsupported;
@@ -274,7 +277,8 @@ fn log_if_retriable(error: Error, what: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// The moment in `timeout`, at most a year ahead: `Instant` can't represent `Duration::MAX` from now.
+/// Returns the deadline for `timeout`, capped at one year because adding `Duration::MAX` would
+/// overflow `Instant`.
 fn deadline(timeout: Duration) -> Instant {
     const YEAR: Duration = Duration::from_hours(24 * 365);
     Instant::now() + timeout.min(YEAR)

@@ -1,4 +1,4 @@
-//! Position and fetch state of each assigned partition. Pure.
+//! The position and fetch state of each assigned partition. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,14 +9,15 @@ use tokio::time::Instant;
 
 use super::config::OffsetReset;
 
-/// Time for a leader to appear that knows the leader epoch of a position.
+/// How long to wait for a leader that recognizes a position's leader epoch.
 const EPOCH_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Offset of the next record to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Position {
     pub(super) offset: i64,
-    /// Leader epoch of the record before it, so that the broker can report a truncation (KIP-320).
+    /// The leader epoch of the last consumed record, which lets the broker report truncation
+    /// (KIP-320).
     pub(super) leader_epoch: Option<i32>,
 }
 
@@ -25,9 +26,9 @@ pub(super) struct Position {
 pub(super) enum Lookup {
     /// The committed offset of the group.
     Committed,
-    /// An offset of the log, by this policy.
+    /// A reset with the given policy.
     Reset(OffsetReset),
-    /// An offset of the log, as the position is not in it any more.
+    /// A reset with the configured policy, because the position is out of range.
     OutOfRange,
 }
 
@@ -41,45 +42,47 @@ pub(super) struct PartitionState {
     pub(super) end: Option<i64>,
     /// Follower that the leader named as preferred read replica (KIP-392), and the end of its lease.
     preferred: Option<(i32, Instant)>,
-    /// Topic that the last response was about.
+    /// The topic ID that the last response referred to.
     pub(super) topic_id: Option<Uuid>,
-    /// Time since when the leader has not known the leader epoch of the position.
+    /// When the leader first rejected the position's leader epoch as unknown.
     pub(super) refused_since: Option<Instant>,
-    /// End of the pause after such a refusal.
+    /// The end of the backoff after that rejection.
     pub(super) resumes_at: Option<Instant>,
-    /// Number of the last assignment or seek; a response to a request with an older one is dropped.
+    /// The position version, which changes on every assignment or seek. Responses for an older
+    /// version are dropped.
     pub(super) version: u64,
 }
 
 impl PartitionState {
-    /// The follower to fetch from instead of the leader, until its lease ends.
+    /// Returns the follower to fetch from instead of the leader, unless its lease has expired.
     pub(super) fn preferred_replica(&self, now: Instant) -> Option<i32> {
         self.preferred.filter(|(_, expires_at)| now < *expires_at).map(|(node, _)| node)
     }
 
-    /// The position to fetch from, if there is one. A topic of the same name that was made anew begins its leader epochs
-    /// anew, so that of the position says nothing about it.
+    /// Returns the position to fetch from, if known. Drops the leader epoch if the topic ID has
+    /// changed, because epochs restart when a topic is recreated.
     pub(super) fn position_in(&self, topic_id: Uuid) -> Option<Position> {
         let position = self.position.ok()?;
         let is_other = self.topic_id.is_some_and(|known| known != topic_id);
         Some(if is_other { Position { leader_epoch: None, ..position } } else { position })
     }
 
-    /// Waits for a leader that knows the position's epoch. If none appears, it is that of a former topic of this name.
+    /// Backs off to wait for a leader that recognizes the position's epoch. If none appears in
+    /// time, assumes that the epoch belongs to a deleted topic with the same name and discards it.
     pub(super) fn epoch_refused(&mut self, partition: &TopicPartition, pause: Duration) {
         let now = Instant::now();
         self.resumes_at = Some(now + pause);
         let since = *self.refused_since.get_or_insert(now);
         let is_given_up = now.duration_since(since) >= EPOCH_WAIT_MAX;
         if let Some(position) = self.position.as_mut().ok().filter(|_| is_given_up) {
-            tracing::warn!(%partition, epoch = position.leader_epoch, "no leader knows the leader epoch of the position");
+            tracing::warn!(%partition, epoch = position.leader_epoch, "no leader recognizes the position's leader epoch; discarding the epoch");
             position.leader_epoch = None;
             self.refused_since = None;
         }
     }
 
-    /// Fetches from follower `node` until `expires_at`. Naming the same one again does not extend its lease, so the
-    /// leader is asked from time to time.
+    /// Fetches from follower `node` until `expires_at`. Choosing the same follower again does not
+    /// extend its lease, so the leader is consulted periodically.
     pub(super) fn prefer_replica(&mut self, node: i32, now: Instant, expires_at: Instant) {
         if self.preferred_replica(now) != Some(node) {
             self.preferred = Some((node, expires_at));
@@ -149,7 +152,8 @@ impl Positions {
         self.partitions.iter()
     }
 
-    /// Seeks: responses to earlier fetches of the partition are dropped. False if it is not assigned.
+    /// Sets the position and invalidates earlier fetches for the partition. Returns false if the
+    /// partition is not assigned.
     pub(super) fn seek(
         &mut self,
         partition: &TopicPartition,
@@ -178,7 +182,7 @@ impl Positions {
         }
     }
 
-    /// Partitions without a position, with their version.
+    /// Returns the partitions that need a position lookup, with their position versions.
     pub(super) fn lookups(&self) -> Vec<(TopicPartition, Lookup, u64)> {
         let lookups = self.partitions.iter().filter_map(|(key, state)| {
             state.position.err().map(|lookup| (key.clone(), lookup, state.version))
@@ -186,7 +190,7 @@ impl Positions {
         lookups.collect()
     }
 
-    /// All known positions: the offsets of an automatic commit.
+    /// Returns all known positions, which are the offsets to auto-commit.
     pub(super) fn consumed(&self) -> Vec<(TopicPartition, Position)> {
         let known = self.partitions.iter();
         known.filter_map(|(key, state)| Some((key.clone(), state.position.ok()?))).collect()

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use ottla_client_core::TopicPartition;
 use ottla_wire::records::{RecordHeader, TimestampType};
 
-/// A record that was read. Key, value and headers share memory with the response that brought them.
+/// A consumed record. Its key, value and headers share memory with the fetch response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerRecord {
-    /// Topic.
+    /// The topic name.
     pub topic: Arc<str>,
-    /// Partition.
+    /// The partition index.
     pub partition: i32,
     /// Offset in the partition.
     pub offset: i64,
@@ -19,9 +19,9 @@ pub struct ConsumerRecord {
     pub timestamp: i64,
     /// Whether the producer (`CreateTime`) or the broker (`LogAppendTime`) set the timestamp.
     pub timestamp_type: TimestampType,
-    /// Epoch of the leader that appended it, if known.
+    /// The epoch of the leader that appended the record, if known.
     pub leader_epoch: Option<i32>,
-    /// Key.
+    /// The key, or `None` for a null key.
     pub key: Option<Bytes>,
     /// Value; `None` is a tombstone.
     pub value: Option<Bytes>,
@@ -30,17 +30,17 @@ pub struct ConsumerRecord {
 }
 
 impl ConsumerRecord {
-    /// Topic and partition.
+    /// Returns the record's topic and partition.
     pub fn topic_partition(&self) -> TopicPartition {
         TopicPartition::new(Arc::clone(&self.topic), self.partition)
     }
 
-    /// The key as text; `None` without a key, or if it is not UTF-8.
+    /// Returns the key as a string, or `None` if it is null or not valid UTF-8.
     pub fn key_str(&self) -> Option<&str> {
         self.key.as_deref().and_then(|key| std::str::from_utf8(key).ok())
     }
 
-    /// The value as text; `None` for a tombstone, or if it is not UTF-8.
+    /// Returns the value as a string, or `None` if it is a tombstone or not valid UTF-8.
     pub fn value_str(&self) -> Option<&str> {
         self.value.as_deref().and_then(|value| std::str::from_utf8(value).ok())
     }

@@ -1,4 +1,5 @@
-//! Fetch sessions (KIP-227): after a full request, each one carries only what changed. Pure.
+//! Incremental fetch sessions (KIP-227). After one full request, each request carries only the
+//! changes. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +24,8 @@ pub(super) struct Session {
     epoch: i32,
     /// Partitions that the broker fetches for this session.
     partitions: BTreeMap<TopicPartition, PartitionFetch>,
-    /// Ends of partitions as the broker has told them last. It leaves out what has not changed, also when the partition was
-    /// given away and came back.
+    /// The last end offset that the broker reported for each partition. The broker omits unchanged
+    /// partitions, even if the consumer has since lost and regained them.
     ends: BTreeMap<TopicPartition, i64>,
 }
 
@@ -38,7 +39,7 @@ pub(super) struct SessionRequest {
 }
 
 impl Session {
-    /// The request after which the session fetches exactly `wanted`.
+    /// Builds the request that makes the session fetch exactly `wanted`.
     pub(super) fn request(
         &mut self,
         wanted: BTreeMap<TopicPartition, PartitionFetch>,
@@ -63,17 +64,17 @@ impl Session {
         SessionRequest { session_id: self.id, session_epoch: self.epoch, partitions, forgotten }
     }
 
-    /// Takes note of the end of a partition.
+    /// Records a partition's end offset.
     pub(super) fn ends_at(&mut self, partition: TopicPartition, end: i64) {
         self.ends.insert(partition, end);
     }
 
-    /// End of a partition that the session fetches.
+    /// Returns the end offset of a partition in the session, if known.
     pub(super) fn end(&self, partition: &TopicPartition) -> Option<i64> {
         self.ends.get(partition).copied().filter(|_| self.partitions.contains_key(partition))
     }
 
-    /// The request that closes the session, if the broker has one.
+    /// Returns the request that closes the session, or `None` if no session is open.
     pub(super) fn close(&self) -> Option<SessionRequest> {
         (self.id != 0).then_some(SessionRequest {
             session_id: self.id,
@@ -83,7 +84,7 @@ impl Session {
         })
     }
 
-    /// Moves on after a response with this error code and session id.
+    /// Updates the session from a response's error code and session ID.
     pub(super) fn responded(&mut self, code: ErrorCode, session_id: i32) {
         match code {
             ErrorCode::None if session_id == 0 => *self = Self::default(),
@@ -97,7 +98,8 @@ impl Session {
         }
     }
 
-    /// After a lost request the next one replaces the session, which the broker may still have.
+    /// Handles a lost request. The next request replaces the session, which the broker may still
+    /// have.
     pub(super) fn failed(&mut self) {
         self.epoch = 0;
     }
@@ -119,7 +121,7 @@ mod tests {
         entries.map(|(index, offset)| (TopicPartition::new("t", *index), fetch(*offset))).collect()
     }
 
-    /// Session id, epoch, partitions and forgotten partitions of the next request.
+    /// Returns the next request's session ID, epoch, partitions and forgotten partitions.
     fn next(session: &mut Session, offsets: &[(i32, i64)]) -> (i32, i32, Vec<i32>, Vec<i32>) {
         let request = session.request(wanted(offsets));
         (

@@ -1,4 +1,4 @@
-//! Records one by one: `recv`, and a stream.
+//! Consuming one record at a time, with `recv` or as a stream.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -11,14 +11,15 @@ use tokio::time::Sleep;
 use super::client::Consumer;
 use super::record::ConsumerRecord;
 
-/// Longest time for which records are returned without looking for other work of the consumer.
+/// Maximum time to keep returning records without doing the consumer's other work.
 const STEP_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Consumer {
-    /// Returns the next record, and waits for it as long as it takes.
+    /// Returns the next record, waiting indefinitely if necessary.
     ///
-    /// The limits of [`poll`](Self::poll) apply to each record: a member must come back within
-    /// `max.poll.interval.ms`. Automatic commits include a record only after the next call. Cancel-safe.
+    /// The rules of [`poll`](Self::poll) apply to each record: a group member must call again
+    /// within `max.poll.interval.ms`. Automatic commits include a record only after the next call.
+    /// Cancel-safe.
     ///
     /// ```no_run
     /// # mod ottla_client { pub use ottla_consumer::Consumer; pub use ottla_client_core::Error; }
@@ -30,7 +31,7 @@ impl Consumer {
     /// # }
     /// ```
     pub async fn recv(&mut self) -> Result<ConsumerRecord, Error> {
-        // A loop over waiting records never awaits anything else, and other tasks want their turn.
+        // A loop over buffered records would otherwise never yield, and would starve other tasks.
         tokio::task::coop::consume_budget().await;
         loop {
             if let Some(record) = self.next_record()? {
@@ -40,10 +41,10 @@ impl Consumer {
         }
     }
 
-    /// Turns the consumer into an endless stream of records.
+    /// Converts the consumer into an infinite stream of records.
     ///
-    /// An error is an item of the stream, and comes again as long as its cause lasts. The methods of the consumer are
-    /// available between two records:
+    /// Errors are yielded as stream items and repeat for as long as their cause persists. The
+    /// consumer's methods remain available between records:
     ///
     /// ```no_run
     /// # mod ottla_client { pub use ottla_consumer::Consumer; pub use ottla_client_core::Error; }
@@ -62,8 +63,8 @@ impl Consumer {
         ConsumerStream { consumer: self, timer: Box::pin(tokio::time::sleep(Duration::ZERO)) }
     }
 
-    /// The next record, if one has been fetched. Does the other work of a poll when an event is waiting or
-    /// `STEP_INTERVAL` has passed.
+    /// Returns the next buffered record, if any. Also does a poll's other work if an event is
+    /// pending or `STEP_INTERVAL` has elapsed.
     fn next_record(&mut self) -> Result<Option<ConsumerRecord>, Error> {
         if self.events.is_empty() && self.stepped_at.elapsed() < STEP_INTERVAL {
             let record = self.fetcher.take_records(&mut self.positions, 1)?.pop();
@@ -78,17 +79,17 @@ impl Consumer {
 /// Records of a consumer as a stream, from [`Consumer::into_stream`].
 pub struct ConsumerStream {
     consumer: Consumer,
-    /// Wakes the task when the consumer has work that no event announces.
+    /// Wakes the task for work that no event signals.
     timer: Pin<Box<Sleep>>,
 }
 
 impl ConsumerStream {
-    /// The consumer behind the stream: to commit, seek, pause, …
+    /// Returns the underlying consumer, for example to commit, seek or pause.
     pub fn consumer(&mut self) -> &mut Consumer {
         &mut self.consumer
     }
 
-    /// Ends the stream, and gives the consumer back.
+    /// Ends the stream and returns the consumer.
     pub fn into_consumer(self) -> Consumer {
         self.consumer
     }

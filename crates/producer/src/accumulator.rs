@@ -1,10 +1,12 @@
-//! Batches by partition, and the order in which they are sent. Pure.
+//! Collects records into per-partition batches and decides which batches to send next. Performs no
+//! I/O.
 //!
-//! A batch is open (takes records), then sealed (encoded), then in flight. A batch for another attempt returns to
-//! its position in its partition's order, and no later one overtakes it.
+//! A batch is first open (accepting records), then sealed (encoded), then in flight. A batch that
+//! must be retried returns to its original position in the partition's queue, so no later batch
+//! overtakes it.
 //!
 //! # Layout
-//! - [`queue`]: batches of one partition, and their sequences
+//! - [`queue`]: the batches and sequence numbers of one partition
 
 mod queue;
 
@@ -44,11 +46,12 @@ pub(super) struct Accumulator {
     /// Estimated compression ratio by topic.
     ratios: HashMap<Arc<str>, f32>,
     sealed_so_far: u64,
-    /// The first partition that the last request had no room for: the next drain begins with it.
+    /// The first partition that did not fit in the last request. The next drain starts there.
     resume_at: Option<TopicPartition>,
-    /// Callers that wait for all records. As long as there is one, batches are sent without lingering.
+    /// Number of flushes in progress. While it is nonzero, batches are sent without lingering.
     pub(super) flushes: usize,
-    /// The last failure of a batch that ended here, for the transaction that it belongs to.
+    /// The error of the last batch that failed inside the accumulator, to be reported to its
+    /// transaction.
     failure: Option<Error>,
 }
 
@@ -56,7 +59,7 @@ pub(super) struct Accumulator {
 #[derive(Debug)]
 pub(super) struct Added {
     pub(super) delivery: PendingDelivery,
-    /// True if the sender must look at the queue: the first of its batches was begun, or is complete.
+    /// Whether to wake the sender, because the queue's first batch was just created or completed.
     pub(super) wake: bool,
     /// Bytes by which the batch has grown.
     bytes: usize,
@@ -70,24 +73,24 @@ pub(super) struct Drained {
     pub(super) by_leader: BTreeMap<i32, Vec<SealedBatch>>,
     /// Partitions with a ready batch and no leader.
     pub(super) leaderless: Vec<TopicPartition>,
-    /// Brokers that took no request although a batch is ready.
+    /// Brokers that have a ready batch but cannot accept another request.
     pub(super) busy: Vec<i32>,
-    /// Time at which the next batch is ready: now, if another drain can take one.
+    /// When the next batch will be ready. Not later than now if another drain can take a batch.
     pub(super) next: Option<Millis>,
     /// True if a partition waits for the next epoch.
     pub(super) needs_new_epoch: bool,
 }
 
-/// Leaders, their capacity, and the identity for a drain.
+/// The inputs to a drain: the leaders, their capacity and the producer identity.
 pub(super) struct Routes<'a> {
     pub(super) leader: &'a dyn Fn(&TopicPartition) -> Option<i32>,
-    /// Returns true if a broker takes another request now.
+    /// Returns whether a broker can accept another request now.
     pub(super) may_send: &'a dyn Fn(i32) -> bool,
-    /// Returns true if a partition may be written to: always, without transactions.
+    /// Returns whether a partition may be written to. Always true without transactions.
     pub(super) may_write: &'a dyn Fn(&TopicPartition) -> bool,
     /// Set for idempotent producers.
     pub(super) identity: Option<Identity>,
-    /// Send batches without lingering, because their transaction ends.
+    /// Whether to send batches without lingering because their transaction is ending.
     pub(super) is_ending: bool,
 }
 
@@ -105,7 +108,7 @@ impl Accumulator {
         }
     }
 
-    /// The partition for a record without one; `chance` draws random numbers.
+    /// Chooses a partition for a record that does not specify one. `chance` returns random numbers.
     pub(super) fn choose(&mut self, choice: &Choice<'_>, chance: impl Fn() -> u64) -> i32 {
         let queued = |partition: i32| {
             let key = TopicPartition::new(Arc::clone(choice.topic), partition);
@@ -135,7 +138,7 @@ impl Accumulator {
             }
         }?;
         if !self.rules.partitioning.goes_by_key(content.key) {
-            // A record without room in the last batch has found that complete.
+            // If the record did not fit in the last batch, that batch counts as complete.
             let (bytes, is_complete) =
                 added.as_ref().map_or((0, true), |added| (added.bytes, added.batch_complete));
             self.partitioner.produced(&partition.topic, partition.partition, bytes, is_complete);
@@ -143,12 +146,12 @@ impl Accumulator {
         Ok(added)
     }
 
-    /// Partitions with batches that wait or are in flight.
+    /// Returns the partitions with queued or in-flight batches.
     pub(super) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.queues.iter().filter(|(_, queue)| !queue.is_idle()).map(|(partition, _)| partition)
     }
 
-    /// Topics with batches that wait or are in flight.
+    /// Returns the topics with queued or in-flight batches.
     pub(super) fn topics(&self) -> Vec<Arc<str>> {
         let mut topics: Vec<Arc<str>> =
             self.partitions().map(|partition| Arc::clone(&partition.topic)).collect();
@@ -156,12 +159,12 @@ impl Accumulator {
         topics
     }
 
-    /// Returns true if no batch waits or is in flight.
+    /// Returns true if no batch is queued or in flight.
     pub(super) fn is_empty(&self) -> bool {
         self.queues.values().all(Queue::is_idle)
     }
 
-    /// The outcomes of all batches that wait or are in flight.
+    /// Returns the outcomes of all queued and in-flight batches.
     pub(super) fn outcomes(&self) -> Vec<Arc<Outcome>> {
         let mut outcomes = Vec::new();
         for queue in self.queues.values() {
@@ -228,17 +231,18 @@ impl Accumulator {
                     queue.depart(&batch, self.rules.delivery_timeout);
                     learn(&mut self.ratios, &batch);
                     share.push(batch);
-                    // The one behind it may go at once, in a request of its own.
+                    // The partition's next batch may be ready immediately, for a separate request.
                     let next = queue.ready_at(&self.rules, ratio, is_flushing);
                     drained.next = [drained.next, next].into_iter().flatten().min();
                 }
                 Err((outcome, error)) => {
-                    // Its sequences are missing now.
+                    // The failed batch leaves a gap in the sequence numbers.
                     queue.misses(&Order::new(self.sealed_so_far));
                     let error = Error::Misuse { detail: error.to_string() };
                     self.failure = Some(error.clone());
                     outcome.fail(error);
-                    // No request is under way that would wake the sender for those behind it.
+                    // No request is in flight whose response would wake the sender for the
+                    // following batches.
                     drained.next = Some(now);
                 }
             }
@@ -247,7 +251,7 @@ impl Accumulator {
         drained
     }
 
-    /// The batch was written, now or by an earlier attempt.
+    /// Records that the batch was written, by this attempt or an earlier one.
     pub(super) fn settled(&mut self, batch: &SealedBatch) {
         let Some(queue) = self.queues.get_mut(&batch.partition) else { return };
         queue.arrive(&batch.order);
@@ -256,14 +260,15 @@ impl Accumulator {
         }
     }
 
-    /// The batch failed for good: if it is not written, brokers refuse the batches with later sequences.
+    /// Records that the batch failed permanently. If it was not written, brokers will reject
+    /// batches with later sequence numbers.
     pub(super) fn abandoned(&mut self, batch: &SealedBatch) {
         let Some(queue) = self.queues.get_mut(&batch.partition) else { return };
         queue.arrive(&batch.order);
         queue.gave_up(batch);
     }
 
-    /// The batch was dropped without being written.
+    /// Records that the batch was dropped without being written.
     pub(super) fn forget(&mut self, partition: &TopicPartition, order: &Order) {
         if let Some(queue) = self.queues.get_mut(partition) {
             queue.arrive(order);
@@ -271,7 +276,7 @@ impl Accumulator {
         }
     }
 
-    /// The batch, or the parts it was split into, needs another attempt.
+    /// Requeues the batch, or the parts it was split into, for a retry.
     pub(super) fn returned(&mut self, order: &Order, batches: Vec<SealedBatch>) {
         let Some(first) = batches.first() else { return };
         let Some(queue) = self.queues.get_mut(&first.partition) else { return };
@@ -282,17 +287,18 @@ impl Accumulator {
         }
     }
 
-    /// Returns true if no earlier batch is unsettled, so that a gap before this one can't close. Acknowledged batches
-    /// prove nothing: a broker that lost the producer's state accepts any sequence.
+    /// Returns true if no earlier batch is outstanding, which means that a sequence gap before this
+    /// batch can never be filled. Acknowledged batches prove nothing, because a broker that lost
+    /// the producer's state accepts any sequence number.
     pub(super) fn is_next(&self, batch: &SealedBatch) -> bool {
         let queue = self.queues.get(&batch.partition);
-        // After a gap it gets another sequence anyway.
+        // If a gap is already known, the batch will be renumbered anyway.
         queue.is_some_and(|queue| {
             queue.problem != Some(SequenceProblem::Gap) && !queue.is_open_before(&batch.order)
         })
     }
 
-    /// The partition's sequences differ from the broker's.
+    /// Records that the broker expects different sequence numbers for the partition.
     pub(super) fn sequences_differ(&mut self, partition: &TopicPartition) {
         if let Some(queue) = self.queues.get_mut(partition) {
             queue.report(SequenceProblem::Gap);
@@ -357,7 +363,8 @@ impl Accumulator {
         self.failure.is_some()
     }
 
-    /// Fails the batches that are certainly not written: those that no request has carried, and those behind a gap.
+    /// Fails the batches that are known to be unwritten: batches that were never sent, and batches
+    /// after a sequence gap.
     pub(super) fn fail_unwritten(&mut self, error: &Error) {
         for queue in self.queues.values_mut() {
             if queue.problem == Some(SequenceProblem::Gap) {
@@ -388,7 +395,7 @@ impl Accumulator {
     }
 }
 
-/// Steps in which the estimate follows batches that compress better or worse.
+/// Step sizes for adjusting the estimated compression ratio when batches compress better or worse.
 const RATIO_IMPROVES: f32 = 0.005;
 const RATIO_WORSENS: f32 = 0.05;
 

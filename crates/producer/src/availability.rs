@@ -1,27 +1,29 @@
-//! Brokers that take no requests, for `partitioner.availability.timeout.ms`. Pure.
+//! Tracks unresponsive brokers for `partitioner.availability.timeout.ms`. Performs no I/O.
 
 use std::collections::HashMap;
 
 use super::batch::Millis;
 
-/// The time since which brokers have taken no request while batches waited for them.
+/// Tracks how long each broker has been unable to accept requests while batches were waiting for
+/// it.
 #[derive(Debug, Default)]
 pub(super) struct Availability {
     stalled_since: HashMap<i32, Millis>,
 }
 
 impl Availability {
-    /// A batch waits for `broker`, or a request to it failed.
+    /// Records that a batch is waiting for `broker`, or that a request to it failed.
     pub(super) fn stalled(&mut self, broker: i32, now: Millis) {
         self.stalled_since.entry(broker).or_insert(now);
     }
 
-    /// `broker` responded.
+    /// Records that `broker` responded.
     pub(super) fn responded(&mut self, broker: i32) {
         self.stalled_since.remove(&broker);
     }
 
-    /// Clears brokers without batches: nothing is left that could show that they respond again.
+    /// Clears brokers that have no batches, because no request is left that could show that they
+    /// have recovered.
     pub(super) fn retain(&mut self, has_batches: impl Fn(i32) -> bool) {
         self.stalled_since.retain(|broker, _| has_batches(*broker));
     }

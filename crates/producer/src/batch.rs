@@ -1,4 +1,4 @@
-//! A batch of records of one partition. Pure.
+//! Record batches for a single partition. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::delivery::{BatchResult, Outcome};
 use super::sequences::Identity;
 
-/// Room that a new batch has at most: few are larger, and some stay small.
+/// Maximum initial capacity of a batch. Few batches grow larger, and some stay small.
 const CAPACITY_MAX: usize = 64 * 1024;
 
 /// Milliseconds since the producer was started.
@@ -42,7 +42,7 @@ impl Order {
     }
 }
 
-/// A batch that takes records.
+/// A batch that still accepts records.
 #[derive(Debug)]
 pub(super) struct OpenBatch {
     builder: BatchBuilder,
@@ -51,10 +51,10 @@ pub(super) struct OpenBatch {
     memory: Option<OwnedSemaphorePermit>,
 }
 
-/// An encoded batch, as each attempt sends it.
+/// An encoded batch, ready to be sent or resent.
 #[derive(Debug)]
 pub(super) struct SealedBatch {
-    /// Its position among the batches of the producer.
+    /// The position among all of the producer's batches.
     pub(super) order: Order,
     pub(super) partition: TopicPartition,
     pub(super) bytes: Bytes,
@@ -62,21 +62,21 @@ pub(super) struct SealedBatch {
     /// Sequence of the first record, as in `bytes`.
     pub(super) base_sequence: Option<i32>,
     pub(super) created_at: Millis,
-    /// Requests that carried it.
+    /// Number of times the batch has been sent.
     pub(super) attempts: u32,
-    /// Pauses so far, for the backoff.
+    /// Number of backoffs so far, which determines the length of the next one.
     pub(super) pauses: u32,
     pub(super) not_before: Millis,
     /// True after an attempt that may have written the batch without an acknowledgement.
     pub(super) may_be_written: bool,
     pub(super) outcome: Arc<Outcome>,
     pub(super) uncompressed: usize,
-    /// Its share of `buffer.memory`, released on drop.
+    /// The batch's share of `buffer.memory`, released on drop.
     memory: Option<OwnedSemaphorePermit>,
 }
 
 impl OpenBatch {
-    /// An empty batch with room for so many bytes.
+    /// Creates an empty batch, preallocating up to `capacity` bytes.
     pub(super) fn new(
         partition: TopicPartition,
         compression: Compression,
@@ -90,7 +90,7 @@ impl OpenBatch {
         Self { builder, outcome: Outcome::new(partition), created_at, memory }
     }
 
-    /// Returns true if the record fits; an empty batch takes any.
+    /// Returns whether the record fits. Any record fits in an empty batch.
     pub(super) fn has_room(&self, content: &Content<'_>, ratio: f32, batch_size: usize) -> bool {
         let next = self.builder.next_record_bytes(
             content.timestamp,
@@ -123,12 +123,12 @@ impl OpenBatch {
         &self.outcome
     }
 
-    /// Size before compression, the upper bound of the size on the wire.
+    /// Returns the uncompressed size, which serves as the upper bound of the size on the wire.
     pub(super) fn size(&self) -> usize {
         self.builder.uncompressed_bytes()
     }
 
-    /// Compresses and numbers the batch.
+    /// Assigns sequence numbers and compresses the batch.
     pub(super) fn seal(
         mut self,
         order: Order,
@@ -159,7 +159,7 @@ impl OpenBatch {
 }
 
 impl SealedBatch {
-    /// Gives the batch new sequences, after the producer's epoch was bumped.
+    /// Assigns new sequence numbers after a producer epoch bump.
     pub(super) fn renumber(&mut self, identity: Identity, first: i32) {
         let Ok(header) = BatchHeader::read(&self.bytes) else { return };
         let mut header = BatchHeader {
@@ -178,8 +178,9 @@ impl SealedBatch {
         self.base_sequence = Some(first);
     }
 
-    /// Splits a batch that is too large for the broker into batches of at most `batch_size` and half its size, each
-    /// with at least one record, with consecutive sequences. The batch's outcome refers to those of its parts.
+    /// Splits a batch that is too large for the broker. Each part is limited to `batch_size` and to
+    /// half the original size, but holds at least one record. The parts have consecutive sequence
+    /// numbers, and the original outcome links to their outcomes.
     pub(super) fn split(
         self,
         compression: Compression,
@@ -228,7 +229,7 @@ impl SealedBatch {
             let part = part.seal(self.order.part(index), numbers);
             sealed.push(part.map_err(|(_, error)| error)?);
         }
-        // The last part ends last, so it holds the memory of the whole batch.
+        // The last part completes last, so it holds the memory of the whole batch.
         if let Some(last) = sealed.last_mut() {
             last.memory = self.memory;
         }
@@ -237,7 +238,7 @@ impl SealedBatch {
     }
 }
 
-/// The reason for which a batch can't be split.
+/// An error from splitting a batch.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SplitError {
     #[error(transparent)]

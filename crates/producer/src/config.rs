@@ -1,4 +1,4 @@
-//! A producer's properties.
+//! Producer configuration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,12 +14,12 @@ pub enum Acks {
     None,
     /// The leader.
     Leader,
-    /// All that are in sync.
+    /// All in-sync replicas.
     All,
 }
 
 impl Acks {
-    /// The number on the wire.
+    /// Returns the protocol value of `acks`.
     pub const fn id(self) -> i16 {
         match self {
             Self::None => 0,
@@ -29,17 +29,18 @@ impl Acks {
     }
 }
 
-/// Choice of the partition for records without one.
+/// How to choose a partition for records that do not specify one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioning {
-    /// By the hash of the key; without one, a partition for as long as it takes to fill a batch (KIP-794).
+    /// Hash the key. Records without a key stick to one partition until they fill a batch
+    /// (KIP-794).
     BuiltIn {
         /// `partitioner.ignore.keys`.
         ignore_keys: bool,
         /// `partitioner.adaptive.partitioning.enable`: prefer partitions with short queues.
         adaptive: bool,
     },
-    /// Each partition in turn, whatever the key.
+    /// Use each partition in turn, regardless of the key.
     RoundRobin,
 }
 
@@ -70,11 +71,11 @@ pub struct ProducerConfig {
     pub idempotence: bool,
     /// `partitioner.class` and its settings.
     pub partitioning: Partitioning,
-    /// `partitioner.rack.aware`: records without a key go to leaders in the rack that `client.rack` names, if there
+    /// `partitioner.rack.aware`: sends records without a key to leaders in `client.rack`, if there
     /// are any (KIP-1123).
     pub rack_aware: bool,
-    /// `partitioner.availability.timeout.ms`: records without a key avoid a broker that has taken no request for this
-    /// long; zero never does.
+    /// `partitioner.availability.timeout.ms`: records without a key avoid a broker that has been
+    /// unresponsive for this long. Zero disables this.
     pub availability_timeout: Duration,
     /// Asks brokers to create missing topics. Kafka's producers always do, so there is no property for it.
     pub create_topics: bool,
@@ -84,12 +85,12 @@ pub struct ProducerConfig {
     pub transaction_timeout: Duration,
 }
 
-/// Most requests in flight for an idempotent producer: a broker remembers this many batches of each producer, and
-/// does not recognise older ones when they are sent again.
+/// Maximum number of in-flight requests for an idempotent producer. A broker remembers this many
+/// batches per producer and does not recognize retries of older batches.
 pub(super) const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
 
 impl ProducerConfig {
-    /// Defaults, for the given `host:port` addresses.
+    /// Creates the default configuration for a comma-separated list of `host:port` addresses.
     pub fn new(bootstrap_servers: &str) -> Self {
         Self {
             client: ClientConfig {
@@ -117,7 +118,8 @@ impl ProducerConfig {
         }
     }
 
-    /// Reads Kafka's producer properties from pairs of key and value, and logs the warnings.
+    /// Parses Kafka producer properties from key-value pairs and logs any warnings. Fails if a
+    /// setting is missing or invalid.
     ///
     /// ```
     /// use ottla_producer::ProducerConfig;
@@ -132,7 +134,8 @@ impl ProducerConfig {
         Ok(Self::from_properties(&pairs.collect())?.with_logged_warnings())
     }
 
-    /// Reads Kafka's producer properties.
+    /// Parses Kafka producer properties and returns the configuration with any warnings. Fails if a
+    /// setting is missing or invalid.
     pub fn from_properties(
         values: &BTreeMap<String, String>,
     ) -> Result<Configured<ProducerConfig>, ConfigError> {
@@ -172,7 +175,8 @@ impl ProducerConfig {
         Ok(properties.finish(config))
     }
 
-    /// `asked` is the configured value; without one, settings that contradict idempotence turn it off.
+    /// Resolves `enable.idempotence`, whose configured value is `asked`. If it is unset,
+    /// conflicting settings disable idempotence instead of causing an error.
     fn settle_idempotence(&self, asked: Option<bool>) -> Result<bool, ConfigError> {
         if asked == Some(false) {
             return Ok(false);
@@ -285,7 +289,7 @@ mod tests {
 
     #[test]
     fn idempotence_is_off_with_contradicting_settings_unless_configured() {
-        // properties, idempotent or refused
+        // properties, whether idempotent (`None` if rejected)
         let cases: [(&[(&str, &str)], Option<bool>); 7] = [
             (&[], Some(true)),
             (&[("acks", "1")], Some(false)),

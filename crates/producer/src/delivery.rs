@@ -1,4 +1,4 @@
-//! Results of batches, shared by the callers that await one of their records.
+//! Batch results, shared by all callers that await a record in the batch.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,22 +20,22 @@ pub(super) struct Outcome {
 
 #[derive(Clone, Debug)]
 pub(super) enum BatchResult {
-    /// Appended from this offset on; a timestamp if the broker set one.
+    /// Appended at `base_offset`. `append_time` is set if the broker assigned the timestamp.
     Appended { base_offset: i64, append_time: Option<i64> },
-    /// Not written; single records may have errors of their own (KIP-467).
+    /// The batch failed. Individual records may have more specific errors (KIP-467).
     Failed { error: Error, of_records: Vec<(u32, Error)> },
     /// Split into smaller batches, each with the index of its first record.
     Split(Vec<(u32, Arc<Outcome>)>),
 }
 
 impl Outcome {
-    /// The pending result of a batch of this partition.
+    /// Creates the pending result of a batch for `partition`.
     pub(super) fn new(partition: TopicPartition) -> Arc<Self> {
         Arc::new(Self { partition, result: OnceLock::new(), known: Notify::new() })
     }
 
-    /// Sets the result and wakes all waiters. Only the first result counts: a late response does not revive an
-    /// expired batch.
+    /// Sets the result and wakes all waiters. The first result wins, so a late response does not
+    /// revive an expired batch.
     pub(super) fn settle(&self, result: BatchResult) -> bool {
         let first = self.result.set(result).is_ok();
         self.known.notify_waiters();
@@ -62,7 +62,7 @@ impl Outcome {
         }
     }
 
-    /// Waits until the batch, and all parts it was split into, are settled.
+    /// Waits until the batch and all parts it was split into have completed.
     pub(super) async fn wait(self: Arc<Self>) {
         let mut open = vec![self];
         while let Some(outcome) = open.pop() {
@@ -74,11 +74,11 @@ impl Outcome {
     }
 }
 
-/// The result of one record, to be awaited. Dropping it does not cancel the record.
-#[must_use = "awaiting it tells whether the record was written"]
+/// A future for the result of sending one record. Dropping it does not cancel the send.
+#[must_use = "await it to find out whether the record was written"]
 pub struct Delivery {
     pending: PendingDelivery,
-    /// The wait for a result that was not there when it was asked for.
+    /// Created only if the result is not ready on the first poll.
     waiting: Option<Waiting>,
 }
 
@@ -97,14 +97,15 @@ pub(super) struct BatchedRecord {
 #[derive(Clone, Debug)]
 pub(super) struct PendingDelivery {
     pub(super) outcome: Arc<Outcome>,
-    /// Index of the first record whose failure counts.
+    /// The index of the first record that this delivery covers.
     pub(super) first: u32,
-    /// The last one.
+    /// The last record that this delivery covers.
     pub(super) record: BatchedRecord,
 }
 
 impl PendingDelivery {
-    /// The result, if it is there. Otherwise `outcome` is that of the batch, or part of a batch, that has to be settled.
+    /// Returns the result if it is available. Otherwise leaves `outcome` pointing at the batch, or
+    /// part of a batch, to wait for.
     fn known(&mut self) -> Option<Result<RecordMetadata, Error>> {
         loop {
             let record = &mut self.record;
@@ -128,7 +129,7 @@ impl PendingDelivery {
                     let Some(((start, part), earlier)) = parts[..after].split_last() else {
                         return Some(Err(Error::Closed));
                     };
-                    // What this stands for may lie in several parts, each with a result of its own.
+                    // The covered records may span several parts, each with its own result.
                     let mut end = *start;
                     for (start, part) in earlier.iter().rev() {
                         if end <= self.first {
@@ -164,15 +165,16 @@ impl PendingDelivery {
 }
 
 impl Delivery {
-    /// A number that the records of one batch share: their results come together. It may be given again once no delivery
-    /// of the batch is left.
+    /// Returns an ID shared by the records of one batch, whose results arrive together. The ID may
+    /// be reused once all of the batch's deliveries have been dropped.
     #[must_use]
     pub fn batch(&self) -> usize {
         Arc::as_ptr(&self.pending.outcome).addr()
     }
 
-    /// Has this one stand for a later record as well, if that is in the same batch. Its result is then that of the later
-    /// record, or the failure of any between them. Otherwise the other delivery is returned.
+    /// Merges `later` into this delivery if it is for a later record in the same batch. The result
+    /// is then that of the later record, or the error of any record in the merged range. Returns
+    /// `later` if it cannot be merged.
     pub fn absorb(&mut self, later: Delivery) -> Option<Delivery> {
         let Self { pending, waiting: None } = self else { return Some(later) };
         let is_next = Arc::ptr_eq(&pending.outcome, &later.pending.outcome)
@@ -196,7 +198,7 @@ impl Future for Delivery {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let Self { pending, waiting } = &mut *self;
-        // Most results are there by the time somebody asks: only a wait allocates.
+        // Most results are ready by the first poll, so allocate only when it is necessary to wait.
         if waiting.is_none()
             && let Some(result) = pending.known()
         {

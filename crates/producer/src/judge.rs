@@ -1,4 +1,4 @@
-//! The consequence of a broker's response for a batch. Pure.
+//! Decides what to do with a batch, given the broker's response. Performs no I/O.
 
 use ottla_wire::ErrorCode;
 
@@ -7,20 +7,20 @@ use ottla_wire::ErrorCode;
 pub(super) enum Verdict {
     /// The batch is written.
     Done,
-    /// An earlier attempt wrote it, at an offset that the broker does not have.
+    /// An earlier attempt wrote the batch, but the broker no longer knows at which offset.
     Duplicate,
-    /// Send it again after a pause.
+    /// Retry after a backoff.
     Again,
-    /// Send it again under a new epoch, because the broker expects another sequence.
+    /// Retry with a new epoch, because the broker expects a different sequence number.
     AgainUnderNewEpoch,
-    /// Split it into smaller batches.
+    /// Split the batch into smaller batches.
     Split,
-    /// Fail it.
+    /// Fail the batch.
     Refused,
 }
 
-/// Returns true if an attempt with this error certainly wrote nothing. A broker that loses a partition while replicas copy
-/// the batch does not know whether they have it.
+/// Returns true if this error guarantees that nothing was written. A broker that loses leadership
+/// during replication cannot know whether the followers have the batch.
 pub(super) fn is_unwritten(code: ErrorCode) -> bool {
     use ErrorCode::*;
     match code {
@@ -32,15 +32,15 @@ pub(super) fn is_unwritten(code: ErrorCode) -> bool {
     }
 }
 
-/// The facts that a verdict needs.
+/// The inputs to a verdict.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Facts {
     pub(super) code: ErrorCode,
     pub(super) record_count: i32,
     pub(super) retries_left: bool,
-    /// True if no earlier batch of the partition is unsettled; `None` without idempotence.
+    /// True if no earlier batch of the partition is outstanding. `None` without idempotence.
     pub(super) is_next: Option<bool>,
-    /// True for a batch of a transaction: only its coordinator bumps the epoch, after an abort.
+    /// True for a transactional batch. Only the coordinator can bump its epoch, after an abort.
     pub(super) is_transactional: bool,
 }
 
@@ -49,10 +49,12 @@ pub(super) fn judge(facts: &Facts) -> Verdict {
     match (facts.code, facts.is_next) {
         (ErrorCode::None, _) => Verdict::Done,
         (ErrorCode::DuplicateSequenceNumber, Some(_)) => Verdict::Duplicate,
-        // Splitting does not count as a retry: each part is smaller than the refused batch.
+        // Splitting does not count as a retry, because each part is smaller than the rejected
+        // batch.
         (ErrorCode::MessageTooLarge, _) if facts.record_count > 1 => Verdict::Split,
         _ if !facts.retries_left => Verdict::Refused,
-        // An earlier batch is unsettled; once it is written, the sequence fits.
+        // An earlier batch is outstanding. Once it is written, this sequence number will be in
+        // order.
         (ErrorCode::OutOfOrderSequenceNumber, Some(false)) => Verdict::Again,
         (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId, Some(_)) => {
             if facts.is_transactional { Verdict::Refused } else { Verdict::AgainUnderNewEpoch }

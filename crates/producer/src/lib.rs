@@ -1,15 +1,18 @@
-//! Kafka producer.
+//! A Kafka producer.
 //!
-//! The caller's task adds records to batches in the accumulator, and the sender task sends them. Their memory is
-//! bounded by `buffer.memory`: without room a caller waits, at most `max.block.ms`.
+//! The calling task appends records to batches in the accumulator, and a background sender task
+//! sends the batches. Their total memory is limited by `buffer.memory`. When the buffer is full,
+//! the caller waits for up to `max.block.ms`.
 //!
 //! # Layout
-//! - `producer`: the public type
-//! - `accumulator`, `batch`: records by partition, and the order in which batches go (pure)
-//! - `partitioner`, `availability`, `sequences`, `judge`: choosing partitions, sequence numbers, error handling (pure)
-//! - `sender`, `link`: the sender task, and a task for each broker; `metrics`: its measurements
-//! - `transactions`: the state machine of transactions, and its requests; `transactional`: the methods for them
-//! - `config`, `record`, `delivery`: settings, records, and results to await
+//! - `producer`: the public API
+//! - `accumulator`, `batch`: per-partition batching and send order (no I/O)
+//! - `partitioner`, `availability`, `sequences`, `judge`: partition choice, sequence numbers and
+//!   error handling (no I/O)
+//! - `sender`, `link`, `metrics`: the sender task, the per-broker tasks and their metrics
+//! - `transactions`, `transactional`: the transaction state machine and its requests; the public
+//!   transaction methods
+//! - `config`, `record`, `delivery`: settings, records and delivery futures
 
 #![warn(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! The task that sends to one broker: requests in order, responses as they come.
+//! The per-broker task, which sends Produce requests in order and reports responses as they arrive.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,9 +25,9 @@ const IMPLICIT_FROM: i16 = 12;
 /// Batches of one request, at most one for each partition.
 pub(super) struct Shipment {
     pub(super) batches: Vec<SealedBatch>,
-    /// Ids of their topics; zero where unknown.
+    /// The topic IDs of the batches, or zero if unknown.
     pub(super) topic_ids: HashMap<Arc<str>, Uuid>,
-    /// The transaction that they belong to.
+    /// The transaction that the batches belong to.
     pub(super) transaction: Option<TransactionOfBatches>,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct TransactionOfBatches {
     pub(super) is_implicit: bool,
 }
 
-/// The end of a produce request.
+/// The result of a Produce request.
 pub(super) struct Report {
     pub(super) node: i32,
     pub(super) batches: Vec<SealedBatch>,
@@ -50,7 +50,8 @@ pub(super) struct Report {
 #[derive(Clone, Debug)]
 pub(super) struct Failure {
     pub(super) error: Error,
-    /// False if the request never left, so that it counts as no attempt and wrote nothing.
+    /// False if the request was never sent, in which case it wrote nothing and does not count as an
+    /// attempt.
     pub(super) was_sent: bool,
 }
 
@@ -73,7 +74,7 @@ pub(super) struct Answers {
     pub(super) unanswered: bool,
 }
 
-/// Sends to one broker in order until the sender drops its end.
+/// Sends requests to one broker in order, until the sender closes the channel.
 pub(super) async fn run(
     cluster: Cluster,
     node: i32,
@@ -88,7 +89,7 @@ pub(super) async fn run(
             Ok(Some(pending)) => pending,
             settled => {
                 let outcome = settled.map(|_| Answers { unanswered: true, ..Answers::default() });
-                // The sender ends only after all batches are settled.
+                // The sender exits only after all batches have completed.
                 let _ = events.send(Event::Answered(Report { node, batches, outcome })).await;
                 continue;
             }

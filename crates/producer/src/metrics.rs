@@ -1,4 +1,4 @@
-//! The producer's own metrics, measured by the sender for each request and never for a record.
+//! Producer metrics. The sender records them per request, never per record.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use ottla_client_core::metrics::ClientKind::Producer;
 use super::batch::SealedBatch;
 use super::sender::Shared;
 
-/// Measures the batches of a request. As in Kafka, records that are sent again count again.
+/// Records metrics for the batches of a request. As in Kafka, retried records are counted again.
 pub(super) fn shipped(shared: &Shared, batches: &[SealedBatch]) {
     let Some(mut meters) = shared.cluster.meters() else { return };
     let now = shared.now();
@@ -20,7 +20,7 @@ pub(super) fn shipped(shared: &Shared, batches: &[SealedBatch]) {
     }
 }
 
-/// Measures the time for which a response holds the producer back.
+/// Records a response's throttle time.
 pub(super) fn throttled(shared: &Shared, time: Duration) {
     if let Some(mut meters) = shared.cluster.meters() {
         meters.sample(Producer, "produce.throttle.time", time.as_millis() as f64);

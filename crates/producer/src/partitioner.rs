@@ -1,7 +1,8 @@
-//! Partitions for records without one. Pure.
+//! Chooses partitions for records that do not specify one. Performs no I/O.
 //!
-//! With a key: its murmur2 hash over all partitions, as in every Kafka client. Without: one partition until about
-//! `batch.size` bytes went there (KIP-794), then another, less likely the longer its queue is.
+//! A record with a key is partitioned by the key's murmur2 hash, as in the Java client. Records
+//! without a key stick to one partition for about `batch.size` bytes (KIP-794). The next partition
+//! is then chosen at random, favoring short queues.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,12 +13,12 @@ use ottla_wire::murmur2::partition_for_key;
 use super::config::Partitioning;
 use super::record::RecordRef;
 
-/// The facts that a choice depends on.
+/// The inputs for choosing a partition.
 pub(super) struct Choice<'a> {
     pub(super) topic: &'a Arc<str>,
     pub(super) key: Option<&'a [u8]>,
     pub(super) partition_count: i32,
-    /// Partitions for records without a key.
+    /// Returns the candidate partitions for records without a key.
     pub(super) available: &'a dyn Fn() -> Vec<i32>,
 }
 
@@ -25,7 +26,7 @@ pub(super) struct Choice<'a> {
 pub(super) struct Partitioner {
     partitioning: Partitioning,
     batch_size: usize,
-    /// Searched for each record.
+    /// Looked up for every record.
     topics: HashMap<Arc<str>, Sticky, RandomState>,
 }
 
@@ -37,12 +38,13 @@ struct Sticky {
 }
 
 impl Partitioning {
-    /// True if the key of a record decides.
+    /// Returns whether the record's key determines its partition.
     pub(super) fn goes_by_key(self, key: Option<&[u8]>) -> bool {
         key.is_some() && matches!(self, Self::BuiltIn { ignore_keys: false, .. })
     }
 
-    /// True if a record that would begin a batch may go to another partition instead, where the last one is complete.
+    /// Returns whether a record that would start a new batch may switch partitions, now that the
+    /// previous batch is complete.
     pub(super) fn may_move_on(self, record: &RecordRef<'_>) -> bool {
         let is_sticky = matches!(self, Self::BuiltIn { .. }) && !self.goes_by_key(record.key);
         is_sticky && record.partition.is_none()
@@ -54,7 +56,8 @@ impl Partitioner {
         Self { partitioning, batch_size: batch_size.max(1), topics: HashMap::default() }
     }
 
-    /// The partition for a record; `queued` counts a partition's waiting batches, `chance` draws random numbers.
+    /// Chooses the partition for a record. `queued` counts a partition's waiting batches, and
+    /// `chance` returns random numbers.
     pub(super) fn choose(
         &mut self,
         choice: &Choice<'_>,
@@ -92,7 +95,8 @@ impl Partitioner {
         }
     }
 
-    /// Counts a record of `bytes` for `partition`; the next one may go elsewhere once `batch_complete`.
+    /// Counts `bytes` toward the sticky partition. The partition may change once `batch_complete`
+    /// is true.
     pub(super) fn produced(
         &mut self,
         topic: &Arc<str>,
@@ -105,7 +109,8 @@ impl Partitioner {
             return;
         }
         sticky.bytes += bytes;
-        // Changing the partition in the middle of a batch would leave a small one, so wait a little for its end.
+        // Switching partitions in the middle of a batch would leave a small batch, so allow some
+        // slack to fill it.
         let enough = sticky.bytes >= self.batch_size && batch_complete;
         if enough || sticky.bytes >= self.batch_size.saturating_mul(2) {
             sticky.partition = None;
@@ -123,7 +128,7 @@ fn draw(choice: &Choice<'_>, adaptive: bool, queued: impl Fn(i32) -> usize, chan
     }
     let lengths: Vec<u64> = available.iter().map(|partition| queued(*partition) as u64).collect();
     let longest = lengths.iter().copied().max().unwrap_or(0);
-    // Weights: the shorter the queue, the larger; the longest queue has weight 1.
+    // Shorter queues get larger weights. The longest queue has weight 1.
     let total: u64 = lengths.iter().map(|length| longest + 1 - length).sum();
     let mut position = chance % total.max(1);
     for (partition, length) in available.iter().zip(&lengths) {
@@ -149,7 +154,7 @@ mod tests {
     fn keys_map_to_the_partitions_of_kafka_clients() {
         let topic: Arc<str> = "t".into();
         let mut partitioner = built_in(100);
-        // Facts of kafka-clients 4.3.1: toPositive(murmur2(key)) % 10.
+        // Values from kafka-clients 4.3.1: toPositive(murmur2(key)) % 10.
         for (key, expected) in [("21", 0), ("foobar", 6)] {
             let choice = Choice {
                 topic: &topic,
@@ -189,7 +194,7 @@ mod tests {
             Choice { topic: &topic, key: None, partition_count: 4, available: &|| vec![0, 1, 3] };
         let mut drawn = [0; 4];
         for chance in 0..70 {
-            // Queues of 0, 3 and 2 batches: 4, 1 and 2 weight of 7.
+            // Queues of 0, 3 and 2 batches get weights 4, 1 and 2 out of 7.
             let queued = |partition: i32| [0, 3, 9, 2][partition as usize];
             drawn[draw(&choice, true, queued, chance) as usize] += 1;
         }

@@ -1,4 +1,4 @@
-//! The producer.
+//! The producer's public API.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -22,12 +22,12 @@ use super::record::{ProducerRecord, RecordRef};
 use super::sender::{Sender, Shared};
 use super::transactions::TransactionManager;
 
-/// Batches for which there has to be memory again before a caller that found none goes on, unless that is a larger share of
-/// `buffer.memory` than one part in [`WAIT_SHARE`].
+/// A caller blocked on memory resumes once there is room for this many batches, or for
+/// `buffer.memory` divided by [`WAIT_SHARE`], whichever is less.
 const WAIT_BATCHES: u32 = 32;
 const WAIT_SHARE: usize = 8;
 
-/// Sends records; cheap to clone, all clones share batches and connections.
+/// A Kafka producer. Cheap to clone; all clones share batches and connections.
 ///
 /// ```no_run
 /// use ottla_producer::{Producer, ProducerConfig, ProducerRecord};
@@ -46,7 +46,7 @@ pub struct Producer {
     _life: Arc<Life>,
 }
 
-/// Ends the sender when the last clone of a producer is gone.
+/// Stops the sender when the last clone of the producer is dropped.
 struct Life(Arc<Shared>);
 
 impl Drop for Life {
@@ -57,7 +57,9 @@ impl Drop for Life {
 }
 
 impl Producer {
-    /// Prepares a producer; connects when the first record is sent. Must be called inside a tokio runtime.
+    /// Creates a producer that connects when the first record is sent. Must be called inside a
+    /// tokio runtime. Fails if the bootstrap list is invalid or the compression settings need a
+    /// disabled feature.
     pub fn new(mut config: ProducerConfig) -> Result<Producer, Error> {
         check_compression(config.compression)?;
         if let (Some(id), true) = (&config.transactional_id, config.client.client_id.is_empty()) {
@@ -67,7 +69,7 @@ impl Producer {
         Ok(Self::over(cluster, config))
     }
 
-    /// A producer over connections that are there already.
+    /// Creates a producer that shares the connections of an existing `cluster`.
     pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer {
         let attributes = [("transactional_id", config.transactional_id.as_deref())];
         cluster.push_metrics(ClientKind::Producer, &config.client, &attributes);
@@ -107,12 +109,13 @@ impl Producer {
         }
     }
 
-    /// The cluster that the records go to.
+    /// Returns the cluster that this producer uses.
     pub fn cluster(&self) -> &Cluster {
         &self.shared.cluster
     }
 
-    /// The id under which brokers know the metrics of this producer: see [`Cluster::client_instance_id`].
+    /// Returns the ID that identifies this producer's metrics to brokers. See
+    /// [`Cluster::client_instance_id`].
     pub async fn client_instance_id(&self, timeout: Duration) -> Result<Uuid, Error> {
         self.shared.cluster.client_instance_id(timeout).await
     }
@@ -136,7 +139,7 @@ impl Producer {
         .await
     }
 
-    /// As [`send`](Self::send), for a record whose parts lie elsewhere.
+    /// Like [`send`](Self::send), but borrows the record's data.
     pub async fn send_ref(&self, record: &RecordRef<'_>) -> Result<Delivery, Error> {
         let sent = self.send_record(record).await;
         if let (Some(transactions), Err(error)) = (&self.shared.transactions, &sent)
@@ -160,7 +163,7 @@ impl Producer {
                 ),
             });
         }
-        // Most records wait for nothing, and need no look at the clock.
+        // Most sends never block, so read the clock lazily.
         let mut deadline = None;
         let mut until = || *deadline.get_or_insert(Instant::now() + self.shared.config.max_block);
         let RecordRef { key, value, headers, .. } = *record;
@@ -178,14 +181,15 @@ impl Producer {
         }
     }
 
-    /// The number of partitions of a topic, waiting at most `max.block.ms` for metadata.
+    /// Returns a topic's partition count, waiting up to `max.block.ms` for metadata.
     pub async fn partitions_of(&self, topic: &str) -> Result<i32, Error> {
         let deadline = Instant::now() + self.shared.config.max_block;
         let image = self.metadata_for(topic, None, deadline).await?;
         Ok(partition_count(&image, topic))
     }
 
-    /// Sends all records that were added before, without lingering, and waits until each is written or failed.
+    /// Sends all buffered records without lingering, and waits until each has been written or has
+    /// failed.
     pub async fn flush(&self) {
         let outcomes = {
             let mut accumulator = self.shared.accumulator.lock();
@@ -199,7 +203,8 @@ impl Producer {
         }
     }
 
-    /// Takes no more records, waits at most `timeout` for earlier ones, aborts an open transaction, and disconnects.
+    /// Stops accepting records, flushes, aborts any open transaction and disconnects. If `timeout`
+    /// expires first, the remaining records fail and `Error::Timeout` is returned.
     pub async fn close(&self, timeout: Duration) -> Result<(), Error> {
         begin_closing(&self.shared);
         let ending = async {
@@ -287,7 +292,7 @@ impl Producer {
         Err(Error::Timeout { operation, timeout_ms: waited, last: timed_out })
     }
 
-    /// Partition of a record; none if there is no metadata of it.
+    /// Returns the record's partition, or `None` if the metadata for it is missing.
     fn partition_of(
         &self,
         accumulator: &mut Accumulator,
@@ -319,8 +324,9 @@ impl Producer {
         Ok(Some(TopicPartition::new(Arc::clone(name), partition)))
     }
 
-    /// Partitions for records without a key. Those with a leader, without brokers that have stalled for
-    /// `partitioner.availability.timeout.ms`, and only those in the client's rack if there are any (KIP-1123).
+    /// Returns the candidate partitions for records without a key. Candidates must have a leader.
+    /// Where possible, this excludes leaders that have stalled for
+    /// `partitioner.availability.timeout.ms` and leaders outside the client's rack (KIP-1123).
     fn available_partitions(&self, image: &MetadataImage, topic: &TopicMetadata) -> Vec<i32> {
         let config = &self.shared.config;
         let with_leader: Vec<(i32, i32)> = topic
@@ -363,10 +369,10 @@ impl Producer {
         partition: &mut Option<TopicPartition>,
         memory: &mut Option<OwnedSemaphorePermit>,
     ) -> Result<Attempt, Error> {
-        // The time is that of a new batch.
+        // The time is needed only to create a new batch.
         let now = if memory.is_some() { self.shared.now() } else { 0 };
         let mut accumulator = self.shared.accumulator.lock();
-        // Checked under the lock, because `close` fails all batches under the same one.
+        // Check under the lock, because `close` holds the same lock while it fails all batches.
         self.check_open()?;
         if partition.is_none() {
             *partition = self.partition_of(&mut accumulator, image, record)?;
@@ -404,7 +410,7 @@ impl Producer {
         self.shared.accumulator.lock().flushes += 1;
         let _flush = Flush(&self.shared);
         self.shared.wake.notify_one();
-        // A caller that went on with each batch that leaves would be woken for each.
+        // Wait for several batches' worth of memory, to avoid a wakeup for every completed batch.
         let share = u32::try_from(self.memory_total / WAIT_SHARE).unwrap_or(u32::MAX);
         let awaited = share.min(wanted.saturating_mul(WAIT_BATCHES)).max(wanted);
         let memory = Arc::clone(&self.memory).acquire_many_owned(awaited);
@@ -427,19 +433,21 @@ impl Producer {
 /// Outcome of an attempt to add a record.
 enum Attempt {
     Added(Delivery),
-    /// There is no metadata of its partition.
+    /// The metadata for the record's partition is missing.
     Unknown,
-    /// It begins a batch, for which memory has to be reserved.
+    /// The record starts a new batch, for which memory must be reserved.
     NeedsMemory,
 }
 
-/// Returns false if the call was wrong, or came too late for its transaction.
+/// Returns whether the record itself failed, as opposed to the call being invalid or too late for
+/// its transaction.
 fn is_failure_of_record(error: &Error) -> bool {
     use ErrorKind::*;
     !matches!(error.kind(), InvalidArgument | Closed | TransactionFailed | ProducerFailed)
 }
 
-/// A caller of `flush`, or one that waits for memory. It may stop waiting at any time.
+/// A guard that disables lingering while a caller flushes or waits for memory. The caller may be
+/// canceled at any time.
 struct Flush<'a>(&'a Shared);
 
 impl Drop for Flush<'_> {

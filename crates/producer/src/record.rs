@@ -1,4 +1,4 @@
-//! Records to send, and the metadata of written ones.
+//! Records to send, and the metadata returned once they are written.
 
 use bytes::Bytes;
 use ottla_client_core::TopicPartition;
@@ -7,13 +7,13 @@ use ottla_wire::records::{HeaderView, RecordHeader};
 /// A record to be sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerRecord {
-    /// Its topic.
+    /// The destination topic.
     pub topic: String,
-    /// Its partition; `None` leaves it to the partitioner.
+    /// The destination partition, or `None` to let the partitioner choose.
     pub partition: Option<i32>,
-    /// Milliseconds since the epoch; `None` means now.
+    /// The timestamp in milliseconds since the Unix epoch, or `None` for the current time.
     pub timestamp: Option<i64>,
-    /// Key.
+    /// The key, or `None` for a null key.
     pub key: Option<Bytes>,
     /// Value; `None` is a tombstone.
     pub value: Option<Bytes>,
@@ -22,7 +22,7 @@ pub struct ProducerRecord {
 }
 
 impl ProducerRecord {
-    /// A record without a key.
+    /// Creates a record without a key.
     ///
     /// ```
     /// use ottla_producer::ProducerRecord;
@@ -47,7 +47,7 @@ impl ProducerRecord {
         self
     }
 
-    /// Sets the partition, past the partitioner.
+    /// Sets the partition, bypassing the partitioner.
     #[must_use]
     pub fn with_partition(self, partition: i32) -> Self {
         Self { partition: Some(partition), ..self }
@@ -60,16 +60,16 @@ impl ProducerRecord {
     }
 }
 
-/// A record to be sent whose parts lie elsewhere: the producer copies them into a batch.
+/// A borrowed record to send. The producer copies its data into a batch.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordRef<'r> {
-    /// Its topic.
+    /// The destination topic.
     pub topic: &'r str,
-    /// Its partition; `None` leaves it to the partitioner.
+    /// The destination partition, or `None` to let the partitioner choose.
     pub partition: Option<i32>,
-    /// Milliseconds since the epoch; `None` means now.
+    /// The timestamp in milliseconds since the Unix epoch, or `None` for the current time.
     pub timestamp: Option<i64>,
-    /// Key.
+    /// The key, or `None` for a null key.
     pub key: Option<&'r [u8]>,
     /// Value; `None` is a tombstone.
     pub value: Option<&'r [u8]>,
@@ -80,14 +80,16 @@ pub struct RecordRef<'r> {
 /// Partition, offset and timestamp of a written record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordMetadata {
-    /// Its partition.
+    /// The partition that the record was written to.
     pub partition: TopicPartition,
-    /// Its offset; -1 if the response had none (`acks=0`, or a duplicate).
+    /// The record's offset, or -1 if the broker did not report it (with `acks=0`, or for a
+    /// duplicate).
     pub offset: i64,
-    /// Its timestamp, the broker's if the topic has LogAppendTime.
+    /// The timestamp in milliseconds since the Unix epoch. The broker assigns it if the topic uses
+    /// `LogAppendTime`.
     pub timestamp: i64,
-    /// Bytes of the key, -1 without one.
+    /// The key size in bytes, or -1 for a null key.
     pub key_size: i32,
-    /// Bytes of the value, -1 without one.
+    /// The value size in bytes, or -1 for a null value.
     pub value_size: i32,
 }

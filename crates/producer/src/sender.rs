@@ -1,6 +1,8 @@
-//! The sender task: drains the accumulator to the brokers and handles their responses.
+//! The sender task, which drains the accumulator, sends the batches to brokers and handles the
+//! responses.
 //!
-//! It owns the producer id and epoch, the number of requests in flight and the time of the next drain.
+//! The task owns the producer ID and epoch, the in-flight request counts and the time of the next
+//! drain.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,26 +29,28 @@ use super::metrics;
 use super::sequences::Identity;
 use super::transactions::{Answered, TransactionManager, exchange};
 
-/// Queued events: the links wait for room, so this bounds memory and not the number of requests.
+/// Capacity of the event queue. The per-broker tasks wait when it is full, so this limits memory
+/// rather than the number of requests.
 const EVENTS_QUEUED_MAX: usize = 64;
 
-/// Pause before metadata is fetched again for partitions without a leader.
+/// Delay before refreshing metadata for partitions without a leader.
 const LEADER_WAIT: Duration = Duration::from_millis(100);
 
-/// State that producer and sender share.
+/// State shared by the producer and the sender.
 pub(super) struct Shared {
     pub(super) config: ProducerConfig,
     pub(super) cluster: Cluster,
-    /// Locked before `transactions` where both are.
+    /// Lock order: `accumulator` before `transactions`.
     pub(super) accumulator: Mutex<Accumulator>,
-    /// Set with `transactional.id`.
+    /// Present only if `transactional.id` is set.
     pub(super) transactions: Option<Mutex<TransactionManager>>,
     pub(super) availability: Mutex<Availability>,
     pub(super) wake: Notify,
     pub(super) closing: AtomicBool,
-    /// No clone of the producer is left, so that no call waits for a transaction.
+    /// Whether all clones of the producer have been dropped, in which case no caller can be waiting
+    /// for a transaction.
     pub(super) is_dropped: AtomicBool,
-    /// The error that ended sending for good.
+    /// The fatal error that stopped the producer.
     pub(super) fatal: OnceLock<Error>,
     pub(super) started: Instant,
 }
@@ -59,13 +63,13 @@ impl Shared {
 
 /// Results of tasks that the sender started.
 pub(super) enum Event {
-    /// A produce request ended.
+    /// A Produce request succeeded or failed.
     Answered(Report),
-    /// A producer id was assigned, or refused.
+    /// A producer ID request succeeded or failed.
     Identified(Result<Identity, Error>),
-    /// An attempt to fetch metadata ended.
+    /// A metadata refresh succeeded or failed.
     Refreshed,
-    /// A request to a transaction's coordinator ended.
+    /// A transactional request to a coordinator succeeded or failed.
     Coordinated(Answered),
 }
 
@@ -102,7 +106,7 @@ impl Sender {
         }
     }
 
-    /// Runs until the producer is closed and everything is settled.
+    /// Runs until the producer is closed and all pending work has completed.
     pub(super) async fn run(mut self) {
         loop {
             let next = self.step();
@@ -196,7 +200,7 @@ impl Sender {
         if let Some(mut transactions) = transactions {
             let is_lost = drained.needs_new_epoch && transactions.sequences_lost();
             if is_lost || has_failed {
-                // The next step ends the transaction's calls.
+                // The next step completes the transaction's pending calls.
                 shared.wake.notify_one();
             }
         } else if drained.needs_new_epoch {
@@ -207,8 +211,8 @@ impl Sender {
         [next, expires, resumes].into_iter().flatten().min()
     }
 
-    /// Takes the transaction one step further: fails batches that must not be written any more, and sends the next
-    /// request to a coordinator.
+    /// Advances the transaction: fails batches that must no longer be written, and sends the next
+    /// coordinator request.
     fn coordinate(&self, transactions: &mut TransactionManager, accumulator: &mut Accumulator) {
         if let Some(error) = accumulator.take_failure() {
             transactions.send_failed(&error);
@@ -228,7 +232,8 @@ impl Sender {
         });
     }
 
-    /// Returns true while a call waits for a coordinator, or may come to end the open transaction.
+    /// Returns true while a call is waiting for a coordinator, or while a caller may still end the
+    /// open transaction.
     fn is_awaited_by_transaction(&self) -> bool {
         let Some(transactions) = &self.shared.transactions else { return false };
         let transactions = transactions.lock();
@@ -261,7 +266,8 @@ impl Sender {
             });
             match shipments.try_send(shipment) {
                 Ok(()) => link.in_flight += 1,
-                // The queue has room for all requests in flight, so it is only full or closed if its task ended.
+                // The queue has room for all in-flight requests, so it can be full or closed only
+                // if its task has exited.
                 Err(mpsc::error::TrySendError::Full(shipment))
                 | Err(mpsc::error::TrySendError::Closed(shipment)) => {
                     link.shipments = None;
@@ -289,7 +295,7 @@ impl Sender {
             }
             Event::Identified(Err(error)) => {
                 self.identifying = false;
-                tracing::error!(%error, "no producer id was assigned: the producer can send no records");
+                tracing::error!(%error, "failed to obtain a producer ID; the producer cannot send records");
                 let _ = self.shared.fatal.set(error.clone());
                 self.shared.accumulator.lock().fail_all(&error);
             }
@@ -377,17 +383,17 @@ impl Sender {
         batch.outcome.settle(BatchResult::Appended { base_offset, append_time });
     }
 
-    /// Says why records wait although their broker is there.
+    /// Logs why records are held up even though their broker is reachable.
     fn log_refusal(&self, node: i32, batches: &[SealedBatch], error: &Error) {
         let waits = !error.is_retriable() && self.shared.cluster.may_pass(error);
-        // Now and then: each attempt would be a line a second.
+        // Log with decreasing frequency. Logging every attempt would produce one line per second.
         if waits && batches.first().is_some_and(|batch| (batch.pauses + 1).is_power_of_two()) {
-            tracing::warn!(node, %error, "the broker refuses this client, its records wait");
+            tracing::warn!(node, %error, "authentication with the broker failed; records remain queued");
         }
     }
 
-    /// Only requests that left count as attempts: while a broker can't be reached its batches wait for
-    /// `delivery.timeout.ms`, whatever `retries` is.
+    /// Handles a batch whose request failed. Only requests that were sent count as attempts, so
+    /// batches for an unreachable broker wait for `delivery.timeout.ms` regardless of `retries`.
     fn request_failed(&mut self, mut batch: SealedBatch, Failure { error, was_sent }: Failure) {
         batch.may_be_written |= was_sent;
         batch.attempts += u32::from(was_sent);
@@ -399,7 +405,7 @@ impl Sender {
         batch.outcome.fail(error);
     }
 
-    /// Gives a batch up, and with it the transaction that it belongs to.
+    /// Abandons a batch and fails its transaction.
     fn abandon(&self, batch: &SealedBatch, error: &Error) {
         self.shared.accumulator.lock().abandoned(batch);
         if let Some(transactions) = &self.shared.transactions {
@@ -412,7 +418,7 @@ impl Sender {
     }
 
     fn send_again(&mut self, mut batch: SealedBatch) {
-        // The caller has seen it expire; writing it after that would contradict the error.
+        // The batch was already reported as expired. Writing it now would contradict that error.
         if batch.outcome.is_settled() {
             self.shared.accumulator.lock().abandoned(&batch);
             return;
@@ -448,7 +454,7 @@ impl Sender {
         }
     }
 
-    /// Bumps the epoch, or requests a new producer id if there is no epoch left.
+    /// Bumps the epoch, or requests a new producer ID if the epoch is exhausted.
     fn next_epoch(&mut self) {
         self.identity = self.identity.and_then(Identity::next);
         match self.identity {
@@ -495,7 +501,8 @@ async fn producer_id(cluster: &Cluster) -> Result<Identity, Error> {
         transaction_timeout_ms: i32::MAX,
         ..InitProducerIdRequest::default()
     };
-    // No limit: records that wait for the id expire on their own, and later ones need it.
+    // Retry indefinitely. Records that are waiting for the ID expire independently, and later
+    // records still need it.
     let mut retry = cluster.wait_within("InitProducerId", Duration::MAX);
     loop {
         let answered = cluster.send(&Target::Any, &request).await;
@@ -505,7 +512,7 @@ async fn producer_id(cluster: &Cluster) -> Result<Identity, Error> {
         });
         match checked {
             Ok(identity) => return Ok(identity),
-            // Only this request's time is up, so the next one may still reach the cluster.
+            // Only this request timed out. The next one may still reach the cluster.
             Err(Error::Timeout { last: Some(last), .. }) => retry.again(*last).await?,
             Err(error) if cluster.may_pass(&error) => retry.pause(error).await?,
             Err(error) => return Err(error),

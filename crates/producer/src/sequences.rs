@@ -1,13 +1,15 @@
-//! Sequence numbers, by which brokers recognise duplicates. Pure.
+//! Sequence numbers, which brokers use to detect duplicates. Performs no I/O.
 //!
-//! Each partition numbers its records under an identity (producer id and epoch). When a gap can't be closed, the
-//! epoch is bumped, and each partition restarts at 0 once all batches with old sequences are settled.
+//! Each partition numbers its records under an identity, which consists of the producer ID and
+//! epoch. When a gap cannot be filled, the producer bumps the epoch. Each partition then restarts
+//! at 0 once all of its batches with old sequence numbers have completed.
 
 use ottla_wire::records::{decrement_sequence, increment_sequence};
 
 use super::config::IDEMPOTENT_IN_FLIGHT_MAX;
 
-/// Largest distance at which a sequence counts as later; beyond it, it has wrapped around and is earlier.
+/// Maximum forward distance at which a sequence number is considered later. Beyond that, it is
+/// considered earlier because of wraparound.
 const AHEAD_MAX: i32 = 1 << 30;
 
 /// Producer id and epoch.
@@ -18,14 +20,14 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    /// The same producer, one epoch later; `None` when epochs have run out.
+    /// Returns the identity with the next epoch, or `None` if the epoch is exhausted.
     pub(super) fn next(self) -> Option<Identity> {
         let epoch = self.epoch.checked_add(1)?;
         Some(Identity { epoch, ..self })
     }
 }
 
-/// Sequences of one partition.
+/// The sequence numbers of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Sequences {
     identity: Option<Identity>,
@@ -40,8 +42,9 @@ impl Sequences {
         self.identity != Some(identity)
     }
 
-    /// Largest number of batches in flight. A broker accepts any first sequence from an unknown producer: if it refused
-    /// the first batch and accepted the second, the first could never be written.
+    /// Returns the maximum number of in-flight batches, which is 1 until the first acknowledgement.
+    /// A broker accepts any initial sequence number from an unknown producer, so if it rejected the
+    /// first batch and accepted the second, the first could never be written.
     pub(super) fn in_flight_max(&self) -> usize {
         match (self.identity, self.acknowledged) {
             (None, _) => usize::MAX,
@@ -55,14 +58,15 @@ impl Sequences {
         *self = Self { identity: Some(identity), next: 0, acknowledged: None };
     }
 
-    /// Takes the sequences of the next `count` records; returns the first.
+    /// Allocates sequence numbers for `count` records and returns the first.
     pub(super) fn take(&mut self, count: i32) -> i32 {
         let first = self.next;
         self.next = increment_sequence(first, count);
         first
     }
 
-    /// Marks `count` records from `first` on as written. Acknowledgements of repeated batches may come late.
+    /// Marks `count` records starting at `first` as written. Acknowledgements of retried batches
+    /// may arrive late.
     pub(super) fn acknowledge(&mut self, first: i32, count: i32) {
         let last = increment_sequence(first, count - 1);
         let is_ahead = |known: i32| (last.wrapping_sub(known) & i32::MAX) < AHEAD_MAX;
@@ -71,7 +75,7 @@ impl Sequences {
         }
     }
 
-    /// Returns true if every sequence that was taken is acknowledged.
+    /// Returns whether the last allocated sequence number has been acknowledged.
     pub(super) fn is_complete(&self) -> bool {
         match self.acknowledged {
             None => self.next == 0,

@@ -1,4 +1,4 @@
-//! The producer's methods for transactions.
+//! The producer's transactional API.
 
 use std::sync::Arc;
 
@@ -10,29 +10,31 @@ use parking_lot::{Mutex, MutexGuard};
 use super::producer::{Producer, millis};
 use super::transactions::{Call, TransactionManager};
 
-/// Transactions, with `transactional.id`.
+/// Transactional methods, which require `transactional.id`.
 ///
-/// After [`Error::TransactionFailed`] the transaction has to be aborted, after [`Error::ProducerFailed`] the producer
-/// can only be closed. A call that fails with [`Error::Timeout`] after `max.block.ms` goes on, and has to be repeated
-/// before any other.
+/// After [`Error::TransactionFailed`], abort the transaction. After [`Error::ProducerFailed`],
+/// close the producer. A call that returns [`Error::Timeout`] after `max.block.ms` continues in the
+/// background and must be retried before any other call.
 impl Producer {
-    /// Gets a producer id for `transactional.id`. Must be called once, before the first transaction. Producers that were
-    /// started earlier with the same id are fenced, and their open transaction is aborted.
+    /// Obtains a producer ID for `transactional.id`. Must be called once, before the first
+    /// transaction. Fences earlier producers with the same transactional ID and aborts their open
+    /// transaction.
     pub async fn init_transactions(&self) -> Result<(), Error> {
         self.check_open()?;
         let call = self.transactions()?.init()?;
         self.finish("InitTransactions", &call).await
     }
 
-    /// Begins a transaction. It is aborted by its coordinator after `transaction.timeout.ms`.
+    /// Begins a transaction. The coordinator aborts it if it is still open after
+    /// `transaction.timeout.ms`.
     pub fn begin_transaction(&self) -> Result<(), Error> {
         self.check_open()?;
         self.transactions()?.begin()
     }
 
-    /// Commits a group's offsets as part of the transaction. `group` is the `group_metadata()` of the consumer that read
-    /// the records: if it has lost its partitions, its offsets are refused. The consumer must not commit by itself
-    /// (`enable.auto.commit=false`).
+    /// Commits a group's offsets as part of the transaction. `group` is the `group_metadata()` of
+    /// the consumer that read the records. If that consumer has lost its partitions, the offsets
+    /// are rejected. The consumer must not commit offsets itself (`enable.auto.commit=false`).
     pub async fn send_offsets_to_transaction(
         &self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
@@ -53,7 +55,8 @@ impl Producer {
         self.finish("SendOffsetsToTransaction", &call).await
     }
 
-    /// Sends all records of the transaction, and commits it once they are written. Fails if one of them has failed.
+    /// Flushes the transaction's records and commits the transaction. Fails if any of the records
+    /// failed.
     pub async fn commit_transaction(&self) -> Result<(), Error> {
         self.check_open()?;
         let call = self.transactions()?.commit()?;
@@ -67,7 +70,8 @@ impl Producer {
         self.finish("AbortTransaction", &call).await
     }
 
-    /// Aborts the transaction that a closing producer leaves behind: others would wait for its time-out to read on.
+    /// Aborts the open transaction on close. Otherwise `read_committed` consumers would be blocked
+    /// until it times out.
     pub(super) async fn abort_open_transaction(&self) {
         let Some(transactions) = &self.shared.transactions else { return };
         let Some(call) = transactions.lock().close() else { return };

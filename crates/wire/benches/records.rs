@@ -1,4 +1,4 @@
-//! The kernels of the data path: checksum, validation and building of batches.
+//! Benchmarks for the hot loops of the data path: checksumming, validating and building batches.
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
@@ -9,7 +9,7 @@ use ottla_wire::records::{
 
 const RECORD_BYTES: usize = 1024;
 
-/// A batch of `count` records of 1 KiB that compress to about a half.
+/// Builds a batch of `count` 1 KiB records that compress to about half their size.
 fn batch(count: usize, compression: Compression) -> Vec<u8> {
     let options = BatchOptions { compression, ..BatchOptions::default() };
     let mut builder = BatchBuilder::new(options);

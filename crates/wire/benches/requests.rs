@@ -1,4 +1,4 @@
-//! Reading a produce request, as the node does for every one.
+//! Benchmarks decoding a Produce request in the same way as the node.
 use std::hint::black_box;
 
 use bytes::Bytes;

@@ -1,6 +1,7 @@
-//! Writes batches for Apache Kafka to read, with every codec and level, and what is in them:
-//! `cargo run -p ottla-wire --example golden_batches -- DIRECTORY`. `tests/golden/records/README.md`
-//! has the command that checks them.
+//! Writes batches with every codec and level for Apache Kafka to read, along with their expected
+//! contents. See `tests/golden/records/README.md` for the command that checks them.
+//!
+//! `cargo run -p ottla-wire --example golden_batches -- DIRECTORY`
 
 #[path = "../tests/golden_batches/mod.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -13,7 +14,7 @@ use golden::{BYTES_MAX, described, read};
 use ottla_wire::records::{BatchView, Compression, CompressionType, rebuild};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let directory = PathBuf::from(std::env::args().nth(1).ok_or("name a directory")?);
+    let directory = PathBuf::from(std::env::args().nth(1).ok_or("expected a directory argument")?);
     let mut text = String::new();
     for kind in CompressionType::ALL {
         let levels: &[i32] = match kind {
@@ -24,7 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         };
         let mut compressions = vec![Compression::of(kind)];
         for level in levels {
-            compressions.push(Compression::with_level(kind, *level).ok_or("a level")?);
+            compressions.push(Compression::with_level(kind, *level).ok_or("invalid compression level")?);
         }
         for compression in compressions {
             for source in ["small-none.bin", "large-none.bin"] {

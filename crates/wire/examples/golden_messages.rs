@@ -1,5 +1,5 @@
-//! Prints the messages that `WireGolden.java` sends through Kafka's classes (`tests/golden/wire`):
-//! every message in every version, with nothing set and with random contents.
+//! Prints the messages that `WireGolden.java` passes through Kafka's classes (`tests/golden/wire`):
+//! every version of every message, once with default values and once with random contents.
 
 #[path = "../tests/messages/random.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -20,7 +20,7 @@ use schema::{SCHEMAS, Schema};
 /// The seed of the committed candidates.
 const SEED: u64 = 1;
 
-/// The files are read by people too.
+/// Keeps the golden files small enough for people to read.
 const BYTES_MAX: usize = 400;
 
 fn main() -> io::Result<()> {
@@ -44,7 +44,7 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// A small message.
+/// Generates a small random message.
 fn candidate(schema: &Schema, version: i16, random: &mut Random) -> Vec<u8> {
     loop {
         let value = random::message(schema, version, random);

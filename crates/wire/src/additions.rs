@@ -1,7 +1,9 @@
-//! Ottla's additions to Kafka's answers, in tagged fields that Kafka's schemas do not name (`docs/adr/0009`).
+//! Ottla's extensions to Kafka responses, carried in tagged fields that Kafka's schemas do not
+//! define (`docs/adr/0009`).
 //!
-//! A client asks with an addition's tag, without content, at the top of its request. Other implementations skip the
-//! unknown tag (KIP-482), and a client that does not ask is told nothing.
+//! A client requests an extension by adding an empty field with the extension's tag at the top
+//! level of its request. Other implementations skip the unknown tag (KIP-482), and a client that
+//! does not request an extension never receives it.
 
 mod activity;
 mod jobs;
@@ -14,42 +16,43 @@ pub use traffic::{Certificate, NodeReport, Point, Rates, ThrottledClient};
 
 use crate::codec::{DecodeError, EncodeError, RawTaggedField, Reader, Writer};
 
-/// The version of a field's content. Later versions add to its end, which is left unread.
+/// The format version of a field's content. Later versions append data, which older readers ignore.
 const VERSION: i8 = 0;
 
 /// The content of one tagged field.
 pub trait Addition: Sized {
-    /// The tag, far from those that Kafka counts up from zero.
+    /// The tag. It is far above Kafka's tags, which are numbered from zero.
     const TAG: u32;
 
     /// Writes the content that follows the version.
     ///
     /// # Errors
-    /// A text is too long.
+    /// Fails if a string is too long.
     fn write(&self, writer: &mut Writer) -> Result<(), EncodeError>;
 
     /// Reads the content that follows the version.
     ///
     /// # Errors
-    /// It is malformed.
+    /// Fails if the content is malformed.
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
 
-    /// The field of a request that asks for it.
+    /// Returns the tagged field that requests this extension.
     #[must_use]
     fn question() -> RawTaggedField {
         RawTaggedField { tag: Self::TAG, data: Bytes::new() }
     }
 
-    /// True when a request asks for it.
+    /// Returns whether a request's tagged fields request this extension.
     #[must_use]
     fn is_asked_for(fields: &[RawTaggedField]) -> bool {
         fields.iter().any(|field| field.tag == Self::TAG)
     }
 
-    /// The addition among the fields of an answer; `None` when the broker gives none.
+    /// Decodes this extension from a response's tagged fields. Returns `None` if the broker did not
+    /// include it.
     ///
     /// # Errors
-    /// It is malformed.
+    /// Fails if the content is malformed.
     fn find(fields: &[RawTaggedField]) -> Result<Option<Self>, DecodeError> {
         let Some(field) = fields.iter().find(|field| field.tag == Self::TAG) else {
             return Ok(None);
@@ -59,10 +62,10 @@ pub trait Addition: Sized {
         Self::read(&mut reader).map(Some)
     }
 
-    /// The field of an answer.
+    /// Encodes this extension as a tagged field for a response.
     ///
     /// # Errors
-    /// A text is too long.
+    /// Fails if a string is too long.
     fn field(&self) -> Result<RawTaggedField, EncodeError> {
         let mut counter = Writer::counting();
         self.write(&mut counter)?;
@@ -79,7 +82,8 @@ mod tests {
 
     use super::*;
 
-    /// Checks that an addition is read as it was written, also with more behind it, and not when it is cut short.
+    /// Checks that an extension round-trips, even with trailing data, and that truncated data is
+    /// rejected.
     fn check<A: Addition + Debug + PartialEq>(addition: &A) {
         let RawTaggedField { tag, data } = addition.field().expect("short texts");
         let find = |data| A::find(&[RawTaggedField { tag, data }]);
@@ -104,7 +108,7 @@ mod tests {
             throttled: vec![ThrottledClient { user, client_id, quota, delay_ms: 9 }],
             idle_keys: vec!["k".to_owned()],
         });
-        // Empty elements are as small as a reader takes elements to be at least.
+        // Empty elements have exactly the minimum size that the reader assumes.
         let empty = NodeReport::default;
         check(&NodeReport { history: vec![Point::default(); 9], ..empty() });
         check(&NodeReport { certificates: vec![Certificate::default(); 9], ..empty() });

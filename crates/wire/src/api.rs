@@ -1,6 +1,6 @@
-//! The table of APIs, with versions and listeners.
+//! The table of APIs, with their versions and listeners.
 //!
-//! Only this table knows version ranges. A node may offer fewer.
+//! This table is the only source of version ranges. A node may advertise fewer versions.
 
 use crate::codec::Message;
 use std::fmt;
@@ -25,7 +25,7 @@ pub enum ListenerScope {
     Controller,
 }
 
-/// An API as the definitions have it.
+/// The properties of an API, from the schema definitions.
 #[derive(Debug)]
 pub(crate) struct ApiFacts {
     pub(crate) name: &'static str,
@@ -38,48 +38,50 @@ pub(crate) struct ApiFacts {
 }
 
 impl ApiKey {
-    /// The number on the wire.
+    /// Returns the numeric API key.
     pub const fn number(self) -> i16 {
         self as i16
     }
 
-    /// Kafka's name: `Produce`, `ApiVersions`.
+    /// Returns Kafka's name for the API, such as `Produce` or `ApiVersions`.
     pub const fn name(self) -> &'static str {
         self.facts().name
     }
 
-    /// The versions of the schema, the unstable one included.
+    /// Returns all versions in the schema, including an unstable latest version.
     pub const fn versions(self) -> RangeInclusive<i16> {
         self.facts().first_version..=self.facts().last_version
     }
 
-    /// True when the newest version may still change; it is offered only on demand.
+    /// Returns whether the latest version may still change. Such a version is advertised only if
+    /// explicitly enabled.
     pub const fn latest_version_unstable(self) -> bool {
         self.facts().latest_version_unstable
     }
 
-    /// The versions that are offered unless unstable ones are asked for.
+    /// Returns the versions that are advertised when unstable versions are disabled.
     pub const fn stable_versions(self) -> RangeInclusive<i16> {
         let facts = self.facts();
         facts.first_version..=facts.last_version - facts.latest_version_unstable as i16
     }
 
-    /// The kinds of node that serve it.
+    /// Returns the kinds of node that serve this API.
     pub const fn listeners(self) -> &'static [ListenerScope] {
         self.facts().listeners
     }
 
-    /// True when nodes of this kind serve it.
+    /// Returns whether nodes of the given kind serve this API.
     pub fn is_on(self, listener: ListenerScope) -> bool {
         self.listeners().contains(&listener)
     }
 
-    /// The first version of the request with compact lengths and tagged fields.
+    /// Returns the first request version with compact lengths and tagged fields, if any.
     pub const fn flexible_from(self) -> Option<i16> {
         self.facts().request_flexible_from
     }
 
-    /// The version of the header before a request, for any number as its version.
+    /// Returns the request header version for `version`, which does not have to be a supported
+    /// version.
     pub const fn request_header_version(self, version: i16) -> i16 {
         match self.facts().request_flexible_from {
             Some(first) if version >= first => 2,
@@ -87,10 +89,11 @@ impl ApiKey {
         }
     }
 
-    /// The version of the header before a response, for any number as its version.
+    /// Returns the response header version for `version`, which does not have to be a supported
+    /// version.
     ///
-    /// KIP-511: an ApiVersions response always has the oldest one, so that a client that asked
-    /// in a version which the broker does not know can still read the answer.
+    /// An ApiVersions response always uses header version 0 (KIP-511), so that a client can read it
+    /// even if the broker does not support the requested version.
     pub const fn response_header_version(self, version: i16) -> i16 {
         match (self, self.facts().response_flexible_from) {
             (ApiKey::ApiVersions, _) => 0,
@@ -100,7 +103,7 @@ impl ApiKey {
     }
 }
 
-/// No API has this number.
+/// The error for an unrecognized API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown API key {0}")]
 pub struct UnknownApiKey(pub i16);

@@ -1,14 +1,14 @@
-//! Pure. Error codes of the Kafka protocol, as of Kafka 4.4.
+//! The error codes of the Kafka protocol, as of Kafka 4.4.
 //!
-//! One table holds every code with its name, the Java exception that clients and tools print for it, whether a
-//! client may retry, and the default message. Names and messages are protocol facts: tools show them verbatim.
-//! `NONE` (0) is a code like any other, because responses carry it in the same field.
+//! One table lists every code with its name, the corresponding Java exception, whether it is
+//! retriable, and its default message. Names and messages must match Kafka's, because tools print
+//! them verbatim. `NONE` (0) is included because responses carry it in the same field.
 use std::fmt;
 
-/// The right reaction of a client to an error, from the class hierarchy of the Java exceptions.
+/// How a client should react to an error, derived from the Java exception hierarchy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Retry {
-    /// Retrying the same request gives the same answer.
+    /// Retrying the request would fail in the same way.
     Fatal,
     /// The same request may succeed later.
     Retriable,
@@ -49,7 +49,7 @@ macro_rules! error_codes {
             /// Every code, in ascending order.
             pub const ALL: &'static [ErrorCode] = &[$(ErrorCode::$variant),*];
 
-            /// The value for a code from the wire, or `None` when Kafka 4.4 has no such code.
+            /// Converts a numeric code, or returns `None` if Kafka 4.4 does not define it.
             pub const fn try_from_code(code: i16) -> Option<Self> {
                 match code {
                     $($code => Some(ErrorCode::$variant),)*
@@ -213,8 +213,8 @@ error_codes! {
 }
 
 impl ErrorCode {
-    /// The value for a code from the wire. A code this version does not know reads as `UnknownServerError`,
-    /// which is how clients treat codes from newer servers.
+    /// Converts a numeric code. An unrecognized code becomes `UnknownServerError`, which is how
+    /// clients treat codes from newer servers.
     pub const fn from_code(code: i16) -> Self {
         match Self::try_from_code(code) {
             Some(known) => known,
@@ -222,22 +222,22 @@ impl ErrorCode {
         }
     }
 
-    /// The code on the wire.
+    /// Returns the numeric code.
     pub const fn code(self) -> i16 {
         self as i16
     }
 
-    /// The protocol's name, for example `UNKNOWN_TOPIC_OR_PARTITION`.
+    /// Returns the protocol name, such as `UNKNOWN_TOPIC_OR_PARTITION`.
     pub const fn name(self) -> &'static str {
         self.entry().name
     }
 
-    /// The default message, for example `This server does not host this topic-partition.`
+    /// Returns the default message, such as `This server does not host this topic-partition.`
     pub const fn message(self) -> &'static str {
         self.entry().message
     }
 
-    /// The full name of the Java exception that clients raise, which tools print. Empty for `None`.
+    /// Returns the fully qualified Java exception name, as printed by tools. Empty for `None`.
     pub fn exception_name(self) -> String {
         match (self, self.simple_exception_name()) {
             (_, "") => String::new(),
@@ -246,22 +246,22 @@ impl ErrorCode {
         }
     }
 
-    /// The Java exception's name without its package. Empty for `None`.
+    /// Returns the Java exception name without its package. Empty for `None`.
     pub const fn simple_exception_name(self) -> &'static str {
         self.entry().exception
     }
 
-    /// True when the same request may succeed when sent again.
+    /// Returns whether retrying the request may succeed.
     pub const fn is_retriable(self) -> bool {
         !matches!(self.entry().retry, Retry::Fatal)
     }
 
-    /// True when the client's metadata is out of date and should be fetched again.
+    /// Returns whether the error means that the client should refresh its metadata.
     pub const fn is_stale_metadata(self) -> bool {
         matches!(self.entry().retry, Retry::StaleMetadata)
     }
 
-    /// True for every code but `None`.
+    /// Returns true for every code except `None`.
     pub const fn is_error(self) -> bool {
         !matches!(self, ErrorCode::None)
     }

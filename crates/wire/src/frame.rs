@@ -1,4 +1,4 @@
-//! Frames: requests and responses on a connection, each after its length as 32 bits.
+//! Framing. Each request and response on a connection is prefixed with its 32-bit length.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -6,30 +6,31 @@ use crate::api::{ApiKey, Request};
 use crate::codec::{Chunk, EncodeError, Message, Writer};
 use crate::header::{encode_request_header, encode_response_header};
 
-/// The bytes before a frame.
+/// The size of a frame's length prefix in bytes.
 pub const LENGTH_BYTES: usize = 4;
 
-/// A length that no frame can have.
+/// An invalid frame length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FrameError {
-    /// A length below zero.
+    /// The length is negative.
     #[error("Invalid receive (size = {length})")]
     Negative {
         /// The length.
         length: i32,
     },
-    /// A frame larger than is allowed.
+    /// The length exceeds the limit.
     #[error("Invalid receive (size = {length} larger than {length_max})")]
     TooLarge {
         /// The length.
         length: usize,
-        /// The largest that is allowed.
+        /// The maximum length in bytes.
         length_max: usize,
     },
 }
 
-/// The length of the frame that starts in `received`, or `None` while that is not known.
+/// Returns the length of the first frame in `received`, or `None` if its length prefix is
+/// incomplete. Fails if the length is negative or exceeds `length_max`.
 pub fn frame_length(received: &[u8], length_max: usize) -> Result<Option<usize>, FrameError> {
     let Some(prefix) = received.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     let length = i32::from_be_bytes(*prefix);
@@ -40,7 +41,8 @@ pub fn frame_length(received: &[u8], length_max: usize) -> Result<Option<usize>,
     }
 }
 
-/// Takes the first frame off `received`, without its length, or `None` while it is not complete.
+/// Removes the first frame from `received` and returns it without its length prefix. Returns `None`
+/// if the frame is incomplete.
 ///
 /// The frame shares memory with `received`; nothing is copied.
 pub fn take_frame(received: &mut BytesMut, length_max: usize) -> Result<Option<Bytes>, FrameError> {
@@ -81,7 +83,7 @@ pub fn write_response<M: Message>(
     })
 }
 
-/// Writes what `content` writes as a frame. On an error nothing of it stays in the writer.
+/// Wraps the output of `content` in a frame. If `content` fails, its partial output is discarded.
 pub fn write_frame(
     writer: &mut Writer,
     content: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
@@ -96,7 +98,7 @@ pub fn write_frame(
     }
 }
 
-/// A request as the chunks of one frame.
+/// Encodes a request as one frame and returns its chunks.
 pub fn request_chunks<R: Request>(
     request: &R,
     version: i16,
@@ -108,7 +110,7 @@ pub fn request_chunks<R: Request>(
     Ok(writer.into_chunks())
 }
 
-/// A response as the chunks of one frame.
+/// Encodes a response as one frame and returns its chunks.
 pub fn response_chunks<M: Message>(
     response: &M,
     api_key: ApiKey,

@@ -1,27 +1,30 @@
-//! Ottla's additions to a described group: causes of the last rebalances, and expiry, rate and lag of its offsets.
+//! Ottla's extension to group descriptions: the causes of recent rebalances, and the expiry time,
+//! consumption rate and lag of each committed offset.
 //!
-//! They travel in a tagged field that Kafka's schemas do not name. A client asks for them with [`TAG`], without
-//! content, in DescribeGroups (version 5 or later) or ConsumerGroupDescribe; an Ottla coordinator answers with the
-//! same tag in the described group. Other implementations skip the unknown tag (KIP-482).
+//! The data is carried in a tagged field that Kafka's schemas do not define. A client requests it
+//! by adding an empty field with [`TAG`] to DescribeGroups (version 5 or later) or
+//! ConsumerGroupDescribe. An Ottla coordinator responds with the same tag in each described group.
+//! Other implementations skip the unknown tag (KIP-482).
 
 use crate::additions::Addition;
 use crate::codec::{DecodeError, EncodeError, RawTaggedField, Reader, Writer};
 
-/// The tag, far from those that Kafka counts up from zero.
+/// The tag. It is far above Kafka's tags, which are numbered from zero.
 pub const TAG: u32 = 0x4f74;
 
-/// The least sizes of elements: their lengths and numbers.
+/// Minimum encoded sizes of array elements: their length prefixes and numeric fields.
 const REBALANCE_BYTES_MIN: usize = 30;
 const CAUSE_BYTES_MIN: usize = 5;
 const TOPIC_BYTES_MIN: usize = 2;
 const OFFSET_BYTES_MIN: usize = 44;
 
-/// The additions for one group.
+/// The extended description of one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupExplanation {
-    /// Time since which rebalances are remembered: the coordinator forgets them when it moves or restarts.
+    /// When the rebalance history begins, in milliseconds since the Unix epoch. The history is lost
+    /// when the coordinator moves or restarts.
     pub known_since_ms: i64,
-    /// The last ones, the latest last.
+    /// The most recent rebalances, oldest first.
     pub rebalances: Vec<Rebalance>,
     /// Committed offsets by topic.
     pub topics: Vec<ExplainedTopic>,
@@ -32,15 +35,15 @@ pub struct GroupExplanation {
 pub struct Rebalance {
     /// The start time, in milliseconds since the Unix epoch.
     pub began_at_ms: i64,
-    /// -1 while it goes on.
+    /// The duration in milliseconds, or -1 while the rebalance is in progress.
     pub took_ms: i64,
-    /// The generation or group epoch that it led to; -1 while that is not known.
+    /// The resulting generation or group epoch, or -1 if not known yet.
     pub generation: i32,
-    /// The number of members after it.
+    /// The number of members after the rebalance.
     pub members: i32,
-    /// Another one began before this one was over.
+    /// Whether another rebalance started before this one completed.
     pub is_superseded: bool,
-    /// The number of causes, also of those that [`Rebalance::causes`] had no room for.
+    /// The total number of causes, including any omitted from [`Rebalance::causes`].
     pub cause_count: i32,
     /// The recorded causes, which can be fewer than [`Rebalance::cause_count`].
     pub causes: Vec<Cause>,
@@ -49,9 +52,9 @@ pub struct Rebalance {
 /// A cause of a rebalance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cause {
-    /// Such as `member-joined`; see the group coordinator for the others.
+    /// The kind of cause, such as `member-joined`. The group coordinator defines the values.
     pub kind: String,
-    /// Empty when it was no member.
+    /// The member ID, or empty if the cause was not a member.
     pub member_id: String,
     /// The client ID of the member that caused the rebalance.
     pub client_id: String,
@@ -79,39 +82,40 @@ pub struct ExplainedOffset {
     pub offset: i64,
     /// The commit time, in milliseconds since the Unix epoch.
     pub committed_at_ms: i64,
-    /// Time from which it may be removed; -1 while it is in use.
+    /// When the offset expires, in milliseconds since the Unix epoch, or -1 while it is in use.
     pub expires_at_ms: i64,
-    /// Records a second over the last minute, in thousandths.
+    /// The consumption rate over the last minute, in thousandths of a record per second.
     pub rate_millis: i64,
-    /// Records that are not consumed yet; -1 where the coordinator does not know.
+    /// The number of unconsumed records, or -1 if the coordinator does not know it.
     pub lag: i64,
 }
 
 impl GroupExplanation {
-    /// The field of a request that asks for it.
+    /// Returns the tagged field that requests an explanation.
     #[must_use]
     pub fn question() -> RawTaggedField {
         <Self as Addition>::question()
     }
 
-    /// True when a request asks for it.
+    /// Returns whether a request's tagged fields request an explanation.
     #[must_use]
     pub fn is_asked_for(fields: &[RawTaggedField]) -> bool {
         <Self as Addition>::is_asked_for(fields)
     }
 
-    /// The explanation among the fields of an answer; `None` when the coordinator gives none.
+    /// Decodes the explanation from a response's tagged fields. Returns `None` if the coordinator
+    /// did not include it.
     ///
     /// # Errors
-    /// [`DecodeError`], when it can't be read.
+    /// Returns [`DecodeError`] if the field is malformed.
     pub fn find(fields: &[RawTaggedField]) -> Result<Option<Self>, DecodeError> {
         <Self as Addition>::find(fields)
     }
 
-    /// The field of an answer.
+    /// Encodes the explanation as a tagged field for a response.
     ///
     /// # Errors
-    /// [`EncodeError`], when a text is too long.
+    /// Returns [`EncodeError`] if a string is too long.
     pub fn field(&self) -> Result<RawTaggedField, EncodeError> {
         Addition::field(self)
     }

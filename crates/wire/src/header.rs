@@ -1,15 +1,15 @@
-//! Headers of requests and responses.
+//! Request and response headers.
 
 use crate::api::ApiKey;
 use crate::codec::{DecodeError, EncodeError, Message, Reader, Writer};
 use crate::messages::{RequestHeader, ResponseHeader};
 
-/// A request header that was read, with its API.
+/// A decoded request header and its API.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RequestStart {
     /// The API of the request.
     pub api_key: ApiKey,
-    /// The header. Its version of the API is not checked against the versions that exist.
+    /// The header. Its API version has not been validated.
     pub header: RequestHeader,
 }
 
@@ -17,7 +17,7 @@ pub struct RequestStart {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HeaderError {
-    /// No API has this key, so not even the version of the header is known.
+    /// The API key is unknown, so the header version cannot be determined.
     #[error("unknown API key {key} with version {version}")]
     UnknownApi {
         /// The key.
@@ -25,20 +25,20 @@ pub enum HeaderError {
         /// The version of the API.
         version: i16,
     },
-    /// The bytes are no header.
+    /// The header is malformed.
     #[error("request header of {api}: {error}")]
     Malformed {
-        /// The API of its key.
+        /// The API that the header names.
         api: ApiKey,
         /// The error in the header.
         error: DecodeError,
     },
-    /// There are not even four bytes.
+    /// The input is shorter than four bytes.
     #[error("request header is too short: {0}")]
     TooShort(DecodeError),
 }
 
-/// Reads the header of a request; the reader is at its body afterwards.
+/// Decodes a request header and advances the reader to the body.
 pub fn decode_request_header(reader: &mut Reader<'_>) -> Result<RequestStart, HeaderError> {
     let mut ahead = reader.clone();
     let key = ahead.i16().map_err(HeaderError::TooShort)?;
@@ -70,8 +70,7 @@ pub fn encode_request_header(
     header.encode(writer, api_key.request_header_version(version))
 }
 
-/// Reads the header of the response to a request in `version`; the reader is at its body
-/// afterwards.
+/// Decodes the response header for a request with `version` and advances the reader to the body.
 pub fn decode_response_header(
     reader: &mut Reader<'_>,
     api_key: ApiKey,

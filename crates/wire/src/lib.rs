@@ -1,13 +1,13 @@
-//! Pure. The Kafka protocol: messages, record batches, ids and error codes.
+//! The Kafka wire protocol: messages, record batches, IDs and error codes. Performs no I/O.
 //!
 //! # Layout
-//! - `messages`: every request, response, header and internal record, generated
-//! - `codec`: reading and writing of messages
-//! - `api`: the table of APIs with versions and listeners
-//! - `header`, `frame`: headers and lengths around messages on a connection
-//! - `records`: record batches, read and built without copies
-//! - `additions`: Ottla's own tagged fields; `group_explanation`: the one of described groups
-//! - `error_code`, `murmur2`, `uuid`: error codes, the hash behind keys, ids
+//! - `messages`: generated types for every request, response, header and internal record
+//! - `codec`: message encoding and decoding
+//! - `api`: the table of APIs, with their versions and listeners
+//! - `header`, `frame`: message headers and length-prefixed framing
+//! - `records`: zero-copy reading and building of record batches
+//! - `additions`, `group_explanation`: Ottla's protocol extensions in tagged fields
+//! - `error_code`, `murmur2`, `uuid`: error codes, the key partitioning hash and IDs
 
 #![warn(missing_docs)]
 

@@ -1,9 +1,9 @@
-//! Pure. The hash that Kafka clients place keys with: 32-bit MurmurHash2 with Kafka's own seed.
+//! The hash that Kafka clients use to partition by key: 32-bit MurmurHash2 with Kafka's seed.
 
 const SEED: u32 = 0x9747_b28c;
 const MULTIPLIER: u32 = 0x5bd1_e995;
 
-/// The hash of a key, as the signed number Java sees.
+/// Returns the hash of a key as a signed integer, as in Java.
 pub fn murmur2(key: &[u8]) -> i32 {
     let mut hash = SEED ^ key.len() as u32;
     let mut words = key.chunks_exact(4);
@@ -24,10 +24,11 @@ pub fn murmur2(key: &[u8]) -> i32 {
     (hash ^ (hash >> 15)) as i32
 }
 
-/// The partition a key belongs to. The sign bit is cut off, not folded.
+/// Returns the partition for a key. Masks off the hash's sign bit rather than taking its absolute
+/// value.
 ///
 /// # Panics
-/// If `partition_count` is not positive: a topic has at least one partition.
+/// Panics if `partition_count` is not positive.
 pub fn partition_for_key(key: &[u8], partition_count: i32) -> i32 {
     assert!(partition_count > 0, "a topic has at least one partition");
     (murmur2(key) & i32::MAX) % partition_count

@@ -1,4 +1,4 @@
-//! Ids of topics, directories and members: sixteen bytes, written as Kafka writes them.
+//! The 16-byte IDs of topics, directories and members, formatted as in Kafka.
 
 use base64::Engine;
 use base64::alphabet::URL_SAFE;
@@ -14,7 +14,7 @@ const LENIENT: GeneralPurpose =
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid([u8; 16]);
 
-/// The text is not an id.
+/// The error for a string that is not a valid ID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "Input string `{text}` decoded as {decoded} bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID"
@@ -27,31 +27,31 @@ pub struct ParseUuidError {
 impl Uuid {
     /// The id that means "none".
     pub const ZERO: Uuid = Uuid([0; 16]);
-    /// The reserved id whose last byte is 1: the topic id of the metadata log, and a directory
-    /// that is lost.
+    /// The reserved ID whose last byte is 1. It is the topic ID of the metadata log, and also
+    /// denotes a lost directory.
     pub const ONE: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
-    /// The id with these bytes.
+    /// Creates an ID from its bytes.
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Uuid(bytes)
     }
 
-    /// The bytes.
+    /// Returns the bytes.
     pub const fn as_bytes(&self) -> &[u8; 16] {
         &self.0
     }
 
-    /// The id whose halves are these big-endian integers.
+    /// Creates an ID from two big-endian 64-bit halves.
     pub const fn from_halves(most_significant: u64, least_significant: u64) -> Self {
         Uuid((((most_significant as u128) << 64) | least_significant as u128).to_be_bytes())
     }
 
-    /// True for [`Uuid::ZERO`].
+    /// Returns whether this is [`Uuid::ZERO`].
     pub fn is_zero(&self) -> bool {
         *self == Uuid::ZERO
     }
 
-    /// An RFC 4122 version 4 id of random bytes that the caller drew.
+    /// Creates an RFC 4122 version 4 ID from random bytes supplied by the caller.
     pub const fn from_random(mut bytes: [u8; 16]) -> Self {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;

@@ -1,6 +1,6 @@
-//! A request must not make a broker allocate more than its bytes justify.
+//! Checks that the memory used to decode a request is bounded by the request's size.
 //!
-//! One test, because the allocator that counts belongs to the whole process.
+//! There is only one test, because the counting allocator is process-wide.
 #![allow(unsafe_code)] // A counting allocator cannot be written without.
 use bytes::Bytes;
 use ottla_wire::Reader;
@@ -13,7 +13,7 @@ struct Counting;
 static LIVE: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-// SAFETY: every call goes to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let live = LIVE.fetch_add(layout.size(), Ordering::Relaxed) + layout.size();
@@ -37,15 +37,15 @@ fn peak(work: impl FnOnce()) -> usize {
     PEAK.load(Ordering::Relaxed) - before
 }
 
-/// Room for the first elements of a few nested arrays, which is made before they are read.
+/// Allowance for preallocating a few nested arrays before their elements are read.
 const RESERVED_BYTES_MAX: usize = 2 << 20;
 
-/// The structure with the most memory for a byte on the wire takes this many times as much.
+/// Worst-case ratio of a struct's size in memory to its encoded size.
 const MEMORY_PER_BYTE_MAX: usize = 300;
 
 #[test]
 fn memory_is_bounded_by_the_input() {
-    // Bytes that count as large counts and as small elements in all formats.
+    // Byte patterns that decode as large counts and small elements in all formats.
     let fillings = [0x00, 0x01, 0x02, 0x7f, 0x80, 0xff, 0x0f];
     for filling in fillings {
         for start in [&[][..], &[0, 0, 0x0f, 0xff], &[0, 0, 0, 1], &[0x7f, 0xff, 0xff, 0xff]] {

@@ -1,4 +1,5 @@
-//! The streaming reader and writer agree with the batch builder, across the borders of their chunks.
+//! Checks that the streaming reader and writer agree with the batch builder across chunk
+//! boundaries.
 
 use ottla_wire::records::{
     Batch, BatchBuilder, BatchError, BatchOptions, Compression, CompressionType,

@@ -1,5 +1,6 @@
-//! Batches that Apache Kafka's client library wrote, and Apache Kafka's verdicts on batches that are wrong.
-//! `tests/golden/records/README.md` says where the files come from.
+//! Tests against batches written by Apache Kafka's client library, and against Kafka's validation
+//! results for invalid batches. See `tests/golden/records/README.md` for how the files are
+//! generated.
 mod golden_batches;
 
 use std::collections::BTreeMap;
@@ -136,7 +137,8 @@ fn writes_markers_byte_for_byte_as_kafka_does() {
     }
 }
 
-/// Name, what it was, the delete horizon, the records that are kept, whether bytes are equal.
+/// The expected file, the source file, the delete horizon, the record filter, and whether the bytes
+/// must match exactly.
 type Retained = (&'static str, &'static str, Option<i64>, fn(i64) -> bool, bool);
 
 #[test]
@@ -233,7 +235,7 @@ fn places_keys_as_kafka_does() {
     }
 }
 
-/// Our verdict, in the words of `Generate.java`, and what it stands on.
+/// Returns Ottla's validation result, both in the format of `Generate.java` and as a value.
 fn verdict(
     batch: &[u8],
     rule: u8,
@@ -275,11 +277,13 @@ fn verdict(
 /// Intended differences from Kafka.
 fn deliberate(expected: &str, outcome: &Result<Summary, BatchError>) -> Option<&'static str> {
     match outcome {
-        // Kafka means to write such batches again, but has thrown their keys away by then, and fails.
+        // Kafka tries to rebuild such batches, but fails because it has already discarded their
+        // keys.
         Ok(summary) if expected == "-1" && !summary.has_consecutive_offsets => Some("rebuilt"),
-        // Kafka does not compare all lengths inside compressed batches, and stores what no consumer can read.
+        // Kafka does not check all lengths inside compressed batches, so it stores data that no
+        // consumer can read.
         Err(BatchError::Record(_)) if expected.starts_with("0 ") => Some("strict"),
-        // Kafka fails internally, Ottla names the record's fault.
+        // Kafka fails with an internal error, while Ottla reports what is wrong with the record.
         Err(BatchError::Record(_) | BatchError::BytesAfterLastRecord { .. })
             if expected == "-1" =>
         {

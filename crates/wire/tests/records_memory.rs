@@ -1,6 +1,7 @@
-//! Hostile batches must not make a broker allocate: claims are checked, and what decompresses streams.
+//! Checks that malicious batches cannot cause large allocations. Declared sizes are validated and
+//! decompression is streamed.
 //!
-//! One test, because the allocator that counts belongs to the whole process.
+//! There is only one test, because the counting allocator is process-wide.
 #![allow(unsafe_code)] // A counting allocator cannot be written without.
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,7 +18,7 @@ struct Counting;
 static LIVE: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-// SAFETY: every call goes to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let live = LIVE.fetch_add(layout.size(), Ordering::Relaxed) + layout.size();
@@ -34,7 +35,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The most that was allocated at once, beyond what was there before.
+/// Returns the peak additional memory allocated while `work` runs.
 fn peak(work: impl FnOnce()) -> usize {
     let before = LIVE.load(Ordering::Relaxed);
     PEAK.store(before, Ordering::Relaxed);
@@ -72,7 +73,7 @@ fn varint(out: &mut BytesMut, value: i32) {
     out.put_u8(value as u8);
 }
 
-/// A record whose value is `length` zeros, or claims to be.
+/// Builds a record that declares a value of `length` bytes and contains `zeros` zero bytes.
 fn record(length: i32, zeros: usize) -> BytesMut {
     let mut tail = BytesMut::new();
     tail.put_slice(&[0, 0, 0]);
@@ -124,7 +125,7 @@ fn memory_stays_bounded() {
         });
         assert!(used < SMALL, "believing {kind} took {used} bytes");
 
-        // Millions of records that each deserve a complaint.
+        // Hundreds of thousands of records, each of which is invalid.
         let one = record(0, 0);
         let many = one.repeat(400_000);
         let batch = wrapped(kind, 400_000, &many);

@@ -1,5 +1,5 @@
-//! Batches of random records, whole and damaged. A failure prints the input it shrank to and the seed that
-//! repeats it.
+//! Property tests with valid and corrupted batches of random records. A failure prints the shrunk
+//! input and the seed that reproduces it.
 use bytes::Bytes;
 use ottla_wire::records::{
     BatchBuilder, BatchLimits, BatchMut, BatchOptions, BatchView, BatchViews, Batches, Compression,
@@ -66,7 +66,7 @@ fn read(bytes: &Bytes) -> Vec<Content> {
         .collect()
 }
 
-/// Everything that reads a batch, on bytes that may be anything.
+/// Runs every batch reader on arbitrary bytes.
 fn read_everything(bytes: &[u8]) {
     let _ = validate_produce(bytes, 9, &LIMITS, &RULES);
     for batch in BatchViews::new(bytes).flatten() {
@@ -81,7 +81,7 @@ fn read_everything(bytes: &[u8]) {
     }
 }
 
-/// Makes the checksum of a whole batch right, so that damage is looked at.
+/// Recomputes a complete batch's checksum, so that corruption reaches the later checks.
 fn fix_crc(bytes: &mut [u8]) {
     if let Ok(view) = BatchView::first(bytes) {
         let crc = view.compute_crc();

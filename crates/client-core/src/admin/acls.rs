@@ -15,7 +15,7 @@ use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 
 impl Admin {
-    /// The entries that pass the filter, as the cluster lists them.
+    /// Returns the ACLs that match `filter`, in the order in which the cluster lists them.
     pub async fn describe_acls(&self, filter: &AclFilter) -> Result<Vec<Acl>, Error> {
         let codes = filter.codes();
         let request = DescribeAclsRequest {
@@ -33,7 +33,7 @@ impl Admin {
         Ok(known(described(response)))
     }
 
-    /// Adds entries. One that exists stays as it is.
+    /// Creates ACLs. Creating an ACL that already exists has no effect.
     pub async fn create_acls(&self, acls: &[Acl]) -> Result<PerItem<Acl, ()>, Error> {
         let creation = |acl: &Acl| AclCreation {
             resource_type: acl.resource.code(),
@@ -61,7 +61,7 @@ impl Admin {
         Ok(in_order_of(acls.iter().cloned(), results))
     }
 
-    /// Removes the entries that pass a filter; each result has those that it removed.
+    /// Deletes the ACLs that match any of `filters`. Returns the deleted ACLs for each filter.
     pub async fn delete_acls(
         &self,
         filters: &[AclFilter],
@@ -127,14 +127,14 @@ fn deleted(result: DeleteAclsFilterResult) -> Result<Vec<Acl>, ApiError> {
     Ok(known(entries?))
 }
 
-/// The entries without those whose codes only a newer client knows.
+/// Converts the entries to ACLs, skipping entries with codes that this client does not recognize.
 fn known(entries: Vec<AccessControlEntryRecord>) -> Vec<Acl> {
     let count = entries.len();
     let known: Vec<Acl> = entries.iter().filter_map(Acl::from_record).collect();
     if known.len() < count {
         tracing::warn!(
             count = count - known.len(),
-            "ACLs of kinds that this client does not know are left out"
+            "skipping ACLs with types that this client does not recognize"
         );
     }
     known

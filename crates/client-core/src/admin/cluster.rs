@@ -1,4 +1,5 @@
-//! DescribeCluster, unregistering of brokers and controllers, ApiVersions of each broker.
+//! Describing the cluster, unregistering brokers and controllers, and listing each broker's API
+//! versions.
 
 use ottla_wire::messages::{
     DescribeClusterRequest, DescribeClusterResponse, UnregisterBrokerRequest,
@@ -10,7 +11,7 @@ use super::Admin;
 use crate::cluster::{CONTROLLERS, Node, Target, Topics};
 use crate::error::{ApiError, Error};
 
-/// Options of describing the cluster.
+/// Options for describing the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DescribeClusterOptions {
     /// Include fenced brokers (KIP-1073).
@@ -20,11 +21,11 @@ pub struct DescribeClusterOptions {
 /// The cluster and its nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterDescription {
-    /// Its id.
+    /// The cluster ID.
     pub cluster_id: String,
-    /// The broker that takes requests for the controller, if there is one.
+    /// The broker that accepts requests for the controller, if any.
     pub controller: Option<Node>,
-    /// Its brokers, by id.
+    /// The brokers, sorted by ID.
     pub nodes: Vec<ClusterNode>,
 }
 
@@ -33,7 +34,7 @@ pub struct ClusterDescription {
 pub struct ClusterNode {
     /// The broker.
     pub node: Node,
-    /// True if the controller has fenced it.
+    /// Whether the controller has fenced the broker.
     pub is_fenced: bool,
 }
 
@@ -42,32 +43,33 @@ pub struct ClusterNode {
 pub struct BrokerApiVersions {
     /// The broker.
     pub node: Node,
-    /// Its APIs, by key, as it sent them.
+    /// The version ranges that the broker reported, sorted by API key.
     pub versions: Vec<ApiVersionRange>,
 }
 
-/// The versions of one API.
+/// The supported versions of one API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApiVersionRange {
-    /// The key as sent; [`ApiKey::try_from`] names it where this client knows it.
+    /// The raw API key. [`ApiKey::try_from`] converts it if this client recognizes it.
     pub key: i16,
-    /// Oldest.
+    /// The lowest version that the broker supports.
     pub min: i16,
-    /// Newest.
+    /// The highest version that the broker supports.
     pub max: i16,
     /// The version this client would use, if there is one.
     pub usable: Option<i16>,
 }
 
 impl ApiVersionRange {
-    /// The API, where this client knows it.
+    /// Returns the API, or `None` if this client does not recognize the key.
     pub fn api(&self) -> Option<ApiKey> {
         ApiKey::try_from(self.key).ok()
     }
 }
 
 impl Admin {
-    /// The cluster id, the controller and the brokers; the controllers where those are asked.
+    /// Returns the cluster ID, the controller and the brokers. With `bootstrap.controllers`, lists
+    /// the controllers instead of the brokers.
     pub async fn describe_cluster(
         &self,
         options: DescribeClusterOptions,
@@ -80,7 +82,7 @@ impl Admin {
         if asks_controllers {
             request.endpoint_type = CONTROLLERS;
         }
-        // Controllers are in version 1 and later, fenced brokers in version 2.
+        // Listing controllers requires version 1, and listing fenced brokers requires version 2.
         let least = match (options.include_fenced_brokers, asks_controllers) {
             (true, _) => 2,
             (false, is_later) => i16::from(is_later),
@@ -115,7 +117,7 @@ impl Admin {
         Ok(ApiError::check(response.error_code, response.error_message)?)
     }
 
-    /// Removes the registration of a controller that left the quorum's voters.
+    /// Unregisters a controller that is no longer a quorum voter.
     pub async fn unregister_controller(&self, controller_id: i32) -> Result<(), Error> {
         let request =
             UnregisterControllerRequest { controller_id, ..UnregisterControllerRequest::default() };
@@ -124,7 +126,7 @@ impl Admin {
         Ok(ApiError::check(response.error_code, response.error_message)?)
     }
 
-    /// API versions of each broker, or the error of a broker that can't be reached.
+    /// Returns each broker's API versions, or an error for each broker that is unreachable.
     pub async fn api_versions(
         &self,
     ) -> Result<Vec<(Node, Result<BrokerApiVersions, Error>)>, Error> {

@@ -22,18 +22,18 @@ use crate::error::{ApiError, Error, PerItem};
 pub enum ConfigResourceKind {
     /// A topic.
     Topic,
-    /// A broker, or all of them when the name is empty.
+    /// A broker, or the cluster-wide default if the name is empty.
     Broker,
     /// The loggers of a broker.
     BrokerLogger,
-    /// A subscription to client metrics (KIP-714).
+    /// A client metrics subscription (KIP-714).
     ClientMetrics,
     /// A group (KIP-848).
     Group,
 }
 
 impl ConfigResourceKind {
-    /// The number on the wire.
+    /// Returns the resource type's protocol ID.
     pub const fn id(self) -> i8 {
         match self {
             Self::Topic => 2,
@@ -44,7 +44,7 @@ impl ConfigResourceKind {
         }
     }
 
-    /// The kind for a number on the wire.
+    /// Returns the resource type for a protocol ID, or `None` if the ID is unknown.
     pub const fn from_id(id: i8) -> Option<Self> {
         match id {
             2 => Some(Self::Topic),
@@ -60,9 +60,9 @@ impl ConfigResourceKind {
 /// A resource that has configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ConfigResource {
-    /// Its kind.
+    /// The resource type.
     pub kind: ConfigResourceKind,
-    /// Its name; empty for all brokers.
+    /// The resource name. Empty for the cluster-wide broker default.
     pub name: String,
 }
 
@@ -90,7 +90,7 @@ pub enum ConfigSource {
 }
 
 impl ConfigSource {
-    /// The name that Kafka's tools print, such as `DYNAMIC_TOPIC_CONFIG`.
+    /// Returns the name that Kafka's tools print, such as `DYNAMIC_TOPIC_CONFIG`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::DynamicTopic => "DYNAMIC_TOPIC_CONFIG",
@@ -127,21 +127,21 @@ pub enum ConfigValueKind {
     Unknown,
     /// `true` or `false`.
     Boolean,
-    /// Text.
+    /// A string.
     String,
-    /// 32 bits.
+    /// A 32-bit integer.
     Int,
-    /// 16 bits.
+    /// A 16-bit integer.
     Short,
-    /// 64 bits.
+    /// A 64-bit integer.
     Long,
-    /// Floating point.
+    /// A floating-point number.
     Double,
-    /// Comma-separated.
+    /// A comma-separated list.
     List,
     /// A Java class.
     Class,
-    /// Hidden text.
+    /// A sensitive string whose value is hidden.
     Password,
 }
 
@@ -162,10 +162,10 @@ impl ConfigValueKind {
     }
 }
 
-/// One config and its value.
+/// A setting and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEntry {
-    /// Key.
+    /// The name of the setting.
     pub name: String,
     /// Value; `None` when unset or sensitive.
     pub value: Option<String>,
@@ -173,9 +173,9 @@ pub struct ConfigEntry {
     pub source: ConfigSource,
     /// True for passwords and the like, whose value is hidden.
     pub is_sensitive: bool,
-    /// True if it can't be changed while the broker runs.
+    /// Whether the setting cannot be changed while the broker is running.
     pub is_read_only: bool,
-    /// All sources that have a value for it, most specific first.
+    /// All sources that provide a value for the setting, most specific first.
     pub synonyms: Vec<ConfigSynonym>,
     /// Type of the value.
     pub kind: ConfigValueKind,
@@ -186,29 +186,29 @@ pub struct ConfigEntry {
 /// A source that has a value for a config.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigSynonym {
-    /// The key there.
+    /// The name of the setting in this source.
     pub name: String,
-    /// The value there.
+    /// The value in this source.
     pub value: Option<String>,
     /// The source.
     pub source: ConfigSource,
 }
 
-/// Options of describing configs.
+/// Options for describing configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DescribeConfigsOptions {
     /// Fill in [`ConfigEntry::synonyms`].
     pub include_synonyms: bool,
     /// Fill in [`ConfigEntry::documentation`].
     pub include_documentation: bool,
-    /// Only these keys; `None` for all.
+    /// The settings to describe, or `None` for all.
     pub keys: Option<Vec<String>>,
 }
 
-/// A change to one key.
+/// A change to one setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AlterConfigOp {
-    /// Give it this value.
+    /// Set the value.
     Set(String),
     /// Remove the value, so that the default applies.
     Delete,
@@ -223,12 +223,13 @@ pub enum AlterConfigOp {
 pub struct ConfigAlteration {
     /// The resource.
     pub resource: ConfigResource,
-    /// Operations by key.
+    /// The name of each setting and the operation to apply to it.
     pub changes: Vec<(String, AlterConfigOp)>,
 }
 
 impl Admin {
-    /// The configs of resources, in the order of the response. Configs of a named broker come from that broker.
+    /// Returns the configuration of each resource. A specific broker's configuration is requested
+    /// from that broker.
     pub async fn describe_configs(
         &self,
         resources: &[ConfigResource],
@@ -266,7 +267,7 @@ impl Admin {
         Ok(in_order_of(resources.iter().cloned(), results))
     }
 
-    /// Changes single keys.
+    /// Changes individual settings and leaves all others unchanged.
     pub async fn alter_configs(
         &self,
         alterations: &[ConfigAlteration],
@@ -275,7 +276,7 @@ impl Admin {
         let mut results = Vec::new();
         let asks_controllers = self.cluster().config().asks_controllers();
         for (target, share) in by_answerer(alterations.iter())? {
-            // The active controller decides for every broker.
+            // The active controller handles changes for every broker.
             let target = if asks_controllers { Target::Any } else { target };
             let request = IncrementalAlterConfigsRequest {
                 resources: share.into_iter().map(alteration).collect(),
@@ -293,7 +294,7 @@ impl Admin {
         Ok(in_order_of(order, results))
     }
 
-    /// Resources that have configuration of their own, of these kinds (empty: all).
+    /// Lists the configuration resources of the given kinds, or of all kinds if `kinds` is empty.
     pub async fn list_config_resources(
         &self,
         kinds: &[ConfigResourceKind],
@@ -322,7 +323,7 @@ impl Admin {
     }
 }
 
-/// An item of a request about a resource.
+/// A request item that refers to a resource.
 trait Concerns {
     fn resource(&self) -> &ConfigResource;
 }
@@ -339,7 +340,8 @@ impl Concerns for ConfigAlteration {
     }
 }
 
-/// Groups items by target: a named broker and its loggers by that broker, all others by any.
+/// Groups items by target. Items for a specific broker or its loggers go to that broker, and the
+/// rest go to any broker.
 fn by_answerer<'a, T: Concerns>(
     items: impl Iterator<Item = &'a T>,
 ) -> Result<Vec<(Target, Vec<&'a T>)>, Error> {

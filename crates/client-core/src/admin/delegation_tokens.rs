@@ -21,36 +21,36 @@ use crate::error::{ApiError, Error};
 /// A token to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewDelegationToken {
-    /// Its owner; `None` for the user of this client (KIP-373).
+    /// The token's owner, or `None` for this client's principal (KIP-373).
     pub owner: Option<Principal>,
-    /// Users who may renew it beside its owner.
+    /// Principals that may renew the token in addition to its owner.
     pub renewers: Vec<Principal>,
-    /// Longest life in milliseconds; -1 for `delegation.token.max.lifetime.ms`.
+    /// The maximum lifetime in milliseconds, or -1 to use `delegation.token.max.lifetime.ms`.
     pub lifetime_max_ms: i64,
 }
 
-/// A token: short-lived credentials that stand in for its owner.
+/// A delegation token: short-lived credentials for authenticating as the token's owner.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DelegationToken {
-    /// Its id, the name at a login.
+    /// The token ID, used as the SASL username.
     pub token_id: String,
-    /// Its secret; in base64, the password at a login.
+    /// The token's secret. Its base64 encoding is the SASL password.
     pub hmac: Bytes,
-    /// The principal that it stands for.
+    /// The principal that the token authenticates as.
     pub owner: Principal,
-    /// The principal that created it; the owner from brokers before 3.3.
+    /// The principal that created the token. Always the owner with brokers older than 3.3.
     pub requester: Principal,
-    /// Users who may renew it beside its owner.
+    /// Principals that may renew the token in addition to its owner.
     pub renewers: Vec<Principal>,
-    /// Time of its creation, in milliseconds since the epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub issued_ms: i64,
-    /// Time at which it ends unless it is renewed.
+    /// When the token expires unless it is renewed, in milliseconds since the Unix epoch.
     pub expires_ms: i64,
-    /// Time beyond which it can't be renewed.
+    /// The time beyond which the token cannot be renewed, in milliseconds since the Unix epoch.
     pub max_ms: i64,
 }
 
-/// Without the secret.
+/// Omits the secret.
 impl fmt::Debug for DelegationToken {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -63,7 +63,8 @@ impl fmt::Debug for DelegationToken {
 }
 
 impl Admin {
-    /// Creates a token. Needs a connection with a login, which is no token itself.
+    /// Creates a delegation token. The connection must be authenticated, but not with a delegation
+    /// token.
     pub async fn create_delegation_token(
         &self,
         token: &NewDelegationToken,
@@ -82,7 +83,7 @@ impl Admin {
             ..CreateDelegationTokenRequest::default()
         };
         let codes = |response: &CreateDelegationTokenResponse| vec![response.error_code];
-        // Tokens for others are in version 3 and later.
+        // Creating a token for another owner requires version 3.
         let least = if owner.is_some() { 3 } else { 1 };
         let response = self.ask_controller(least, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
@@ -101,8 +102,8 @@ impl Admin {
         })
     }
 
-    /// Lets the token with this secret live `period_ms` longer, -1 for `delegation.token.expiry.time.ms`. Returns its
-    /// new end, in milliseconds since the epoch.
+    /// Renews the token with this HMAC for `period_ms`, or for `delegation.token.expiry.time.ms` if
+    /// it is -1. Returns the new expiry time in milliseconds since the Unix epoch.
     pub async fn renew_delegation_token(&self, hmac: &[u8], period_ms: i64) -> Result<i64, Error> {
         let request = RenewDelegationTokenRequest {
             hmac: Bytes::copy_from_slice(hmac),
@@ -115,8 +116,8 @@ impl Admin {
         Ok(response.expiry_timestamp_ms)
     }
 
-    /// Has the token with this secret end in `period_ms`, -1 for at once. Returns its new end, in milliseconds since
-    /// the epoch.
+    /// Makes the token with this HMAC expire after `period_ms`, or immediately if it is -1. Returns
+    /// the new expiry time in milliseconds since the Unix epoch.
     pub async fn expire_delegation_token(&self, hmac: &[u8], period_ms: i64) -> Result<i64, Error> {
         let request = ExpireDelegationTokenRequest {
             hmac: Bytes::copy_from_slice(hmac),
@@ -129,7 +130,8 @@ impl Admin {
         Ok(response.expiry_timestamp_ms)
     }
 
-    /// Tokens that this client's user may see: those of `owners`, or of all.
+    /// Returns the tokens that this client's principal may see, restricted to `owners` unless it is
+    /// `None`.
     pub async fn describe_delegation_tokens(
         &self,
         owners: Option<&[Principal]>,
@@ -167,7 +169,8 @@ fn described(token: DescribedDelegationToken) -> DelegationToken {
     }
 }
 
-/// The principal that created a token; older brokers send none, since it was always the owner.
+/// Returns the principal that created a token. Older brokers omit it, because it was always the
+/// owner.
 fn requester(kind: &str, name: &str, owner: &Principal) -> Principal {
     if kind.is_empty() { owner.clone() } else { Principal::new(kind, name) }
 }

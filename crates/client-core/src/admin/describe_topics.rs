@@ -1,4 +1,5 @@
-//! Partitions, leaders and replicas of topics: DescribeTopicPartitions page by page, or Metadata from older brokers.
+//! Describes the partitions, leaders and replicas of topics. Uses paginated DescribeTopicPartitions
+//! requests, or Metadata with older brokers.
 
 use std::collections::BTreeSet;
 
@@ -19,13 +20,13 @@ use crate::error::{ApiError, Error, PerItem};
 /// A topic and its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicDescription {
-    /// Its name.
+    /// The topic name.
     pub name: String,
-    /// Its id.
+    /// The topic ID.
     pub topic_id: Uuid,
-    /// True for topics of Kafka itself, such as `__consumer_offsets`.
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
     pub is_internal: bool,
-    /// Its partitions, by index.
+    /// The partitions, sorted by index.
     pub partitions: Vec<PartitionDescription>,
     /// Operations that the caller is authorized for, as Kafka's bit field; `None` when not requested.
     pub authorized_operations: Option<i32>,
@@ -42,20 +43,22 @@ pub struct PartitionDescription {
     pub leader_epoch: i32,
     /// All replicas, in order of preference.
     pub replicas: Vec<Node>,
-    /// Replicas in sync.
+    /// The in-sync replicas.
     pub in_sync: Vec<Node>,
     /// Replicas on offline brokers or directories.
     pub offline: Vec<Node>,
-    /// Eligible leader replicas (KIP-966); `None` from brokers without them.
+    /// The eligible leader replicas (KIP-966), or `None` if the broker does not report them.
     pub eligible_leaders: Option<Vec<Node>>,
     /// Last known eligible leader replicas (KIP-966).
     pub last_known_eligible_leaders: Option<Vec<Node>>,
 }
 
 impl Admin {
-    /// Describes topics; `page_size` is `--partition-size-limit-per-response` (Kafka's default: 2000).
+    /// Describes topics. `page_size` is the maximum number of partitions per response
+    /// (`--partition-size-limit-per-response`, 2000 by default in Kafka).
     ///
-    /// Topics named by id are looked up with Metadata, which is the only API that takes ids.
+    /// Topics given by ID are looked up with Metadata, because DescribeTopicPartitions only accepts
+    /// names.
     pub async fn describe_topics(
         &self,
         topics: &[TopicRef],
@@ -93,7 +96,7 @@ impl Admin {
         names: &[String],
         page_size: i32,
     ) -> Result<PerItem<TopicRef, TopicDescription>, Error> {
-        // Responses are ordered by name, and so is their cursor.
+        // Responses are sorted by topic name, and the cursor follows that order.
         let mut left: BTreeSet<String> = names.iter().cloned().collect();
         let nodes = self.cluster().refresh(Topics::None).await?;
         let mut results: PerItem<TopicRef, TopicDescription> = Vec::new();
@@ -134,7 +137,7 @@ impl Admin {
             ..MetadataRequest::default()
         };
         let by_id = topics.iter().any(|topic| matches!(topic, TopicRef::Id(_)));
-        // Topic ids are understood from version 12 on; auto-creation can be declined from version 4 on.
+        // Topic IDs require version 12. Disabling auto-creation requires version 4.
         let least = if by_id { 12 } else { 4 };
         let build = |_| request.clone();
         let versions = least..=*<MetadataRequest as Message>::VERSIONS.end();
@@ -164,7 +167,7 @@ fn add_page(
     }
     let partitions = page.partitions.into_iter().map(|partition| paged(partition, nodes));
     match results.last_mut() {
-        // A topic that is larger than a page goes on in the next one.
+        // A topic that does not fit in one page continues on the next.
         Some((last, Ok(description))) if *last == key => description.partitions.extend(partitions),
         _ => results.push((
             key,

@@ -1,4 +1,4 @@
-//! Features: finalized and supported levels, and changing them.
+//! Describing and updating feature levels.
 
 use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::{ApiVersionsRequest, UpdateFeaturesRequest, UpdateFeaturesResponse};
@@ -7,41 +7,41 @@ use super::Admin;
 use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 
-/// Features of the cluster, by name.
+/// The cluster's features, sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeatureMetadata {
-    /// Levels in force.
+    /// The finalized levels, which are in effect cluster-wide.
     pub finalized: Vec<(String, FeatureRange)>,
-    /// Epoch of the finalized levels, where known.
+    /// The epoch of the finalized levels, if known.
     pub finalized_epoch: Option<i64>,
-    /// Levels that the broker which responded supports.
+    /// The levels supported by the broker that responded.
     pub supported: Vec<(String, FeatureRange)>,
 }
 
 /// A range of levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeatureRange {
-    /// Lowest.
+    /// The lowest level, inclusive.
     pub min: i16,
-    /// Highest.
+    /// The highest level, inclusive.
     pub max: i16,
 }
 
 /// Permitted direction of a level change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FeatureUpgrade {
-    /// Up.
+    /// Raise the level.
     Upgrade,
-    /// Down, unless metadata would be lost.
+    /// Lower the level, unless metadata would be lost.
     SafeDowngrade,
-    /// Down, even if metadata is lost that the lower level has no fields for.
+    /// Lower the level, even if that loses metadata which the lower level cannot represent.
     UnsafeDowngrade,
 }
 
 /// A change of a feature's level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureUpdate {
-    /// Its name.
+    /// The feature name.
     pub feature: String,
     /// The new level; 0 removes the feature.
     pub level: i16,
@@ -50,7 +50,7 @@ pub struct FeatureUpdate {
 }
 
 impl Admin {
-    /// Features of the cluster, according to `broker` or any other one.
+    /// Returns the cluster's features as reported by `broker`, or by any broker if it is `None`.
     pub async fn describe_features(&self, broker: Option<i32>) -> Result<FeatureMetadata, Error> {
         let request = ApiVersionsRequest {
             client_software_name: "ottla".to_owned(),
@@ -94,7 +94,7 @@ impl Admin {
         let codes = |response: &UpdateFeaturesResponse| vec![response.error_code];
         let response = self.ask_controller(1, &request, codes).await?;
         let whole = ApiError::check(response.error_code, response.error_message);
-        // From version 2 on, there is one result for all features.
+        // Since version 2, a single result covers all features.
         let mut results = response.results.into_iter().map(|result| {
             let outcome = ApiError::check(result.error_code, result.error_message);
             (result.feature, outcome)

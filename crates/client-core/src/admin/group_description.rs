@@ -1,4 +1,5 @@
-//! Groups and their members: ConsumerGroupDescribe, or DescribeGroups for classic groups and older brokers.
+//! Describes groups and their members. Uses ConsumerGroupDescribe, or DescribeGroups for classic
+//! groups and older brokers.
 
 use std::sync::Arc;
 
@@ -24,67 +25,68 @@ use crate::topic_partition::TopicPartition;
 /// A group and its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// Its id.
+    /// The group ID.
     pub group_id: String,
     /// `Classic` or `Consumer`.
     pub group_type: String,
-    /// `consumer`, `connect`, …
+    /// The protocol type, such as `consumer` or `connect`.
     pub protocol_type: String,
-    /// `Stable`, `Empty`, `Dead`, …
+    /// The group state, such as `Stable`, `Empty` or `Dead`.
     pub state: String,
-    /// The assignor in use; empty when none is.
+    /// The name of the assignor in use, or empty if there is none.
     pub assignor: String,
-    /// The broker that coordinates it.
+    /// The group coordinator.
     pub coordinator: Node,
     /// Group epoch (KIP-848 groups).
     pub group_epoch: Option<i32>,
     /// Epoch of the target assignment (KIP-848 groups).
     pub assignment_epoch: Option<i32>,
-    /// Its members.
+    /// The members of the group.
     pub members: Vec<GroupMember>,
     /// Operations that the caller is authorized for, as Kafka's bit field; `None` when unknown.
     pub authorized_operations: Option<i32>,
-    /// Reasons of rebalances, expiry and pace of offsets: only from coordinators of Ottla, for
-    /// [`Admin::explain_groups`].
+    /// Rebalance reasons, offset expiry and consumption rate. Set only by
+    /// [`Admin::explain_groups`], and only if the coordinator is an Ottla broker.
     pub explanation: Option<GroupExplanation>,
 }
 
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMember {
-    /// Its id.
+    /// The member ID.
     pub member_id: String,
     /// `group.instance.id`, for static members.
     pub instance_id: Option<String>,
-    /// `client.rack`, where known.
+    /// The member's `client.rack`, if known.
     pub rack_id: Option<String>,
     /// `client.id`.
     pub client_id: String,
-    /// The address it connects from, with a leading `/` as Kafka has it.
+    /// The client's address, with a leading `/` as in Kafka.
     pub host: String,
     /// Member epoch (KIP-848 groups).
     pub member_epoch: Option<i32>,
     /// True if a member of a KIP-848 group uses the classic protocol.
     pub is_classic: Option<bool>,
-    /// Topics it subscribes to, where known.
+    /// The subscribed topics, or empty if unknown.
     pub subscription: Vec<String>,
-    /// Partitions that it owns.
+    /// The partitions that the member owns.
     pub assignment: MemberPartitions,
     /// Partitions of the target assignment (KIP-848 groups).
     pub target_assignment: Option<MemberPartitions>,
 }
 
-/// Partitions given to a member.
+/// The partitions assigned to a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberPartitions {
     /// The partitions, sorted; empty for protocols other than `consumer`.
     pub partitions: Vec<TopicPartition>,
-    /// The assignment as the protocol has it (classic groups).
+    /// The serialized assignment (classic groups only).
     pub raw: Bytes,
 }
 
 impl Admin {
-    /// Describes groups. A group that does not exist is a `GROUP_ID_NOT_FOUND`, as in Kafka's admin client.
+    /// Describes groups. As in Kafka's admin client, the result for a nonexistent group is
+    /// `GROUP_ID_NOT_FOUND`.
     pub async fn describe_groups(
         &self,
         groups: &[String],
@@ -92,8 +94,8 @@ impl Admin {
         self.describe_all(groups, &[]).await
     }
 
-    /// As [`Admin::describe_groups`], with [`GroupDescription::explanation`], for which Kafka's protocol has no fields:
-    /// coordinators other than Ottla's leave it out.
+    /// Like [`Admin::describe_groups`], but also requests [`GroupDescription::explanation`]. This
+    /// is an Ottla extension to the protocol, so other coordinators omit it.
     pub async fn explain_groups(
         &self,
         groups: &[String],
@@ -101,7 +103,8 @@ impl Admin {
         self.describe_all(groups, &[GroupExplanation::question()]).await
     }
 
-    /// `asked` is added to each request whose version has tagged fields.
+    /// Describes groups, adding the tagged fields `asked` to each request whose version supports
+    /// them.
     async fn describe_all(
         &self,
         groups: &[String],
@@ -184,7 +187,7 @@ impl Admin {
 
     pub(super) async fn coordinator_of(&self, group: &str) -> Result<Node, Error> {
         let node = self.cluster().find_coordinator(&Target::Group(group.to_owned())).await?;
-        // FindCoordinator responses have no rack, metadata has.
+        // FindCoordinator responses omit the rack, so prefer the node from the metadata.
         Ok(self.cluster().metadata().nodes.get(&node.id).cloned().unwrap_or(node))
     }
 }
@@ -239,7 +242,7 @@ fn explained(
     })
 }
 
-/// An assignment by the names of topics.
+/// Builds an assignment from topic names and partition indexes.
 pub(super) fn assigned(topics: impl Iterator<Item = (String, Vec<i32>)>) -> MemberPartitions {
     let mut partitions = Vec::new();
     for (name, indexes) in topics {
@@ -255,7 +258,7 @@ fn classic(
     group: classic_response::DescribedGroup,
     coordinator: Node,
 ) -> Result<GroupDescription, Error> {
-    // An empty protocol type is a group that only commits offsets, which is a consumer's too.
+    // A group that only commits offsets has an empty protocol type, but is still a consumer group.
     let is_consumer = matches!(group.protocol_type.as_str(), "consumer" | "");
     let member = |member: classic_response::DescribedGroupMember| {
         let assignment = is_consumer.then(|| members::assignment(&member.member_assignment));

@@ -23,14 +23,14 @@ use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
 
-/// A committed offset as the coordinator keeps it.
+/// A committed offset, as stored by the coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
     /// The next offset to read.
     pub offset: i64,
-    /// The epoch of the leader that wrote the record before it, where known.
+    /// The leader epoch of the last consumed record, if known.
     pub leader_epoch: Option<i32>,
-    /// Metadata of the member that committed it.
+    /// The metadata that was committed with the offset.
     pub metadata: String,
 }
 
@@ -39,21 +39,22 @@ pub struct CommittedOffset {
 pub struct OffsetAndMetadata {
     /// The next offset to read.
     pub offset: i64,
-    /// The epoch of the leader that wrote the record before it, where known.
+    /// The leader epoch of the last consumed record, if known.
     pub leader_epoch: Option<i32>,
-    /// Metadata to store with it.
+    /// Metadata to store with the offset.
     pub metadata: String,
 }
 
-/// The last version with topic names; later ones have topic ids, which deleted topics lack.
+/// The last version that uses topic names. Later versions use topic IDs, which deleted topics no
+/// longer have.
 const NAMES_UP_TO: i16 = 9;
 
-/// From here on offsets of several groups can be fetched at once (KIP-709).
+/// The first version that can fetch the offsets of several groups at once (KIP-709).
 const GROUPS_FROM: i16 = 8;
 
 impl Admin {
-    /// Committed offsets of a group, for all its partitions when `partitions` is `None`.
-    /// A partition without a committed offset is `None`.
+    /// Returns a group's committed offsets, for all of its partitions if `partitions` is `None`.
+    /// The result is `None` for a partition without a committed offset.
     pub async fn list_group_offsets(
         &self,
         group: &str,
@@ -131,7 +132,7 @@ impl Admin {
         }
     }
 
-    /// Deletes offsets of a group. The outer error is about the group as a whole.
+    /// Deletes a group's committed offsets. The outer `ApiError` applies to the whole group.
     pub async fn delete_group_offsets(
         &self,
         group: &str,
@@ -171,7 +172,7 @@ fn per_partition(
     results
 }
 
-/// OffsetFetch in the shape that `version` has.
+/// Builds an OffsetFetch request for `version`.
 pub fn fetch_offsets(
     version: i16,
     group: &str,
@@ -211,7 +212,8 @@ pub fn fetch_offsets(
     }
 }
 
-/// The offsets in a response to [`fetch_offsets`]; the error is about the group as a whole.
+/// Extracts the offsets from the response to a [`fetch_offsets`] request. The outer error applies
+/// to the whole group.
 pub fn fetched_offsets(
     response: OffsetFetchResponse,
     version: i16,

@@ -1,4 +1,4 @@
-//! ListGroups, DeleteGroups, and the removal of members.
+//! Listing and deleting groups, and removing group members.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::error::{ApiError, Error, PerItem};
 /// A group, its type and its state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupListing {
-    /// Its id.
+    /// The group ID.
     pub group_id: String,
     /// `consumer`, `connect`, `share`, …; empty for a group that only has offsets.
     pub protocol_type: String,
@@ -28,14 +28,15 @@ pub struct GroupListing {
     pub state: String,
 }
 
-/// Filter for groups. An empty list matches all; names are Kafka's in any case.
+/// A filter for listing groups. An empty list matches everything. State and type names are
+/// case-insensitive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupsFilter {
-    /// States.
+    /// The group states to include.
     pub states: Vec<String>,
-    /// Types.
+    /// The group types to include.
     pub types: Vec<String>,
-    /// Protocol types, filtered by this client.
+    /// The protocol types to include. This filter is applied on the client.
     pub protocol_types: Vec<String>,
 }
 
@@ -49,7 +50,8 @@ pub enum MemberToRemove {
 }
 
 impl Admin {
-    /// Groups of all brokers, by id, and the errors of brokers that could not be reached.
+    /// Lists the groups on all brokers, sorted by ID. Also returns an error for each broker that
+    /// could not be queried.
     pub async fn list_groups(
         &self,
         filter: &GroupsFilter,
@@ -102,7 +104,7 @@ impl Admin {
         Ok(results)
     }
 
-    /// Removes members from a group; all of them when `members` is empty.
+    /// Removes members from a group. If `members` is empty, removes all members.
     pub async fn remove_group_members(
         &self,
         group: &str,
@@ -128,7 +130,7 @@ impl Admin {
         };
         let code = |response: &LeaveGroupResponse| response.error_code;
         let target = Target::Group(group.to_owned());
-        // Several members can leave at once from version 3 on (KIP-345).
+        // Removing several members at once requires version 3 (KIP-345).
         let versions = 3..=*<LeaveGroupRequest as Message>::VERSIONS.end();
         let mut retry = self.cluster().retry("LeaveGroup");
         let response = loop {

@@ -20,26 +20,26 @@ use crate::topic_partition::{TopicPartition, by_topic};
 /// A log directory of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogDirDescription {
-    /// Its path on the broker.
+    /// The path on the broker.
     pub path: String,
-    /// Size of its volume in bytes, where known.
+    /// The size of the volume in bytes, if known.
     pub total_bytes: Option<i64>,
-    /// Free bytes of its volume, where known.
+    /// The free space on the volume in bytes, if known.
     pub usable_bytes: Option<i64>,
-    /// True if it takes no new replicas (KIP-1066).
+    /// Whether the directory is cordoned and accepts no new replicas (KIP-1066).
     pub is_cordoned: bool,
-    /// The replicas in it.
+    /// The replicas stored in the directory.
     pub replicas: Vec<ReplicaLog>,
 }
 
 /// A replica in a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaLog {
-    /// Its partition.
+    /// The replica's partition.
     pub partition: TopicPartition,
-    /// Bytes of its segments.
+    /// The total size of the log segments in bytes.
     pub size: i64,
-    /// Records it lacks to the end of the current replica.
+    /// The number of offsets by which this log lags behind the current replica.
     pub offset_lag: i64,
     /// True for a copy that will replace the current replica.
     pub is_future: bool,
@@ -48,11 +48,11 @@ pub struct ReplicaLog {
 /// A move of a replica to another log directory of its broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaMove {
-    /// Its partition.
+    /// The replica's partition.
     pub partition: TopicPartition,
-    /// Its broker.
+    /// The broker that hosts the replica.
     pub broker: i32,
-    /// A log directory of that broker.
+    /// The destination log directory on that broker.
     pub directory: String,
 }
 
@@ -60,7 +60,8 @@ pub struct ReplicaMove {
 type BrokerLogDirs = Result<PerItem<String, LogDirDescription>, Error>;
 
 impl Admin {
-    /// The log directories of brokers, each with its replicas of `topics` (`None`: all).
+    /// Describes the log directories of `brokers`. Includes the replicas of the partitions in
+    /// `topics`, or all replicas if it is `None`.
     pub async fn describe_log_dirs(
         &self,
         brokers: &[i32],
@@ -95,7 +96,8 @@ impl Admin {
 }
 
 impl Admin {
-    /// Begins to move replicas to other directories of their brokers; returns a result for each of `moves`.
+    /// Starts moving replicas between log directories on their brokers. Returns one result per
+    /// move.
     pub async fn alter_replica_log_dirs(
         &self,
         moves: &[ReplicaMove],

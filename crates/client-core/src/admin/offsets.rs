@@ -13,22 +13,23 @@ use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::TopicPartition;
 use crate::topic_partition::by_topic;
 
-/// An offset of a partition to look up.
+/// Specifies which offset of a partition to look up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// The first that can be read.
+    /// The log start offset.
     Earliest,
-    /// The one after the last.
+    /// The offset after the last readable record.
     Latest,
-    /// That of the record with the largest timestamp.
+    /// The offset of the record with the largest timestamp.
     MaxTimestamp,
-    /// The first that lies on the broker's own disk.
+    /// The first offset on the broker's local disk.
     EarliestLocal,
-    /// The last that lies in remote storage.
+    /// The last offset in remote storage.
     LatestTiered,
-    /// The first that waits for upload to remote storage.
+    /// The first offset that is waiting to be uploaded to remote storage.
     EarliestPendingUpload,
-    /// The first whose timestamp, in milliseconds, is at least this.
+    /// The first offset with a timestamp at or after the given time, in milliseconds since the Unix
+    /// epoch.
     Timestamp(i64),
 }
 
@@ -42,19 +43,19 @@ pub enum IsolationLevel {
     ReadCommitted,
 }
 
-/// An offset that was found.
+/// The result of an offset lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResolvedOffset {
     /// The offset, -1 when there is none.
     pub offset: i64,
     /// The record's timestamp, -1 when there is none.
     pub timestamp: i64,
-    /// The epoch of the leader that wrote it, where known.
+    /// The record's leader epoch, if known.
     pub leader_epoch: Option<i32>,
 }
 
 impl OffsetSpec {
-    /// The timestamp on the wire, and the first version of ListOffsets that has it.
+    /// Returns the timestamp to send and the first ListOffsets version that supports it.
     const fn on_wire(self) -> (i64, i16) {
         match self {
             Self::Latest => (-1, 1),
@@ -69,7 +70,7 @@ impl OffsetSpec {
 }
 
 impl IsolationLevel {
-    /// The number on the wire.
+    /// Returns the isolation level's protocol ID.
     pub const fn id(self) -> i8 {
         match self {
             Self::ReadUncommitted => 0,
@@ -91,7 +92,8 @@ impl Admin {
         .await
     }
 
-    /// Deletes records before the given offsets (-1: the high watermark); returns the new log start offsets.
+    /// Deletes the records before the given offsets, where -1 means the high watermark. Returns the
+    /// new log start offsets.
     pub async fn delete_records(
         &self,
         before: &[(TopicPartition, i64)],
@@ -126,7 +128,7 @@ async fn offsets_of_leader(
     });
     let topics = by_topic(share, |partition_index, (spec, epoch)| ListOffsetsPartition {
         partition_index,
-        // A broker that does not know yet that it leads no more refuses a later epoch.
+        // A broker that does not yet know it has lost leadership rejects the newer epoch.
         current_leader_epoch: epoch,
         timestamp: spec.on_wire().0,
         ..ListOffsetsPartition::default()

@@ -17,7 +17,7 @@ use super::routing::in_order_of;
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
 
-/// The first version that can forbid another number of replicas (KIP-860).
+/// The first version that can forbid changing the replication factor (KIP-860).
 const FORBIDS_FROM: i16 = 1;
 /// The first version with unclean elections (KIP-460).
 const KINDS_FROM: i16 = 1;
@@ -33,18 +33,18 @@ pub struct PartitionReassignment {
     pub removing: Vec<i32>,
 }
 
-/// The way a leader is elected.
+/// The type of a leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionKind {
-    /// The first replica, if it is in sync.
+    /// Elect the preferred (first) replica, if it is in sync.
     Preferred,
-    /// Any replica where none is in sync; may lose records.
+    /// Elect any replica if none is in sync. This may lose records.
     Unclean,
 }
 
 impl Admin {
-    /// Reassigns partitions to other replicas; `None` cancels a reassignment in progress. Without
-    /// `allow_factor_change` the number of replicas must stay the same.
+    /// Reassigns partitions to the given replicas. `None` cancels a reassignment in progress. The
+    /// replication factor must stay the same unless `allow_factor_change` is set.
     pub async fn alter_partition_reassignments(
         &self,
         wanted: &[(TopicPartition, Option<Vec<i32>>)],
@@ -83,7 +83,7 @@ impl Admin {
         Ok(in_order_of(wanted.iter().map(|(key, _)| key.clone()), results))
     }
 
-    /// Reassignments in progress, of these partitions or (`None`) all.
+    /// Lists the reassignments in progress for `partitions`, or for all partitions if it is `None`.
     pub async fn list_partition_reassignments(
         &self,
         partitions: Option<&[TopicPartition]>,
@@ -121,7 +121,8 @@ impl Admin {
         Ok(found)
     }
 
-    /// Elects leaders of these partitions, or (`None`) of all that need it; returns a result for each one considered.
+    /// Elects leaders for `partitions`, or for all partitions that need an election if it is
+    /// `None`. Returns a result for each partition considered.
     pub async fn elect_leaders(
         &self,
         kind: ElectionKind,

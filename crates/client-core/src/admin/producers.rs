@@ -12,25 +12,26 @@ use crate::cluster::Cluster;
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
 
-/// A producer in the state of a partition's leader.
+/// The state that a partition leader keeps for a producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActiveProducer {
-    /// Its id.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i32,
-    /// Sequence of its last record, -1 if unknown.
+    /// The sequence number of the producer's last record, or -1 if unknown.
     pub last_sequence: i32,
-    /// Timestamp of its last batch, -1 if unknown.
+    /// The timestamp of the producer's last batch in milliseconds, or -1 if unknown.
     pub last_timestamp: i64,
-    /// Epoch of its transaction coordinator, where known.
+    /// The transaction coordinator's epoch, if known.
     pub coordinator_epoch: Option<i32>,
-    /// First offset of its open transaction, if it has one.
+    /// The first offset of the producer's open transaction, if any.
     pub transaction_start_offset: Option<i64>,
 }
 
 impl Admin {
-    /// The producers of partitions, according to `broker` or to each leader.
+    /// Returns the active producers of each partition, as reported by `broker`, or by the partition
+    /// leader if it is `None`.
     pub async fn describe_producers(
         &self,
         partitions: &[TopicPartition],

@@ -20,13 +20,13 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 pub struct QuorumInfo {
     /// The active controller.
     pub leader_id: i32,
-    /// Its epoch.
+    /// The leader epoch.
     pub leader_epoch: i32,
     /// End of the committed part of the log.
     pub high_watermark: i64,
     /// Voters, including the leader.
     pub voters: Vec<QuorumReplica>,
-    /// Replicas without a vote.
+    /// Replicas that do not vote.
     pub observers: Vec<QuorumReplica>,
     /// Endpoints of voters, by id.
     pub nodes: Vec<(i32, Vec<QuorumEndpoint>)>,
@@ -35,15 +35,15 @@ pub struct QuorumInfo {
 /// A replica of the metadata log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumReplica {
-    /// Its node.
+    /// The node ID.
     pub id: i32,
-    /// Its directory; zero if unknown.
+    /// The metadata directory ID, or zero if unknown.
     pub directory_id: Uuid,
-    /// End of its log.
+    /// The replica's log end offset.
     pub log_end_offset: i64,
-    /// Time of its last fetch, in milliseconds since the epoch.
+    /// When the replica last fetched, in milliseconds since the Unix epoch, if known.
     pub last_fetch_ms: Option<i64>,
-    /// Time at which it last had the whole log, in milliseconds since the epoch.
+    /// When the replica was last caught up, in milliseconds since the Unix epoch, if known.
     pub last_caught_up_ms: Option<i64>,
 }
 
@@ -52,14 +52,14 @@ pub struct QuorumReplica {
 pub struct QuorumEndpoint {
     /// Name of the listener.
     pub listener: String,
-    /// Host.
+    /// The host name or IP address.
     pub host: String,
-    /// Port.
+    /// The TCP port.
     pub port: u16,
 }
 
 impl Admin {
-    /// The metadata quorum with its voters and observers.
+    /// Describes the metadata quorum, including its voters and observers.
     pub async fn describe_metadata_quorum(&self) -> Result<QuorumInfo, Error> {
         let partition = PartitionData { partition_index: 0, ..PartitionData::default() };
         let topic = TopicData {
@@ -71,7 +71,7 @@ impl Admin {
             DescribeQuorumRequest { topics: vec![topic], ..DescribeQuorumRequest::default() };
         let mut retry = self.cluster().retry("DescribeQuorum");
         loop {
-            // Brokers forward it to the controllers.
+            // Brokers forward this request to the controllers.
             let response = self.cluster().send(&Target::Any, &request).await?;
             match quorum(response) {
                 Ok(info) => return Ok(info),

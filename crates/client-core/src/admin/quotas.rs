@@ -12,10 +12,11 @@ use super::Admin;
 use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 
-/// The entity of quotas: `user`, `client-id`, both, or `ip`, each with a name or `None` for the default.
+/// The entity to which quotas apply: `user`, `client-id`, both, or `ip`. Each entity type is paired
+/// with a name, or with `None` for the default.
 pub type QuotaEntity = Vec<(String, Option<String>)>;
 
-/// Names that one type of a filter matches.
+/// The entity names that a filter component matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QuotaMatch {
     /// This name.
@@ -29,9 +30,9 @@ pub enum QuotaMatch {
 /// A filter for quotas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuotaFilter {
-    /// Types that an entity must have, with their names.
+    /// The entity types that must be present, each with the names to match.
     pub components: Vec<(String, QuotaMatch)>,
-    /// Matches only entities without further types.
+    /// Whether to exclude entities that have additional entity types.
     pub is_strict: bool,
 }
 
@@ -40,7 +41,7 @@ pub struct QuotaFilter {
 pub struct ClientQuotas {
     /// The entity.
     pub entity: QuotaEntity,
-    /// Values by key, such as `producer_byte_rate`.
+    /// The values by quota name, such as `producer_byte_rate`.
     pub values: Vec<(String, f64)>,
 }
 
@@ -49,12 +50,12 @@ pub struct ClientQuotas {
 pub struct QuotaAlteration {
     /// The entity.
     pub entity: QuotaEntity,
-    /// New values by key; `None` removes one.
+    /// The new values by quota name. `None` removes the quota.
     pub changes: Vec<(String, Option<f64>)>,
 }
 
 impl Admin {
-    /// Quotas of all entities that match, as the cluster lists them.
+    /// Returns the quotas of all matching entities, in the order in which the cluster lists them.
     pub async fn describe_client_quotas(
         &self,
         filter: &QuotaFilter,
@@ -87,7 +88,7 @@ impl Admin {
         Ok(entries.collect())
     }
 
-    /// Changes quotas; all of an entity's changes are made, or none.
+    /// Changes quotas. Each entity's changes are applied atomically.
     pub async fn alter_client_quotas(
         &self,
         alterations: &[QuotaAlteration],

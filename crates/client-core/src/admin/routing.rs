@@ -13,10 +13,10 @@ use crate::cluster::{Cluster, Target, Topics};
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::TopicPartition;
 
-/// Stands for unknown authorized operations on the wire.
+/// The protocol's sentinel for unknown authorized operations.
 const UNKNOWN_OPERATIONS: i32 = i32::MIN;
 
-/// Authorized operations, where the response has them.
+/// Returns the authorized operations, or `None` if the response omits them.
 pub(super) fn known_operations(authorized_operations: i32) -> Option<i32> {
     Some(authorized_operations).filter(|operations| *operations != UNKNOWN_OPERATIONS)
 }
@@ -29,7 +29,7 @@ pub(super) fn in_order_of<K: Hash + Eq + Clone, T>(
     let mut by_key: HashMap<K, Result<T, ApiError>> = results.into_iter().collect();
     let missing = || ApiError {
         code: ErrorCode::UnknownServerError,
-        message: Some("the broker did not answer for this item".to_owned()),
+        message: Some("the broker returned no result for this item".to_owned()),
     };
     let mut seen = HashSet::new();
     // A repeated key has one result.
@@ -41,8 +41,9 @@ pub(super) fn in_order_of<K: Hash + Eq + Clone, T>(
         .collect()
 }
 
-/// A failed attempt to ask a coordinator. Codes of its answer are not among the errors, so a refusal is one of the
-/// look-up; it gets the words of Kafka's admin client.
+/// Adds the Kafka admin client's message to an authorization error from a coordinator request.
+/// Error codes inside the coordinator's response never reach this function, so the error must come
+/// from FindCoordinator.
 pub(super) fn refused_lookup(target: &Target, error: Error) -> Error {
     let (what, key, kind) = match target {
         Target::Group(group) => ("groupId", group, "GROUP"),
@@ -66,7 +67,8 @@ pub(super) fn refused_lookup(target: &Target, error: Error) -> Error {
     }
 }
 
-/// A partition without a known leader. Topics that the user may not see have the words of Kafka's admin client.
+/// Returns the error for a partition with no known leader. Authorization failures use the Kafka
+/// admin client's message.
 fn no_leader(key: &TopicPartition, refusal: ApiError) -> Error {
     let code = refusal.code;
     if code != ErrorCode::TopicAuthorizationFailed {
@@ -82,7 +84,8 @@ impl Admin {
         i32::try_from(self.cluster().config().request_timeout.as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// Sends to the controller in version `least` or later, and again if one of `codes` is `NOT_CONTROLLER`.
+    /// Sends a request to the controller using version `least` or later. Retries if `codes`
+    /// contains `NOT_CONTROLLER`.
     pub(super) async fn ask_controller<R: Request>(
         &self,
         least: i16,
@@ -92,7 +95,8 @@ impl Admin {
         self.ask_controller_versioned(least, &|_| request.clone(), codes).await
     }
 
-    /// As [`ask_controller`](Self::ask_controller), for requests whose shape depends on the version.
+    /// Like [`ask_controller`](Self::ask_controller), for requests whose fields depend on the
+    /// version.
     pub(super) async fn ask_controller_versioned<R: Request>(
         &self,
         least: i16,
@@ -121,7 +125,8 @@ impl Admin {
         }
     }
 
-    /// Sends to a group's coordinator, and again while `code`, the error of the whole group, says that it moved.
+    /// Sends a request to a group's coordinator. Retries while `code`, the group-level error,
+    /// indicates that the coordinator has moved or is loading.
     pub(super) async fn ask_coordinator<R: Request>(
         &self,
         group: &str,
@@ -147,9 +152,9 @@ impl Admin {
         }
     }
 
-    /// Sends to all leaders at once, and again for partitions whose leader moved.
+    /// Sends requests to all leaders concurrently, and retries partitions whose leader has moved.
     ///
-    /// `ask` gets the partitions of one leader and returns a result for each.
+    /// `ask` receives the partitions of one leader and returns a result for each.
     pub(super) async fn ask_leaders<Q, T, F>(
         &self,
         operation: &str,
@@ -232,7 +237,8 @@ impl Admin {
     }
 }
 
-/// Ends the last attempt: each partition without a result gets the refusal, or all fail together.
+/// Handles the final error. An API error becomes the result of every unfinished partition, and any
+/// other error fails the whole operation.
 fn give_up<Q, T>(
     open: &mut HashMap<TopicPartition, Q>,
     results: &mut PerItem<TopicPartition, T>,
@@ -250,7 +256,7 @@ fn give_up<Q, T>(
     Ok(())
 }
 
-/// Returns true if another broker is the coordinator, or this one is still loading.
+/// Returns whether the coordinator has moved, is unavailable or is still loading.
 pub(super) fn is_about_coordinator(code: ErrorCode) -> bool {
     matches!(
         code,

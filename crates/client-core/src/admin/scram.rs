@@ -20,12 +20,12 @@ use crate::error::{ApiError, Error, PerItem};
 /// Size of the random salt of a credential.
 const SALT_BYTES: usize = 24;
 
-/// A user's credential, as far as the cluster tells.
+/// The non-secret properties of a user's SCRAM credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScramCredentialInfo {
-    /// Its mechanism; a user may have a credential for each.
+    /// The SCRAM mechanism. A user can have one credential per mechanism.
     pub mechanism: ScramMechanism,
-    /// Iterations of the password's hash.
+    /// The iteration count used to hash the password.
     pub iterations: i32,
 }
 
@@ -38,11 +38,11 @@ pub struct ScramAlteration {
     pub mechanism: ScramMechanism,
     /// The new password; `None` deletes the credential.
     pub password: Option<String>,
-    /// Iterations of the new password's hash, from 4096 to 16384.
+    /// The iteration count for hashing the new password, from 4096 to 16384.
     pub iterations: i32,
 }
 
-/// Without the password.
+/// Omits the password.
 impl fmt::Debug for ScramAlteration {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -55,7 +55,8 @@ impl fmt::Debug for ScramAlteration {
 }
 
 impl Admin {
-    /// The credentials of users, in the order of the response; of all users when `users` is empty.
+    /// Describes the credentials of `users`, or of all users if it is empty. Results are in
+    /// response order.
     pub async fn describe_user_scram_credentials(
         &self,
         users: &[String],
@@ -78,7 +79,8 @@ impl Admin {
         Ok(results.collect())
     }
 
-    /// Sets and deletes credentials. Passwords are hashed here and never sent. The results are by user.
+    /// Sets and deletes credentials, and returns one result per user. Passwords are hashed on the
+    /// client and never sent.
     pub async fn alter_user_scram_credentials(
         &self,
         alterations: &[ScramAlteration],

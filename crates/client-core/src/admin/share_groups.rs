@@ -1,4 +1,4 @@
-//! Share groups (KIP-932): ShareGroupDescribe, and the requests about their start offsets.
+//! Describing share groups (KIP-932) and managing their start offsets.
 
 use std::sync::Arc;
 
@@ -27,11 +27,11 @@ use crate::topic_partition::{TopicPartition, by_topic};
 /// The position of a share group in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharePartitionOffset {
-    /// The first offset that is not done.
+    /// The offset of the first record whose delivery is not complete.
     pub start_offset: i64,
-    /// The epoch of the leader that stored it, where known.
+    /// The epoch of the leader that stored the start offset, if known.
     pub leader_epoch: Option<i32>,
-    /// Number of records that are not done, where known (KIP-1226).
+    /// The number of records whose delivery is not complete, if known (KIP-1226).
     pub lag: Option<i64>,
 }
 
@@ -68,8 +68,9 @@ impl Admin {
         Ok(described(answer, self.coordinator_of(group).await?))
     }
 
-    /// Start offsets of a share group, for all its partitions when `partitions` is `None`. A partition without a start
-    /// offset is `None`: the group's `share.auto.offset.reset` applies to it.
+    /// Returns a share group's start offsets, for all of its partitions if `partitions` is `None`.
+    /// The result is `None` for a partition without a start offset, in which case the group's
+    /// `share.auto.offset.reset` applies.
     pub async fn list_share_group_offsets(
         &self,
         group: &str,
@@ -119,7 +120,8 @@ impl Admin {
         Ok(offsets)
     }
 
-    /// Sets start offsets of a share group that has no members. The outer error is about the group as a whole.
+    /// Sets the start offsets of an empty share group. The outer `ApiError` applies to the whole
+    /// group.
     pub async fn alter_share_group_offsets(
         &self,
         group: &str,
@@ -159,7 +161,8 @@ impl Admin {
         Ok(Ok(in_order_of(offsets.iter().map(|(key, _)| key.clone()), results)))
     }
 
-    /// Forgets topics of a share group that has no members. The outer error is about the group as a whole.
+    /// Deletes an empty share group's offsets for `topics`. The outer `ApiError` applies to the
+    /// whole group.
     pub async fn delete_share_group_offsets(
         &self,
         group: &str,

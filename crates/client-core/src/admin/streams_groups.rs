@@ -8,19 +8,19 @@ use super::Admin;
 use crate::cluster::Node;
 use crate::error::{ApiError, Error, PerItem};
 
-/// A group of Kafka Streams.
+/// A streams group.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct StreamsGroupDescription {
-    /// The broker that coordinates it.
+    /// The group coordinator.
     pub coordinator: Node,
-    /// Its topology, members and tasks.
+    /// The group's topology, members and tasks.
     pub group: DescribedGroup,
 }
 
 impl Admin {
-    /// Describes groups of Kafka Streams. `with_topology` also asks for the description that a plugin of the broker may have
-    /// stored.
+    /// Describes streams groups. `with_topology` also requests the topology description, which a
+    /// broker plugin may have stored.
     pub async fn describe_streams_groups(
         &self,
         groups: &[String],

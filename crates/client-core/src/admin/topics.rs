@@ -1,4 +1,4 @@
-//! CreateTopics, DeleteTopics, CreatePartitions, and the list of topics.
+//! Creating, deleting and listing topics, and adding partitions.
 
 use std::collections::BTreeMap;
 
@@ -21,28 +21,30 @@ use super::configs::ConfigSource;
 use super::routing::in_order_of;
 use crate::error::{ApiError, Error, PerItem};
 
-/// The first version in which the broker can choose the numbers of partitions and replicas (KIP-464).
+/// The first version that supports broker defaults for the partition count and replication factor
+/// (KIP-464).
 const DEFAULT_COUNTS_FROM: i16 = 4;
 
-/// From here on topics can be deleted by id (KIP-516).
+/// The first version that can delete topics by ID (KIP-516).
 const TOPIC_IDS_FROM: i16 = 6;
 
 /// A topic to be created.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewTopic {
-    /// Its name.
+    /// The topic name.
     pub name: String,
-    /// Number of partitions; `None` leaves it to the broker's `num.partitions`.
+    /// The number of partitions, or `None` to use the broker's `num.partitions`.
     pub partitions: Option<i32>,
-    /// Number of replicas; `None` leaves it to the broker's `default.replication.factor`.
+    /// The replication factor, or `None` to use the broker's `default.replication.factor`.
     pub replication_factor: Option<i16>,
-    /// Replicas by partition index; when given, the two counts above must be `None`.
+    /// Replica assignments by partition index. If not empty, `partitions` and `replication_factor`
+    /// must be `None`.
     pub assignments: BTreeMap<i32, Vec<i32>>,
-    /// Topic configs that differ from the broker's.
+    /// Topic settings that override the broker's defaults.
     pub configs: BTreeMap<String, String>,
 }
 
-/// Options of creating topics.
+/// Options for creating topics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CreateTopicsOptions {
     /// Check the request without creating anything.
@@ -52,26 +54,26 @@ pub struct CreateTopicsOptions {
 /// A topic that was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreatedTopic {
-    /// Its id.
+    /// The topic ID.
     pub topic_id: Uuid,
-    /// -1 if the client is not authorized to see it.
+    /// The number of partitions, or -1 if the client is not authorized to see it.
     pub partitions: i32,
-    /// -1 if the client is not authorized to see it.
+    /// The replication factor, or -1 if the client is not authorized to see it.
     pub replication_factor: i16,
-    /// Its configs, if the client is authorized to see them.
+    /// The topic's settings, if the client is authorized to see them.
     pub configs: Vec<CreatedConfig>,
 }
 
-/// A config of a topic that was created.
+/// A setting of a newly created topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreatedConfig {
-    /// Key.
+    /// The name of the setting.
     pub name: String,
     /// Value, unless sensitive.
     pub value: Option<String>,
     /// Source of the value.
     pub source: ConfigSource,
-    /// True if it can't be changed.
+    /// Whether the setting is read-only.
     pub is_read_only: bool,
     /// True for passwords and the like, whose value is hidden.
     pub is_sensitive: bool,
@@ -86,25 +88,25 @@ pub enum TopicRef {
     Id(Uuid),
 }
 
-/// More partitions for a topic.
+/// A request to add partitions to a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewPartitions {
     /// The topic.
     pub topic: String,
-    /// New number of partitions in all.
+    /// The new total number of partitions.
     pub total: i32,
-    /// Replicas of each new partition; `None` leaves it to the controller.
+    /// The replicas of each new partition, or `None` to let the controller choose.
     pub assignments: Option<Vec<Vec<i32>>>,
 }
 
 /// A topic in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicListing {
-    /// Its name.
+    /// The topic name.
     pub name: String,
-    /// Its id.
+    /// The topic ID.
     pub topic_id: Uuid,
-    /// True for topics of Kafka itself, such as `__consumer_offsets`.
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
     pub is_internal: bool,
 }
 
@@ -183,7 +185,8 @@ impl Admin {
         Ok(in_order_of(names, results.collect()))
     }
 
-    /// All topics that the client is authorized to see, by name, internal ones on request.
+    /// Lists the topics that the client is authorized to see, sorted by name. Internal topics are
+    /// listed only if `include_internal` is set.
     pub async fn list_topics(&self, include_internal: bool) -> Result<Vec<TopicListing>, Error> {
         let image = self.cluster().metadata_of_all().await?;
         let mut listings: Vec<TopicListing> = image

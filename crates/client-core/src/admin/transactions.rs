@@ -1,4 +1,4 @@
-//! Transactions: ListTransactions, DescribeTransactions, and aborting hanging ones.
+//! Listing and describing transactions, and aborting hanging transactions.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub struct TransactionsFilter {
     pub states: Vec<String>,
     /// Producer ids.
     pub producer_ids: Vec<i64>,
-    /// Shortest age of a transaction, in milliseconds.
+    /// The minimum duration of a transaction in milliseconds, or `None` for no minimum.
     pub running_longer_than_ms: Option<i64>,
     /// A regular expression for transactional ids.
     pub transactional_id_pattern: Option<String>,
@@ -31,28 +31,29 @@ pub struct TransactionsFilter {
 /// A transactional id and its state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionListing {
-    /// Its id.
+    /// The transactional ID.
     pub transactional_id: String,
-    /// The producer that uses it.
+    /// The current producer ID.
     pub producer_id: i64,
-    /// `Ongoing`, `CompleteCommit`, …
+    /// The transaction state, such as `Ongoing` or `CompleteCommit`.
     pub state: String,
 }
 
 /// State of a transactional id at its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionDescription {
-    /// The broker that coordinates it.
+    /// The node ID of the transaction coordinator.
     pub coordinator_id: i32,
-    /// Its state.
+    /// The transaction state.
     pub state: String,
-    /// The producer that uses it.
+    /// The current producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
-    /// Limit after which an open transaction is aborted.
+    /// The timeout in milliseconds after which an open transaction is aborted.
     pub timeout_ms: i32,
-    /// Start of the open transaction, if there is one.
+    /// When the open transaction started, in milliseconds since the Unix epoch, or `None` if none
+    /// is open.
     pub start_time_ms: Option<i64>,
     /// Partitions in the open transaction.
     pub partitions: Vec<TopicPartition>,
@@ -63,16 +64,16 @@ pub struct TransactionDescription {
 pub struct TransactionToAbort {
     /// The partition.
     pub partition: TopicPartition,
-    /// The producer.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
-    /// The epoch of its coordinator.
+    /// The transaction coordinator's epoch.
     pub coordinator_epoch: i32,
 }
 
 impl Admin {
-    /// Transactions by the broker that coordinates them.
+    /// Lists transactions, grouped by the node ID of their coordinator.
     pub async fn list_transactions(
         &self,
         filter: &TransactionsFilter,
@@ -149,7 +150,7 @@ impl Admin {
         }
     }
 
-    /// Writes an abort marker at the leader of a partition, past the coordinator.
+    /// Writes an abort marker directly to the partition leader, bypassing the coordinator.
     pub async fn abort_transaction(&self, abort: &TransactionToAbort) -> Result<(), Error> {
         let question = (abort.partition.clone(), abort.clone());
         let answers = self.ask_leaders("WriteTxnMarkers", vec![question], abort_at_leader).await?;

@@ -1,4 +1,5 @@
-//! Coordinators of groups and transactional ids: FindCoordinator, cached until a request to one fails.
+//! Looks up group and transaction coordinators with FindCoordinator. A coordinator is cached until
+//! a request to it fails.
 
 use std::collections::HashMap;
 
@@ -8,13 +9,13 @@ use parking_lot::Mutex;
 use super::{Cluster, Node, Target};
 use crate::error::{ApiError, Error};
 
-/// Largest number of cached coordinators; beyond it the cache starts anew.
+/// Maximum number of cached coordinators. The cache is cleared when it is full.
 const REMEMBERED_MAX: usize = 10_000;
 
 /// The first version with several keys in a request (KIP-699).
 const BATCHED_FROM: i16 = 4;
 
-/// The kinds of keys on the wire.
+/// FindCoordinator key types.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
@@ -42,7 +43,8 @@ impl Coordinators {
 }
 
 impl Cluster {
-    /// The coordinator of a group or a transactional id; one attempt to look it up if it is not cached.
+    /// Returns the coordinator of a group or transactional ID. If it is not cached, looks it up
+    /// without retrying.
     pub async fn coordinator(&self, target: &Target) -> Result<Node, Error> {
         let (key_type, key) = match target {
             Target::Group(group) => (GROUP, group.as_str()),
@@ -60,7 +62,7 @@ impl Cluster {
         Ok(node)
     }
 
-    /// As [`coordinator`](Self::coordinator), tried again until `default.api.timeout.ms` has passed.
+    /// Like [`coordinator`](Self::coordinator), but retries until `default.api.timeout.ms` expires.
     pub async fn find_coordinator(&self, target: &Target) -> Result<Node, Error> {
         let mut retry = self.retry("FindCoordinator");
         loop {

@@ -1,4 +1,4 @@
-//! Metadata of the cluster: brokers, topics, partitions. Pure.
+//! Cluster metadata: brokers, topics and partitions. Performs no I/O.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -25,18 +25,18 @@ pub struct Node {
 }
 
 impl Node {
-    /// A broker whose address is not in the metadata.
+    /// Creates a placeholder for a broker whose address is not in the metadata.
     pub fn unreachable(id: i32) -> Self {
         Self { id, host: String::new(), port: -1, rack: None }
     }
 
-    /// `host:port`.
+    /// Returns the address as `host:port`.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 }
 
-/// As Kafka's tools print it: `127.0.0.1:9092 (id: 1 rack: null)`.
+/// Uses the format of Kafka's tools: `127.0.0.1:9092 (id: 1 rack: null)`.
 impl fmt::Display for Node {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rack = self.rack.as_deref().unwrap_or("null");
@@ -44,12 +44,12 @@ impl fmt::Display for Node {
     }
 }
 
-/// One partition.
+/// The metadata of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionMetadata {
     /// Partition index.
     pub partition: i32,
-    /// Error of the partition; one without a leader has `LeaderNotAvailable`.
+    /// The partition's error, if any. A partition without a leader has `LeaderNotAvailable`.
     pub error: Option<ErrorCode>,
     /// The leader, if there is one.
     pub leader: Option<i32>,
@@ -57,66 +57,67 @@ pub struct PartitionMetadata {
     pub leader_epoch: i32,
     /// All replicas, in order of preference.
     pub replicas: Vec<i32>,
-    /// Replicas in sync.
+    /// The in-sync replicas.
     pub in_sync: Vec<i32>,
     /// Replicas that are offline.
     pub offline: Vec<i32>,
 }
 
-/// One topic.
+/// The metadata of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicMetadata {
-    /// Its name.
+    /// The topic name.
     pub name: Arc<str>,
-    /// Its id; zero from older brokers.
+    /// The topic ID, or zero with older brokers.
     pub topic_id: Uuid,
-    /// True for topics of Kafka itself, such as `__consumer_offsets`.
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
     pub is_internal: bool,
-    /// Its partitions, by index.
+    /// The partitions, sorted by index.
     pub partitions: Vec<PartitionMetadata>,
 }
 
-/// Metadata of the cluster at one moment.
+/// A snapshot of the cluster's metadata.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataImage {
     /// The cluster's id, once known.
     pub cluster_id: Option<String>,
-    /// The broker that takes requests for the controller.
+    /// The broker that accepts requests for the controller, if known.
     pub controller_id: Option<i32>,
     /// Brokers by id.
     pub nodes: BTreeMap<i32, Node>,
     /// Topics that exist.
     pub topics: HashMap<Arc<str>, TopicMetadata>,
-    /// Topics without metadata, by error.
+    /// The error code of each topic for which the broker returned no metadata.
     pub refused: HashMap<Arc<str>, ErrorCode>,
 }
 
 impl MetadataImage {
-    /// The topic, if there is metadata of it.
+    /// Returns a topic's metadata, or `None` if the topic is unknown.
     pub fn topic(&self, name: &str) -> Option<&TopicMetadata> {
         self.topics.get(name)
     }
 
-    /// The partition, if there is metadata of it.
+    /// Returns a partition's metadata, or `None` if the partition is unknown.
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&PartitionMetadata> {
         let partitions = &self.topics.get(topic)?.partitions;
         let position = partitions.binary_search_by_key(&partition, |known| known.partition).ok()?;
         partitions.get(position)
     }
 
-    /// The partitions of a topic; empty without metadata of it.
+    /// Returns a topic's partitions, or an empty list if the topic is unknown.
     pub fn partitions_of(&self, topic: &str) -> Vec<TopicPartition> {
         let Some(topic) = self.topic(topic) else { return Vec::new() };
         let partitions = topic.partitions.iter();
         partitions.map(|one| TopicPartition::new(Arc::clone(&topic.name), one.partition)).collect()
     }
 
-    /// The node, or [`Node::unreachable`] if its address is not in the metadata.
+    /// Returns the node, or [`Node::unreachable`] if its address is not in the metadata.
     pub fn node(&self, id: i32) -> Node {
         self.nodes.get(&id).cloned().unwrap_or_else(|| Node::unreachable(id))
     }
 
-    /// The error of those of these topics that waiting does not help: missing authorization before invalid names.
+    /// Returns a non-retriable error for `topics`, if there is one. Authorization failures take
+    /// precedence over invalid names.
     pub fn refusal<'a>(&self, topics: impl Iterator<Item = &'a str> + Clone) -> Option<ApiError> {
         let first = [ErrorCode::TopicAuthorizationFailed, ErrorCode::InvalidTopicException];
         let codes = topics.clone().filter_map(|topic| self.refused.get(topic).copied());
@@ -129,7 +130,8 @@ impl MetadataImage {
         Some(refusal(code, &names))
     }
 
-    /// The broker that leads the partition.
+    /// Returns the partition's leader. Fails if the topic has an error, or if the partition is
+    /// unknown or has no leader.
     pub fn leader(&self, partition: &TopicPartition) -> Result<Node, ApiError> {
         if let Some(code) = self.refused.get(&partition.topic) {
             return Err(refusal(*code, &[&partition.topic]));
@@ -177,7 +179,7 @@ impl MetadataImage {
         }
         self.refused.remove(&name);
         let old = self.topics.get(&name).or_else(|| before.get(&name));
-        // A topic that was deleted and created again starts its epochs anew.
+        // Leader epochs restart when a topic is deleted and recreated.
         let old = old.filter(|old| old.topic_id == topic.topic_id);
         let mut partitions: Vec<PartitionMetadata> = topic
             .partitions
@@ -192,7 +194,7 @@ impl MetadataImage {
     }
 }
 
-/// An error with the message of Kafka's clients.
+/// Builds an error with the message that Kafka's clients use.
 fn refusal(code: ErrorCode, topics: &[&str]) -> ApiError {
     let names = topics.join(", ");
     let message = match code {
@@ -208,9 +210,9 @@ fn refusal(code: ErrorCode, topics: &[&str]) -> ApiError {
 /// The part of the cluster that a response covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// All topics: missing ones were deleted.
+    /// All topics. A topic that is missing from the response has been deleted.
     Everything,
-    /// Some topics: the others stay as they were.
+    /// Some topics. The metadata of other topics is unchanged.
     Part,
 }
 
@@ -229,7 +231,8 @@ impl From<MetadataResponsePartition> for PartitionMetadata {
     }
 }
 
-/// The newer of two states: a broker that lags behind may respond with an older leader epoch (KIP-320).
+/// Returns the newer of two partition states, because a lagging broker may report an older leader
+/// epoch (KIP-320).
 fn newest(new: PartitionMetadata, old: Option<&TopicMetadata>) -> PartitionMetadata {
     let old = old
         .and_then(|topic| topic.partitions.iter().find(|known| known.partition == new.partition));

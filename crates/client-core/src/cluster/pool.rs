@@ -1,4 +1,4 @@
-//! Connections by broker, each opened once for all callers that wait for it.
+//! The connection pool. Concurrent callers that need the same connection share it.
 
 use std::collections::HashMap;
 use std::io;
@@ -17,7 +17,8 @@ use crate::config::ClientConfig;
 use crate::connection::{Connection, Network, options};
 use crate::error::{Error, ErrorKind};
 
-/// The use of a connection. Brokers respond in order, so a long poll would hold up heartbeats.
+/// The purpose of a connection. Brokers respond in order, so on a shared connection a long poll
+/// would delay heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Purpose {
     /// Everything but groups and transactions.
@@ -31,7 +32,7 @@ pub(super) enum Purpose {
 pub(super) struct Peer {
     /// `host:port`.
     pub(super) address: String,
-    /// Its identity for the broker to check; unknown for bootstrap addresses.
+    /// The expected identity for the broker to verify, or `None` for a bootstrap address.
     pub(super) expected: Option<ExpectedPeer>,
 }
 
@@ -47,7 +48,7 @@ pub(super) struct Pool {
     network: Arc<dyn Network>,
     slots: Mutex<HashMap<(String, Purpose), Arc<Slot>>>,
     closed: AtomicBool,
-    /// A broker has let this client in.
+    /// Whether this client has ever connected and authenticated successfully.
     admitted: AtomicBool,
     pub(super) telemetry: Arc<Telemetry>,
 }
@@ -65,7 +66,7 @@ struct Slot {
     dialing: tokio::sync::Mutex<Dialing>,
 }
 
-/// Progress of the attempts to connect.
+/// The state of connection attempts.
 struct Dialing {
     dialer: Dialer,
     failures: u32,
@@ -78,7 +79,7 @@ impl Slot {
         Self { open: Mutex::default(), dialing: tokio::sync::Mutex::new(dialing) }
     }
 
-    /// The connection, if it is still open.
+    /// Returns the connection if it is still open.
     fn usable(&self) -> Option<Connection> {
         let mut open = self.open.lock();
         if open.as_ref().is_some_and(Connection::is_closed) {
@@ -99,7 +100,8 @@ impl Pool {
         Self { config, random, network, slots, closed, admitted, telemetry }
     }
 
-    /// The connection to `peer`, opened if need be, not sooner than `reconnect.backoff.ms` allows.
+    /// Returns the connection to `peer`. Opens it if necessary, after waiting for
+    /// `reconnect.backoff.ms`.
     pub(super) async fn get(&self, peer: &Peer, purpose: Purpose) -> Result<Connection, Error> {
         let slot = self.slot(&peer.address, purpose);
         if let Some(connection) = slot.usable() {
@@ -145,7 +147,8 @@ impl Pool {
         }
     }
 
-    /// `socket.connection.setup.timeout.ms`, which doubles with each failure up to its `max`.
+    /// Returns `socket.connection.setup.timeout.ms`, doubled for each failure up to the configured
+    /// maximum.
     fn connect_timeout(&self, failures: u32) -> Duration {
         let first = self.config.connect_timeout;
         if failures == 0 {
@@ -160,8 +163,9 @@ impl Pool {
         self.network.resolve(address).await
     }
 
-    /// The open connection to one of `peers` with the fewest unanswered requests, throttled ones last. One for groups is
-    /// taken only if it is idle: a join may wait there for minutes.
+    /// Returns the open connection to any of `peers` with the fewest in-flight requests, preferring
+    /// unthrottled connections. A coordination connection qualifies only if it is idle, because a
+    /// JoinGroup request can block it for minutes.
     pub(super) fn least_busy(&self, peers: &[Peer]) -> Option<Connection> {
         let slots = self.slots.lock();
         let open = |peer: &Peer, purpose| slots.get(&(peer.address.clone(), purpose))?.usable();
@@ -171,7 +175,8 @@ impl Pool {
             .min_by_key(|connection| (connection.is_throttled(), connection.in_flight()))
     }
 
-    /// An open connection for data to a broker that takes metrics; to the one at `preferred`, if there is one.
+    /// Returns an open data connection to a broker that accepts client metrics, at address
+    /// `preferred` if possible.
     pub(super) fn taking_metrics(&self, preferred: Option<&str>) -> Option<Connection> {
         let slots = self.slots.lock();
         let for_data = slots.iter().filter(|((_, purpose), _)| *purpose == Purpose::Data);
@@ -179,7 +184,7 @@ impl Pool {
         open.max_by_key(|connection| Some(connection.address()) == preferred)
     }
 
-    /// Tries `peers` in random order; `None` if there are none.
+    /// Tries to connect to `peers` in random order. Returns `None` if the list is empty.
     pub(super) async fn first_reachable(
         &self,
         mut peers: Vec<Peer>,
@@ -190,8 +195,10 @@ impl Pool {
             let peer = peers.swap_remove(chosen);
             match self.get(&peer, Purpose::Data).await {
                 Ok(connection) => return Some(Ok(connection)),
-                // As Java's clients: the others would refuse as well, and this is the reason to tell. A client that was let
-                // in before meets a password or a certificate that is being changed, broker by broker.
+                // Fail fast like the Java clients: the other brokers would also reject the client,
+                // and this is the error to report. If the client has authenticated before, keep
+                // trying, because a password or certificate may be being rotated one broker at a
+                // time.
                 Err(error) if error.kind() == ErrorKind::Authentication && !self.is_admitted() => {
                     return Some(Err(error));
                 }
@@ -201,12 +208,13 @@ impl Pool {
         last
     }
 
-    /// True once a broker has let this client in.
+    /// Returns whether this client has ever connected and authenticated successfully.
     pub(super) fn is_admitted(&self) -> bool {
         self.admitted.load(Ordering::Acquire)
     }
 
-    /// Drops connections to brokers that are not at `addresses`, unless they have unanswered requests.
+    /// Drops connections to brokers that are not in `addresses`, unless they have requests in
+    /// flight.
     pub(super) fn retain(&self, addresses: &[String]) {
         self.slots.lock().retain(|(address, _), slot| {
             addresses.contains(address) || slot.usable().is_some_and(|open| open.in_flight() > 0)

@@ -1,4 +1,4 @@
-//! Fetching metadata, one request at a time for all callers.
+//! Fetches metadata. Only one refresh runs at a time.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,27 +18,28 @@ use crate::config::{ClientConfig, MetadataRecovery};
 use crate::error::{ApiError, Error};
 use crate::topic_partition::TopicPartition;
 
-/// The first version with topics by id; before it, the request is for all topics.
+/// The first version that can request topics by ID. With older versions, all topics are requested
+/// instead.
 const IDS_VERSION: i16 = 12;
 
-/// Further brokers that are asked when one may be behind.
+/// Maximum number of additional brokers to query when a broker's metadata may be stale.
 const FURTHER_BROKERS_MAX: usize = 8;
-/// Time for their answers; those of more than half of all that are asked are enough.
+/// Timeout for the additional brokers. Responses from a majority of them are enough.
 const FURTHER_ANSWERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `EndpointType` code of controllers.
 pub(crate) const CONTROLLERS: i8 = 2;
 
-/// Topics to fetch metadata of.
+/// The topics to fetch metadata for.
 #[derive(Clone, Copy, Debug)]
 pub enum Topics<'a> {
     /// No topics: only nodes and controller.
     None,
-    /// These, created if the broker may and `create` says so.
+    /// The topics with these names.
     Named {
         /// Topic names.
         names: &'a [&'a str],
-        /// Lets the request create them.
+        /// Whether to create missing topics, if the broker allows auto-creation.
         create: bool,
     },
     /// The topics with these ids.
@@ -54,12 +55,13 @@ impl ClientConfig {
 }
 
 impl Cluster {
-    /// The latest metadata; empty before the first refresh.
+    /// Returns the cached metadata, which is empty before the first refresh.
     pub fn metadata(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.inner.image.read())
     }
 
-    /// Metadata with these topics, or with the reasons why they are refused; fetched if need be.
+    /// Returns metadata that contains either each of `topics` or its error. Refreshes the cache if
+    /// necessary.
     pub async fn metadata_of(&self, topics: &[&str]) -> Result<Arc<MetadataImage>, Error> {
         let image = self.metadata();
         if self.is_fresh() && topics.iter().all(|topic| image.topic(topic).is_some()) {
@@ -68,8 +70,9 @@ impl Cluster {
         self.refresh(Topics::Named { names: topics, create: false }).await
     }
 
-    /// Metadata of topics that were created lately. Brokers hear of a new topic one after the other, so one that does not
-    /// know it is no proof: brokers are asked again for as long as `patience`. The result lacks what none of them knows then.
+    /// Returns metadata for recently created topics. Brokers learn of a new topic at different
+    /// times, so this retries unknown topics for up to `patience`. Topics that are still unknown
+    /// after that are missing from the result.
     pub async fn metadata_once_known(
         &self,
         topics: &[&str],
@@ -89,12 +92,12 @@ impl Cluster {
         Ok(image)
     }
 
-    /// Fetches metadata of all topics.
+    /// Fetches metadata for all topics.
     pub async fn metadata_of_all(&self) -> Result<Arc<MetadataImage>, Error> {
         self.refresh(Topics::All).await
     }
 
-    /// Fetches metadata, tried again until `default.api.timeout.ms` has passed.
+    /// Fetches metadata, retrying until `default.api.timeout.ms` expires.
     pub async fn refresh(&self, topics: Topics<'_>) -> Result<Arc<MetadataImage>, Error> {
         self.refreshed(topics).await
     }
@@ -113,7 +116,7 @@ impl Cluster {
         }
     }
 
-    /// One attempt to fetch metadata.
+    /// Fetches metadata without retrying.
     pub async fn refresh_once(&self, topics: Topics<'_>) -> Result<Arc<MetadataImage>, Error> {
         let asks_several = self.inner.asks_several.swap(false, Ordering::Relaxed);
         let outcome = self.refresh_from(topics, asks_several).await;
@@ -123,8 +126,9 @@ impl Cluster {
         outcome
     }
 
-    /// Metadata of topics from several brokers, tried again until `default.api.timeout.ms` has passed. One that is cut off
-    /// from the others names leaders that were replaced long ago, and those go on answering, too.
+    /// Fetches topic metadata from several brokers, retrying until `default.api.timeout.ms`
+    /// expires. A broker that is isolated from the cluster can report leaders that were replaced
+    /// long ago, and those leaders may still serve requests.
     pub async fn metadata_from_several(
         &self,
         topics: &[&str],
@@ -172,13 +176,13 @@ impl Cluster {
         ApiError::check(response.error_code, None)?;
         if response.brokers.is_empty() {
             // A broker that is starting may not have the cluster's metadata yet.
-            let message = Some("the broker that was asked for metadata has none yet".to_owned());
+            let message = Some("the broker does not have the cluster's metadata yet".to_owned());
             return Err(ApiError { code: ErrorCode::LeaderNotAvailable, message }.into());
         }
         Ok(response)
     }
 
-    /// The controllers, in the shape of metadata about brokers (KIP-919).
+    /// Fetches the list of controllers and converts it to a Metadata response (KIP-919).
     async fn fetch_controllers(&self) -> Result<MetadataResponse, Error> {
         let request = DescribeClusterRequest {
             endpoint_type: CONTROLLERS,
@@ -209,8 +213,9 @@ impl Cluster {
         })
     }
 
-    /// Forgets the nodes once no metadata could be fetched for `metadata.recovery.rebootstrap.trigger.ms`: they may
-    /// accept connections and yet never respond (KIP-1102).
+    /// Discards the known nodes once metadata fetches have been failing for
+    /// `metadata.recovery.rebootstrap.trigger.ms`, because the nodes may accept connections but
+    /// never respond (KIP-1102).
     fn bootstrap_after_long_failure(&self) {
         let config = &self.inner.config;
         let mut failing_since = self.inner.failing_since.lock();
@@ -221,23 +226,25 @@ impl Cluster {
         }
     }
 
-    /// Forgets the nodes, so that the next attempt begins with the bootstrap list; returns the error to retry with.
+    /// Discards the known nodes, unless rebootstrapping is disabled, so that the next attempt uses
+    /// the bootstrap list. Returns a retriable error.
     pub(super) fn bootstrap_again(&self) -> Error {
         if !self.inner.config.keeps_metadata() {
             self.forget_nodes();
         }
         Error::Disconnected {
             address: "the cluster".to_owned(),
-            detail: "it asks to bootstrap again".to_owned(),
+            detail: "the broker asked the client to rebootstrap".to_owned(),
         }
     }
 
-    /// Marks metadata as stale, so that the next look-up fetches it first.
+    /// Marks the metadata as stale, so that the next lookup refreshes it.
     pub fn metadata_is_stale(&self) {
         *self.inner.fetched_at.lock() = None;
     }
 
-    /// Marks metadata as stale, and has the next look-up ask [several brokers](Self::metadata_from_several).
+    /// Marks the metadata as stale and makes the next lookup query [several
+    /// brokers](Self::metadata_from_several).
     pub fn metadata_may_be_behind(&self) {
         self.inner.asks_several.store(true, Ordering::Relaxed);
         self.metadata_is_stale();
@@ -279,7 +286,8 @@ impl Cluster {
         found.map_err(Error::from)
     }
 
-    /// Takes in a response and those of further brokers, the newest last.
+    /// Applies `first`, then queries additional brokers and applies their responses from oldest to
+    /// newest.
     async fn adopt_newest(
         &self,
         first: MetadataResponse,
@@ -347,13 +355,14 @@ impl Cluster {
     }
 }
 
-/// Measure of how new a response is: leader epochs only grow, and a topic that one broker knows is there.
+/// Ranks a response by recency. Leader epochs only increase, and a topic is assumed to exist if any
+/// broker knows it.
 fn sum_of_epochs(response: &MetadataResponse) -> i64 {
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     partitions.map(|partition| i64::from(partition.leader_epoch) + 1).sum()
 }
 
-/// The refusal of a request that only brokers take.
+/// Returns the error for sending a broker-only request to a controller.
 pub(super) fn not_for_controllers() -> Error {
     let message = "This Admin API is not yet supported when communicating directly with the controller quorum.";
     let code = ErrorCode::UnsupportedEndpointType;
@@ -362,7 +371,7 @@ pub(super) fn not_for_controllers() -> Error {
 
 fn request(version: i16, topics: Topics<'_>) -> MetadataRequest {
     let (topics, create) = match topics {
-        // In version 0 an empty list means all topics; it has no request for none.
+        // Version 0 cannot request zero topics: an empty list means all topics.
         Topics::None => (Some(Vec::new()), false),
         Topics::WithIds(ids) if version >= IDS_VERSION => {
             let topic = |topic_id: &Uuid| MetadataRequestTopic {
@@ -385,7 +394,7 @@ fn request(version: i16, topics: Topics<'_>) -> MetadataRequest {
     };
     MetadataRequest {
         topics,
-        // Before version 4 brokers always create topics.
+        // Auto-creation cannot be disabled before version 4.
         allow_auto_topic_creation: create || version < 4,
         ..MetadataRequest::default()
     }

@@ -1,4 +1,4 @@
-//! The number of attempts of an operation, and the backoff between them.
+//! Retry limits and backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Boxed;
 use crate::error::Error;
 
-/// Exponential backoff with a jitter of 20 % (KIP-580). Pure.
+/// Exponential backoff with 20% jitter (KIP-580).
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     first: Duration,
@@ -17,12 +17,13 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// From `first` up to `limit`.
+    /// Creates a backoff that starts at `first` and is capped at `limit`.
     pub fn new(first: Duration, limit: Duration) -> Self {
         Self { first: first.min(limit), limit }
     }
 
-    /// The pause after `failures` failures; `chance` is a random number.
+    /// Returns the delay after `failures` failures. `chance` is a random number that determines the
+    /// jitter.
     pub fn after(&self, failures: u32, chance: u64) -> Duration {
         let doublings = failures.saturating_sub(1).min(30);
         let exact = self.first.saturating_mul(1 << doublings).min(self.limit);
@@ -32,7 +33,7 @@ impl Backoff {
     }
 }
 
-/// The attempts of one operation.
+/// The retry state of one operation.
 pub struct Retry {
     operation: String,
     started: Instant,
@@ -63,17 +64,18 @@ impl Retry {
         }
     }
 
-    /// Time left before the limit.
+    /// Returns the time left until the operation times out.
     pub fn remaining(&self) -> Duration {
         self.limit.saturating_sub(self.started.elapsed())
     }
 
-    /// Waits before the next attempt, or returns the error for the caller if `error` is final or time is up.
+    /// Backs off before the next attempt. Returns an error if `error` is not retriable, or if the
+    /// retries or the time have run out.
     pub async fn again(&mut self, error: Error) -> Result<(), Error> {
         if error.is_retriable() { self.pause(error).await } else { Err(error) }
     }
 
-    /// As [`again`](Self::again), for an error that the caller knows to be temporary.
+    /// Like [`again`](Self::again), for an error that the caller knows is transient.
     pub async fn pause(&mut self, error: Error) -> Result<(), Error> {
         self.wait_after(error).await
     }
@@ -96,8 +98,8 @@ impl Retry {
                 last: Some(Box::new(error)),
             });
         }
-        // A broker that is starting is no cause for a warning; one that stays away is, now and then. So is one that
-        // closes each connection, as it does when it expects TLS or a login.
+        // Do not warn about a broker that is merely starting. Warn occasionally if it stays
+        // unreachable or closes every connection, as it does when it expects TLS or SASL.
         let is_unreachable = matches!(
             error,
             Error::Connect { .. } | Error::ConnectTimeout { .. } | Error::Disconnected { .. }

@@ -1,4 +1,4 @@
-//! The broker that a request is for, and the bootstrap list.
+//! Request targets and bootstrap addresses.
 
 use std::net::ToSocketAddrs;
 use std::sync::Arc;
@@ -7,14 +7,14 @@ use crate::config::{AddressLookup, ClientConfig, ConfigError};
 use crate::error::Error;
 use crate::topic_partition::TopicPartition;
 
-/// The broker that a request is for.
+/// The broker to send a request to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
-    /// Any broker, the least busy first.
+    /// Any broker, preferring the least busy.
     Any,
-    /// This broker.
+    /// The broker with this node ID.
     Node(i32),
-    /// The broker that takes requests for the controller.
+    /// The broker that accepts requests for the controller.
     Controller,
     /// The leader of a partition.
     Leader(TopicPartition),
@@ -24,7 +24,7 @@ pub enum Target {
     Transaction(String),
 }
 
-/// Refuses bootstrap lists that are no addresses, with Kafka's messages.
+/// Rejects an empty or malformed bootstrap list, using Kafka's error messages.
 pub(super) fn check_bootstrap(servers: &[String]) -> Result<(), Error> {
     if servers.is_empty() {
         return Err(ConfigError::Conflict {
@@ -41,7 +41,8 @@ pub(super) fn check_bootstrap(servers: &[String]) -> Result<(), Error> {
     Ok(())
 }
 
-/// The bootstrap list as `host:port`, with names replaced if `client.dns.lookup` says so.
+/// Returns the bootstrap addresses as `host:port`, resolving host names if `client.dns.lookup`
+/// requires it.
 pub(super) async fn bootstrap_addresses(config: &ClientConfig) -> Result<Vec<String>, Error> {
     let servers = config.bootstrap().iter().filter_map(|server| host_and_port(server));
     let plain: Vec<String> = servers.map(|(host, port)| format!("{host}:{port}")).collect();
@@ -62,7 +63,7 @@ pub(super) async fn bootstrap_addresses(config: &ClientConfig) -> Result<Vec<Str
         .map_err(|source: std::io::Error| Error::Resolve { addresses, source: Arc::new(source) })
 }
 
-/// Splits `[PROTOCOL://]host:port`; IPv6 addresses stand in brackets.
+/// Splits `[PROTOCOL://]host:port`. IPv6 addresses must be in brackets.
 fn host_and_port(url: &str) -> Option<(&str, u16)> {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let (host, port) = rest.rsplit_once(':')?;

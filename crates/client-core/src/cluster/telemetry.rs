@@ -1,10 +1,11 @@
-//! Client metrics (KIP-714): the clients that share a cluster are one instance, for which one task pushes.
+//! Client metrics (KIP-714). All clients that share a `Cluster` form one client instance, and a
+//! single task pushes their metrics.
 //!
-//! That task begins with the first connection to a broker that lists the APIs. Without such a broker there is no task, no
-//! request and no measurement.
+//! The task starts on the first connection to a broker that supports the telemetry APIs. Until
+//! then, nothing is measured or sent.
 //!
 //! # Layout
-//! - `pusher`: the task
+//! - `pusher`: the push task
 
 mod pusher;
 #[cfg(test)]
@@ -28,24 +29,24 @@ use crate::error::Error;
 use crate::metrics::{ClientKind, Meters, Recorder, RequestMeter};
 use pusher::Pusher;
 
-/// Longest time for which closing waits for the last push.
+/// Maximum time to wait for the final push on close.
 const CLOSE_WAIT: Duration = Duration::from_millis(100);
 
-/// The state that a cluster shares with its task.
+/// The state that a cluster shares with its push task.
 #[derive(Default)]
 pub(super) struct Telemetry {
     /// Set by the first client that pushes.
     owner: OnceLock<Arc<Owner>>,
     recorder: Arc<Recorder>,
     task: Mutex<Task>,
-    /// Zero until a broker has given one.
+    /// Zero until a broker assigns an ID.
     instance_id: watch::Sender<Uuid>,
-    /// A connection that the task can use was opened.
+    /// Notified when a connection that the task can use is opened.
     connected: Notify,
     closing: Notify,
 }
 
-/// The client that the instance is named for.
+/// The client whose kind and attributes describe the instance.
 struct Owner {
     /// Weak, so that the task does not keep connections open.
     cluster: Weak<Inner>,
@@ -62,7 +63,8 @@ enum Task {
 }
 
 impl Cluster {
-    /// Has metrics pushed for a client over this cluster, unless its `enable.metrics.push` is off. `attributes` describe it.
+    /// Enables metrics push for a client that uses this cluster, unless `enable.metrics.push` is
+    /// false. `attributes` describe the client.
     #[doc(hidden)]
     pub fn push_metrics(
         &self,
@@ -86,16 +88,17 @@ impl Cluster {
         }
     }
 
-    /// The meters, locked, while a broker asks for metrics.
+    /// Locks and returns the meters, or returns `None` if no broker subscribes to metrics.
     #[doc(hidden)]
     pub fn meters(&self) -> Option<impl DerefMut<Target = Meters>> {
         self.inner.pool.telemetry.recorder.open()
     }
 
-    /// The id under which brokers know the metrics of this client (KIP-714). Connects, and waits at most `timeout` for it.
+    /// Returns the ID that identifies this client's metrics to brokers (KIP-714). Connects if
+    /// necessary and waits up to `timeout`.
     ///
-    /// Fails with [`Error::Misuse`] if `enable.metrics.push` is off, and with [`Error::UnsupportedVersion`] if the broker takes
-    /// no metrics.
+    /// Fails with [`Error::Misuse`] if `enable.metrics.push` is false, and with
+    /// [`Error::UnsupportedVersion`] if the broker does not accept client metrics.
     pub async fn client_instance_id(&self, timeout: Duration) -> Result<Uuid, Error> {
         const OPERATION: &str = "finding the client's instance id";
         let telemetry = &self.inner.pool.telemetry;
@@ -128,14 +131,14 @@ impl Cluster {
 }
 
 impl Telemetry {
-    /// Has the requests of a connection measured.
+    /// Enables request metrics on a connection.
     pub(super) fn measured(&self, connection: Connection) -> Connection {
         let Some(owner) = self.owner.get() else { return connection };
         let (recorder, address) = (Arc::clone(&self.recorder), connection.address().to_owned());
         connection.measured_by(RequestMeter { recorder, client: owner.kind, address })
     }
 
-    /// Counts a connection that is in the pool now, and tells the task of it.
+    /// Counts a connection that was just added to the pool, and notifies the push task.
     pub(super) fn opened(self: &Arc<Self>, connection: &Connection) {
         let Some(owner) = self.owner.get() else { return };
         if takes_metrics(connection) {
@@ -147,7 +150,8 @@ impl Telemetry {
         }
     }
 
-    /// Starts the task, once. The meters are on until it knows that nothing is asked for, so that no early record is missed.
+    /// Starts the push task, at most once. The meters stay enabled until the task learns that no
+    /// metrics are requested, so that early records are not missed.
     fn begin(self: &Arc<Self>) {
         let mut task = self.task.lock();
         if matches!(*task, Task::NotBegun)
@@ -159,7 +163,7 @@ impl Telemetry {
         }
     }
 
-    /// Ends the task after its last push, if metrics are asked for.
+    /// Stops the push task, after a final push if metrics are requested.
     pub(super) async fn close(&self) {
         let Some(mut task) = self.take_task() else { return };
         if self.recorder.is_on() {
@@ -169,7 +173,7 @@ impl Telemetry {
         task.abort();
     }
 
-    /// Ends the task at once.
+    /// Stops the push task immediately.
     pub(super) fn abort(&self) {
         if let Some(task) = self.take_task() {
             task.abort();
@@ -184,7 +188,7 @@ impl Telemetry {
     }
 }
 
-/// True if the broker lists the APIs of client metrics.
+/// Returns whether the broker supports the client telemetry APIs.
 pub(super) fn takes_metrics(connection: &Connection) -> bool {
     connection.versions().offers(ApiKey::GetTelemetrySubscriptions)
 }

@@ -1,4 +1,4 @@
-//! Settings that producer, consumer and admin client share: how to reach the cluster.
+//! Connection settings shared by the producer, consumer and admin client.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub enum AddressLookup {
 pub enum MetadataRecovery {
     /// Start over from the bootstrap list when no known node responds.
     Rebootstrap,
-    /// Keep to the nodes of the latest metadata.
+    /// Keep using the nodes from the latest metadata.
     Keep,
 }
 
@@ -30,20 +30,21 @@ pub enum MetadataRecovery {
 pub struct ClientConfig {
     /// `bootstrap.servers`: `host:port`, comma-separated.
     pub bootstrap_servers: Vec<String>,
-    /// `bootstrap.controllers`: `host:port` of controllers, to be asked in place of brokers (KIP-919). They answer
-    /// what concerns the cluster itself, even while no broker runs. For the admin client only.
+    /// `bootstrap.controllers`: `host:port` addresses of controllers to contact instead of brokers
+    /// (KIP-919). Controllers handle cluster-level requests even when no broker is running. For the
+    /// admin client only.
     pub bootstrap_controllers: Vec<String>,
     /// `client.dns.lookup`.
     pub address_lookup: AddressLookup,
     /// `client.id`.
     pub client_id: String,
-    /// `security.protocol`, `ssl.…` and `sasl.…`: TLS and login.
+    /// `security.protocol`, `ssl.*` and `sasl.*`: TLS and authentication.
     pub security: Security,
     /// `request.timeout.ms`.
     pub request_timeout: Duration,
-    /// `default.api.timeout.ms`: limit for an operation with all its attempts.
+    /// `default.api.timeout.ms`: the timeout for an operation, including retries.
     pub api_timeout: Duration,
-    /// `retries`: attempts after the first.
+    /// `retries`: the maximum number of retries after the first attempt.
     pub retries: u32,
     /// `retry.backoff.ms`.
     pub retry_backoff: Duration,
@@ -53,9 +54,11 @@ pub struct ClientConfig {
     pub reconnect_backoff: Duration,
     /// `reconnect.backoff.max.ms`.
     pub reconnect_backoff_max: Duration,
-    /// `socket.connection.setup.timeout.ms`, for each address of a name.
+    /// `socket.connection.setup.timeout.ms`. Applies separately to each address that a host name
+    /// resolves to.
     pub connect_timeout: Duration,
-    /// `socket.connection.setup.timeout.max.ms`: the setup time-out doubles with each failure up to this.
+    /// `socket.connection.setup.timeout.max.ms`: the cap on the setup timeout, which doubles after
+    /// each failure.
     pub connect_timeout_max: Duration,
     /// `connections.max.idle.ms`; `None` never closes an idle connection.
     pub idle_timeout: Option<Duration>,
@@ -63,26 +66,27 @@ pub struct ClientConfig {
     pub metadata_max_age: Duration,
     /// `metadata.recovery.strategy`.
     pub metadata_recovery: MetadataRecovery,
-    /// `metadata.recovery.rebootstrap.trigger.ms`: longest time without metadata before the client starts over from
-    /// the bootstrap list.
+    /// `metadata.recovery.rebootstrap.trigger.ms`: how long metadata fetches may fail before the
+    /// client rebootstraps.
     pub rebootstrap_trigger: Duration,
     /// `metadata.cluster.check.enable`: brokers check that a connection is meant for them (KIP-1242).
     pub cluster_check: bool,
-    /// `bootstrap.resolve.timeout.ms`: longest time in which no bootstrap name has an address; zero sets no limit
-    /// beside that of the operation.
+    /// `bootstrap.resolve.timeout.ms`: how long all bootstrap host names may fail to resolve. If
+    /// zero, only the operation's timeout applies.
     pub bootstrap_resolve_timeout: Duration,
-    /// `send.buffer.bytes`; -1 leaves it to the operating system.
+    /// `send.buffer.bytes`; -1 uses the operating system's default.
     pub send_buffer: i32,
-    /// `receive.buffer.bytes`; -1 leaves it to the operating system.
+    /// `receive.buffer.bytes`; -1 uses the operating system's default.
     pub receive_buffer: i32,
     /// `client.rack`.
     pub rack: String,
-    /// `enable.metrics.push`: brokers that ask for metrics get them (KIP-714). On for producers and consumers.
+    /// `enable.metrics.push`: whether to push metrics to brokers that request them (KIP-714).
+    /// Enabled by default for producers and consumers.
     pub metrics_push: bool,
 }
 
 impl ClientConfig {
-    /// Defaults, for the given `host:port` addresses.
+    /// Creates the default configuration for a comma-separated list of `host:port` addresses.
     pub fn new(bootstrap_servers: &str) -> Self {
         let list = bootstrap_servers.split(',').map(str::trim).filter(|entry| !entry.is_empty());
         Self {
@@ -113,7 +117,8 @@ impl ClientConfig {
         }
     }
 
-    /// Reads an admin client's properties from pairs of key and value, and logs the warnings.
+    /// Parses admin client properties from key-value pairs and logs any warnings. Fails if a
+    /// setting is missing or invalid.
     pub fn from_pairs<K: Into<String>, V: Into<String>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<ClientConfig, ConfigError> {
@@ -121,7 +126,8 @@ impl ClientConfig {
         Ok(Self::from_properties(&pairs.collect())?.with_logged_warnings())
     }
 
-    /// Reads an admin client's properties.
+    /// Parses admin client properties and returns the configuration with any warnings. Fails if a
+    /// setting is missing or invalid.
     pub fn from_properties(
         values: &BTreeMap<String, String>,
     ) -> Result<Configured<ClientConfig>, ConfigError> {
@@ -142,17 +148,18 @@ impl ClientConfig {
         Ok(properties.finish(config))
     }
 
-    /// The addresses that the client begins with.
+    /// Returns the bootstrap addresses.
     pub fn bootstrap(&self) -> &[String] {
         if self.asks_controllers() { &self.bootstrap_controllers } else { &self.bootstrap_servers }
     }
 
-    /// Returns true if the client asks controllers in place of brokers.
+    /// Returns whether the client contacts controllers instead of brokers.
     pub fn asks_controllers(&self) -> bool {
         !self.bootstrap_controllers.is_empty()
     }
 
-    /// Reads the common keys; `defaults` differ between producer, consumer and admin.
+    /// Parses the settings common to all clients. `defaults` differs between the producer, consumer
+    /// and admin client.
     pub fn read(
         properties: &mut Properties<'_>,
         defaults: ClientConfig,
@@ -283,7 +290,7 @@ mod tests {
         let security = &configured.config.security;
         assert!(security.tls.is_some() && security.login.is_some());
         assert!(!format!("{configured:?}").contains("hush"));
-        // With another protocol they don't count, as in Java.
+        // As in Java, these settings are ignored with other security protocols.
         let clear = read(&[&login[1..], &[("ssl.truststore.location", "/absent")]].concat());
         assert_eq!(clear.expect("valid").warnings, []);
         let error =

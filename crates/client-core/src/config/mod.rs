@@ -1,9 +1,10 @@
-//! Kafka's client properties, read into plain structs.
+//! Parses Kafka client properties into plain structs.
 //!
-//! Keys, defaults, ranges and messages are Kafka's. Unknown keys, and values without an effect, become warnings.
+//! Names, defaults, ranges and error messages match Kafka's. Unknown settings and values that have
+//! no effect produce warnings.
 
 mod client;
-/// Tables of keys, for those who describe them.
+/// The setting definitions, for code that describes them.
 #[doc(hidden)]
 pub mod keys;
 mod properties;

@@ -1,4 +1,4 @@
-//! Typed values out of a map of strings, and warnings for the keys that were not read.
+//! Parses typed values from a string map, and warns about settings that were never read.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,23 +15,23 @@ use super::keys;
 /// An invalid property, with Kafka's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// A required key is absent.
+    /// A required setting is missing.
     #[error("Missing required configuration \"{key}\" which has no default value.")]
     Missing {
-        /// The key.
+        /// The name of the setting.
         key: &'static str,
     },
-    /// A value has the wrong form or lies outside its range.
+    /// A value is malformed or out of range.
     #[error("Invalid value {value} for configuration {key}: {reason}")]
     Invalid {
-        /// The key.
+        /// The name of the setting.
         key: String,
-        /// Its value.
+        /// The invalid value.
         value: String,
-        /// Kafka's reason.
+        /// Why the value is invalid, in Kafka's wording.
         reason: String,
     },
-    /// Two settings contradict each other, or this client does not support one.
+    /// Two settings conflict, or a setting is not supported by this client.
     #[error("{detail}")]
     Conflict {
         /// The explanation.
@@ -42,16 +42,16 @@ pub enum ConfigError {
 /// A property that the user should check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
-    /// Kafka's clients have no such key.
+    /// The client has no such setting.
     Unknown {
-        /// The key.
+        /// The name of the setting.
         key: String,
     },
-    /// The key belongs to Kafka's Java client, and its value has no effect here.
+    /// The setting belongs to the Java client, and its value has no effect in this client.
     NoEffect {
-        /// The key.
+        /// The name of the setting.
         key: String,
-        /// The reason for it.
+        /// Why the setting has no effect.
         reason: &'static str,
     },
 }
@@ -96,7 +96,7 @@ impl<T> Configured<T> {
     }
 }
 
-/// A map of properties that remembers which keys were read.
+/// A property map that tracks which settings have been read.
 #[derive(Debug)]
 pub struct Properties<'a> {
     values: &'a BTreeMap<String, String>,
@@ -109,13 +109,14 @@ impl<'a> Properties<'a> {
         Self { values, read: BTreeSet::new() }
     }
 
-    /// The trimmed value of `key`, where it is set.
+    /// Returns the trimmed value of `key`, or `None` if it is not set.
     pub fn text(&mut self, key: &'static str) -> Option<&'a str> {
         self.read.insert(key.to_owned());
         self.values.get(key).map(|value| value.trim())
     }
 
-    /// Has another reader look up what it knows, by trimmed values.
+    /// Calls `read` with a lookup function that returns trimmed values, and marks the settings it
+    /// looks up as read.
     pub fn read_part<T>(&mut self, read: impl FnOnce(Settings<'_>) -> T) -> T {
         let known = RefCell::new(BTreeSet::new());
         let part = read(&|key| {
@@ -126,20 +127,22 @@ impl<'a> Properties<'a> {
         part
     }
 
-    /// The value of `own` where it is set, by the type and range that Kafka gives the key, and by those of `own`.
+    /// Returns the value of the setting `own`, if set. Validates it against both Kafka's definition
+    /// and `own`.
     fn read(&mut self, own: Key) -> Result<Option<Value>, ConfigError> {
         let Some(text) = self.text(own.name) else { return Ok(None) };
         keys::find(own.name).map_or(Ok(()), |key| key.validate(text)).map_err(refusal)?;
         own.read(text).map(Some).map_err(refusal)
     }
 
-    /// The trimmed value of `key`, where it is set and valid.
+    /// Returns the trimmed value of `key`, or `None` if it is not set. Fails if the value is
+    /// invalid.
     pub fn valid_text(&mut self, key: &'static str) -> Result<Option<&'a str>, ConfigError> {
         self.read(Key::new(key, Kind::String, ""))?;
         Ok(self.text(key))
     }
 
-    /// A whole number. Where Kafka sets no range, that of the type `N` counts.
+    /// Reads an integer. If Kafka defines no range for the setting, the range of `N` applies.
     pub fn whole<N: TryFrom<i64>>(
         &mut self,
         key: &'static str,
@@ -153,7 +156,7 @@ impl<'a> Properties<'a> {
         N::try_from(number).map_err(too_small)
     }
 
-    /// A time in milliseconds.
+    /// Reads a duration given in milliseconds.
     pub fn duration(
         &mut self,
         key: &'static str,
@@ -163,7 +166,7 @@ impl<'a> Properties<'a> {
         self.whole(key, default).map(Duration::from_millis)
     }
 
-    /// An integer inside `range`.
+    /// Reads an integer that must be within `range`.
     pub fn number<R>(
         &mut self,
         key: &'static str,
@@ -188,24 +191,25 @@ impl<'a> Properties<'a> {
         Ok(number)
     }
 
-    /// Milliseconds, zero or more.
+    /// Reads a non-negative number of milliseconds.
     pub fn millis(&mut self, key: &'static str, default: u64) -> Result<u64, ConfigError> {
         self.whole(key, default)
     }
 
-    /// A size or count that fits a signed 32-bit field of the protocol.
+    /// Reads a size or count that must be at least `least` and fit in a signed 32-bit protocol
+    /// field.
     pub fn int(&mut self, key: &'static str, default: i32, least: i32) -> Result<i32, ConfigError> {
         self.read(Key::new(key, Kind::Int, "").rule(Rule::AtLeast(least.into())))?;
         self.whole(key, default)
     }
 
-    /// `true` or `false`, in any case.
+    /// Reads `true` or `false`, ignoring case.
     pub fn flag(&mut self, key: &'static str, default: bool) -> Result<bool, ConfigError> {
         let value = self.read(Key::new(key, Kind::Boolean, ""))?;
         Ok(value.map_or(default, |value| value == Value::Boolean(true)))
     }
 
-    /// One of `choices`; the first is the default.
+    /// Reads one of `choices`, ignoring case. The first choice is the default.
     pub fn choice<T: Copy>(
         &mut self,
         key: &'static str,
@@ -221,14 +225,14 @@ impl<'a> Properties<'a> {
         Err(invalid(key, text, format!("String must be one of: {}", names.join(", "))))
     }
 
-    /// A comma-separated list, empty entries dropped.
+    /// Reads a comma-separated list, dropping empty entries.
     pub fn list(&mut self, key: &'static str) -> Vec<String> {
         let entries = list_items(self.text(key).unwrap_or_default());
         entries.filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
     }
 
-    /// Ends the reading: a value without effect becomes a warning, and so does a key that was not read, unless it has its
-    /// default.
+    /// Finishes parsing. Adds a warning for each setting that has no effect or was never read,
+    /// unless it has its default value.
     pub fn finish<T>(self, config: T) -> Configured<T> {
         let warning = |(key, value): (&String, &String)| match keys::find(key) {
             Some(known) if !known.asks(value) => None,
@@ -250,7 +254,7 @@ fn refusal(refused: Invalid) -> ConfigError {
     }
 }
 
-/// The refusal of a value.
+/// Creates the error for an invalid value.
 pub fn invalid(key: &str, value: &str, reason: String) -> ConfigError {
     ConfigError::Invalid { key: key.to_owned(), value: value.to_owned(), reason }
 }

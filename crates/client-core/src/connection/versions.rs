@@ -1,4 +1,4 @@
-//! Versions of APIs and levels of features that a broker supports.
+//! The API versions and feature levels that a broker supports.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -15,9 +15,9 @@ use crate::error::Error;
 pub struct Finalized {
     /// The feature's name.
     pub name: String,
-    /// Lowest level in force.
+    /// The lowest finalized level.
     pub min_level: i16,
-    /// Highest level in force.
+    /// The highest finalized level.
     pub max_level: i16,
 }
 
@@ -26,32 +26,33 @@ pub struct Finalized {
 pub struct Supported {
     /// The feature's name.
     pub name: String,
-    /// Lowest.
+    /// The lowest level that the broker supports.
     pub min: i16,
-    /// Highest.
+    /// The highest level that the broker supports.
     pub max: i16,
 }
 
 /// APIs and features of one broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrokerVersions {
-    /// Lowest and highest version by API key, as sent.
+    /// The lowest and highest version for each API key, as reported by the broker.
     pub ranges: BTreeMap<i16, (i16, i16)>,
-    /// Features it supports.
+    /// The features that the broker supports.
     pub supported: Vec<Supported>,
-    /// Features in force.
+    /// The features finalized for the cluster.
     pub finalized: Vec<Finalized>,
-    /// Epoch of the features in force, -1 if unknown.
+    /// The epoch of the finalized features, or -1 if unknown.
     pub finalized_epoch: i64,
 }
 
 impl BrokerVersions {
-    /// Returns true if the broker has the API in any version.
+    /// Returns whether the broker supports any version of `api`.
     pub fn offers(&self, api: ApiKey) -> bool {
         self.ranges.contains_key(&api.number())
     }
 
-    /// The newest version of `R` inside `wanted` that both sides support.
+    /// Returns the highest version of `R` in `wanted` that both sides support. Fails with
+    /// `Error::UnsupportedVersion` if there is none.
     pub fn newest<R: Request>(
         &self,
         address: &str,

@@ -1,4 +1,4 @@
-//! Kinds of errors, for callers that decide by them.
+//! Error categories that callers can match on.
 
 use ottla_wire::ErrorCode;
 
@@ -10,19 +10,19 @@ use super::Error;
 pub enum ErrorKind {
     /// A property has an invalid value.
     Configuration,
-    /// The login was refused, or one side does not trust the certificate of the other.
+    /// Authentication failed, or one side does not trust the other's certificate.
     Authentication,
     /// The broker could not be reached, or the connection was lost.
     Network,
-    /// The time for the request, the operation or the delivery was up.
+    /// A request, operation or delivery timed out.
     Timeout,
-    /// `buffer.memory` was used up for `max.block.ms`; the record can be sent again later.
+    /// `buffer.memory` stayed exhausted for `max.block.ms`. The record can be sent again later.
     BufferFull,
     /// The record is larger than `max.request.size`, `buffer.memory` or the topic allows.
     RecordTooLarge,
     /// The call is invalid, or not possible in this state.
     InvalidArgument,
-    /// The broker has no version of the API that can carry the request.
+    /// The broker supports no API version that can represent the request.
     Unsupported,
     /// The cluster responded with an error code: [`Error::code`].
     Refused,
@@ -32,20 +32,20 @@ pub enum ErrorKind {
     NoPosition,
     /// The member is not part of its group's current generation.
     NotInGroup,
-    /// The transaction can only be aborted, or was aborted.
+    /// The transaction must be aborted, or has been aborted.
     TransactionFailed,
-    /// The transactional producer can only be closed.
+    /// The transactional producer hit a fatal error and must be closed.
     ProducerFailed,
     /// The client was closed.
     Closed,
 }
 
-/// Kafka's messages begin like this; the variant is [`Error::Misuse`] for all of them.
+/// Prefixes of Kafka's messages. They distinguish errors that share the [`Error::Misuse`] variant.
 const BUFFER_FULL: &str = "Failed to allocate ";
 const RECORD_TOO_LARGE: &str = "The message is ";
 
 impl Error {
-    /// The kind of this error.
+    /// Returns the kind of this error.
     pub fn kind(&self) -> ErrorKind {
         match self {
             Error::Config(_) => ErrorKind::Configuration,
@@ -86,7 +86,7 @@ impl Error {
         }
     }
 
-    /// A record found no room in a producer's memory within `max.block.ms`.
+    /// Creates the error for a record that got no buffer space within `max.block.ms`.
     #[doc(hidden)]
     pub fn buffer_full(bytes: u32, waited_ms: u64, total: usize, available: usize) -> Error {
         Error::Misuse {
@@ -97,7 +97,7 @@ impl Error {
         }
     }
 
-    /// A record is larger than a producer may send; `limit` completes the sentence.
+    /// Creates the error for a record that is too large to send. `limit` completes the message.
     #[doc(hidden)]
     pub fn record_too_large(bytes: usize, limit: &str) -> Error {
         Error::Misuse {

@@ -1,11 +1,11 @@
-//! Pure. Counts and times of a client, under the names that Kafka's Java client pushes them by.
+//! Client counters and timings, with the metric names that the Java client pushes. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_wire::ApiKey;
 
-/// The kind of a client, which begins the names of its metrics.
+/// The kind of client, which determines the prefix of its metric names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum ClientKind {
@@ -17,10 +17,10 @@ pub enum ClientKind {
     Admin,
 }
 
-/// A metric's name behind the prefix of its client, and without its ending.
+/// A client kind and a metric name without its prefix or suffix.
 type Name = (ClientKind, &'static str);
 
-/// Counts at one moment.
+/// A snapshot of all counters.
 pub(crate) type Totals = BTreeMap<Name, u64>;
 
 /// The measurements of the clients that share a cluster.
@@ -28,7 +28,7 @@ pub(crate) type Totals = BTreeMap<Name, u64>;
 pub struct Meters {
     totals: Totals,
     samples: BTreeMap<Name, Samples>,
-    /// Times of requests by the broker's address.
+    /// Request latencies by broker address.
     latencies: BTreeMap<String, Samples>,
     levels: BTreeMap<Name, usize>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Point {
     pub(crate) name: String,
     pub(crate) node_id: Option<i32>,
     pub(crate) value: f64,
-    /// It only rises; the others are gauges.
+    /// True for a monotonic sum, false for a gauge.
     pub(crate) is_sum: bool,
 }
 
@@ -57,7 +57,7 @@ impl Meters {
         *self.totals.entry((client, name)).or_default() += count;
     }
 
-    /// Adds a value, zero or more, to `NAME.avg` and `NAME.max`.
+    /// Adds a non-negative sample to `NAME.avg` and `NAME.max`.
     pub fn sample(&mut self, client: ClientKind, name: &'static str, value: f64) {
         self.samples.entry((client, name)).or_default().add(value);
     }
@@ -67,7 +67,7 @@ impl Meters {
         self.levels.insert((client, name), level);
     }
 
-    /// Measures a request that the broker at `address` has answered.
+    /// Records a response from the broker at `address`.
     pub(super) fn answered(
         &mut self,
         client: ClientKind,
@@ -85,7 +85,7 @@ impl Meters {
             ApiKey::Produce => {
                 return self.sample(ClientKind::Producer, "request.latency", took_ms);
             }
-            // Its commits are for others.
+            // An admin client commits offsets on behalf of others, so it has no consumer metrics.
             _ if client == ClientKind::Admin => return,
             ApiKey::Fetch => ("fetch.manager.fetch", "fetch.manager.fetch.latency"),
             ApiKey::OffsetCommit => ("coordinator.commit", "coordinator.commit.latency"),
@@ -104,7 +104,8 @@ impl Meters {
         &self.totals
     }
 
-    /// The totals, and their rates since they were `before`. With `is_delta` a total is its change since then.
+    /// Returns the totals and their rates since the snapshot `before`. If `is_delta` is set, totals
+    /// are relative to that snapshot.
     pub(crate) fn counts(&self, before: &Totals, elapsed: Duration, is_delta: bool) -> Vec<Point> {
         let seconds = elapsed.as_secs_f64().max(0.001);
         let points = self.totals.iter().flat_map(|(name, total)| {
@@ -116,7 +117,8 @@ impl Meters {
         points.collect()
     }
 
-    /// The levels, and the samples since the last call. `node_at` knows the brokers by their addresses.
+    /// Returns the current levels and drains the samples. `node_at` maps a broker address to its
+    /// node ID.
     pub(crate) fn take_gauges(
         &mut self,
         client: ClientKind,

@@ -1,9 +1,9 @@
-//! Metrics of a client, for brokers that ask for them (KIP-714). `cluster/telemetry` pushes them.
+//! Client metrics for brokers that request them (KIP-714). `cluster/telemetry` pushes them.
 //!
 //! # Layout
-//! - `meters`: counts and times under Kafka's names (pure)
-//! - `recorder`: the meters of one cluster, which are off unless a broker asks
-//! - `otlp`: values in OpenTelemetry's format (pure)
+//! - `meters`: counters and timings with Kafka's metric names (no I/O)
+//! - `recorder`: a cluster's meters, which are disabled unless a broker requests metrics
+//! - `otlp`: OpenTelemetry encoding (no I/O)
 
 mod meters;
 pub(crate) mod otlp;

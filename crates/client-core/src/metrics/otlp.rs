@@ -1,11 +1,12 @@
-//! Pure. Values as OpenTelemetry's `MetricsData` in Protobuf: one resource, one scope, and a metric for each value.
+//! Encodes values as an OpenTelemetry `MetricsData` Protobuf message with one resource, one scope
+//! and one metric per value. Performs no I/O.
 
 use bytes::Bytes;
 use ottla_wire::Writer;
 
 use super::meters::Point;
 
-// Numbers of fields, named by their message.
+// Protobuf field numbers, prefixed with the name of their message.
 const DATA_RESOURCES: u32 = 1;
 const RESOURCE_DESCRIPTION: u32 = 1;
 const RESOURCE_SCOPES: u32 = 2;
@@ -14,7 +15,7 @@ const SCOPE_METRICS: u32 = 2;
 const METRIC_NAME: u32 = 1;
 const METRIC_GAUGE: u32 = 5;
 const METRIC_SUM: u32 = 7;
-/// Of a gauge and of a sum.
+/// The data points field of both gauges and sums.
 const POINTS: u32 = 1;
 const SUM_TEMPORALITY: u32 = 2;
 const SUM_IS_MONOTONIC: u32 = 3;
@@ -30,12 +31,12 @@ const VALUE_TEXT: u32 = 1;
 const DELTA: u32 = 1;
 const CUMULATIVE: u32 = 2;
 
-/// The time that sums cover, in milliseconds of the wall clock.
+/// The period that sums cover, in wall-clock milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Period {
     pub(crate) start_ms: i64,
     pub(crate) end_ms: i64,
-    /// It begins with the last push, and not with the client.
+    /// Whether the period starts at the previous push rather than at client startup.
     pub(crate) is_delta: bool,
 }
 
@@ -80,7 +81,7 @@ fn attribute(key: &str, value: &str) -> Fields {
     Fields::new().bytes(ATTRIBUTE_KEY, key.as_bytes()).message(ATTRIBUTE_VALUE, value)
 }
 
-/// A message that is being written. Each field begins with its number and, in three bits, its wire type.
+/// A Protobuf message builder. Each field starts with its field number and a three-bit wire type.
 struct Fields(Writer);
 
 impl Fields {

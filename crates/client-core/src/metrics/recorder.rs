@@ -1,4 +1,5 @@
-//! The meters of one cluster. While no broker asks for them, a measurement is the look at one flag.
+//! The meters of one cluster. While no broker requests metrics, a measurement costs only a flag
+//! check.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +10,7 @@ use tokio::time::Instant;
 
 use super::meters::{ClientKind, Meters};
 
-/// Meters with their switch.
+/// Meters that can be enabled and disabled.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     is_on: AtomicBool,
@@ -25,7 +26,7 @@ impl Recorder {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// The meters, while they are on.
+    /// Locks and returns the meters if they are enabled.
     pub(crate) fn open(&self) -> Option<MutexGuard<'_, Meters>> {
         self.is_on().then(|| self.meters.lock())
     }
@@ -39,7 +40,7 @@ pub(crate) struct RequestMeter {
     pub(crate) address: String,
 }
 
-/// A request that waits for its response.
+/// The timer of an in-flight request.
 #[derive(Debug)]
 pub(crate) struct Timing {
     meter: Arc<RequestMeter>,
@@ -48,7 +49,7 @@ pub(crate) struct Timing {
 }
 
 impl RequestMeter {
-    /// Counts a request, and begins to time it.
+    /// Counts a request and starts timing it.
     pub(crate) fn begin(self: &Arc<Self>, api: ApiKey) -> Option<Timing> {
         self.recorder.open()?.count(self.client, "request", 1);
         Some(Timing { meter: Arc::clone(self), api, began: Instant::now() })

@@ -1,4 +1,4 @@
-//! The cluster that an example of queues runs on: a topic and a share group of its own, and jobs in it.
+//! Shared setup for the queue examples: creates a topic and a share group, and enqueues jobs.
 
 use std::error::Error;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use ottla_client::{
     ShareConsumerConfig,
 };
 
-/// Outcome of everything that an example does with the cluster.
+/// The result type of the examples.
 pub type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Time that a poll waits for records.
+/// How long a poll waits for records.
 pub const POLL: Duration = Duration::from_millis(200);
-/// Time that closing a client may take.
+/// Timeout for closing a client.
 pub const CLOSE: Duration = Duration::from_secs(30);
 
-/// The broker that the first argument names, or a node on this machine.
+/// Returns the broker address from the first argument, or the local default.
 pub fn address() -> String {
     std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:9092".to_owned())
 }
@@ -33,13 +33,14 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Creates a queue whose name begins with `prefix` and is new, so that an example can run again.
+    /// Creates a queue with a unique name that starts with `prefix`, so that an example can be
+    /// rerun.
     pub async fn create(address: &str, prefix: &str) -> Outcome<Queue> {
         let cluster = Cluster::new(ClientConfig::new(address))?;
         let name = format!("{prefix}-{}", cluster.now_ms());
         let queue = Queue { name, address: address.to_owned(), admin: Admin::new(cluster) };
         queue.create_topic(&queue.name, &[]).await?;
-        // A new share group would otherwise begin behind the records that are there.
+        // By default, a new share group starts at the latest offset and skips existing records.
         queue.configure(&[("share.auto.offset.reset", "earliest")]).await?;
         Ok(queue)
     }
@@ -68,7 +69,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Writes jobs, each a key and a value.
+    /// Produces jobs, given as key-value pairs.
     pub async fn send(&self, jobs: impl IntoIterator<Item = (String, String)>) -> Outcome {
         let producer = Producer::new(ProducerConfig::new(&self.address))?;
         for (key, value) in jobs {
@@ -79,7 +80,7 @@ impl Queue {
         Ok(producer.close(CLOSE).await?)
     }
 
-    /// A member of the group that takes one job at a time, and acknowledges it by itself.
+    /// Creates a group member that fetches one job at a time and acknowledges it explicitly.
     pub async fn worker(&self) -> Outcome<ShareConsumer> {
         let mut consumer = ShareConsumer::new(ShareConsumerConfig::from_pairs([
             ("bootstrap.servers", self.address.as_str()),

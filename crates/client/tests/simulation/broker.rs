@@ -1,4 +1,4 @@
-//! A broker's side of a connection: responses, and the faults on their way.
+//! The broker side of a simulated connection: builds responses and injects faults.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -254,7 +254,8 @@ fn respond<R: Request>(start: &RequestStart, response: &R::Response) -> Option<B
     Some(bytes.freeze())
 }
 
-/// `newest` bounds Produce, Fetch and OffsetCommit, so that topics go by name with some seeds and by id with others.
+/// `newest` caps the versions of Produce, Fetch and OffsetCommit, so that some seeds use topic
+/// names and others topic IDs.
 fn versions(newest: i16) -> ApiVersionsResponse {
     let spoken = [
         (ApiKey::Produce, newest),

@@ -1,4 +1,4 @@
-//! State of the simulated cluster, and faults that change it.
+//! The state of the simulated cluster and the faults that change it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub fn in_virtual_time<Run: Future>(run: Run) -> Run::Output {
     runtime.block_on(run)
 }
 
-/// Random choices of one seed.
+/// A seeded source of random choices.
 #[derive(Clone)]
 pub struct Dice(pub Arc<SeededRandom>);
 
@@ -66,13 +66,13 @@ impl Dice {
 /// Frequency of each fault, per thousand.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FaultRates {
-    /// A batch is refused with a retriable error.
+    /// A batch is rejected with a retriable error.
     pub retriable_error: u64,
-    /// A batch is refused with an error that is not retriable.
+    /// A batch is rejected with a non-retriable error.
     pub fatal_error: u64,
-    /// A batch is appended, and the response says that it was not.
+    /// A batch is appended, but the response reports a failure.
     pub lost_acknowledgement: u64,
-    /// A batch with the right sequence is refused with a sequence error.
+    /// A batch with the correct sequence number is rejected with a sequence error.
     pub sequence_error: u64,
     /// The connection is lost, before or after its request was served.
     pub connection_loss: u64,
@@ -89,7 +89,7 @@ pub struct FaultRates {
 }
 
 impl FaultRates {
-    /// Draws the rates of the faults that consumers meet.
+    /// Picks random rates for the faults that affect consumers.
     pub fn for_consumers(dice: &Dice) -> FaultRates {
         let rate = |high: u64| if dice.in_thousand(500) { dice.below(high) } else { 0 };
         FaultRates {
@@ -104,14 +104,14 @@ impl FaultRates {
     }
 }
 
-/// Loss of data or state, beside crashes and elections.
+/// The kind of data or state loss to inject in addition to crashes and elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
     /// Elections truncate logs.
     UncleanElections,
     /// Elections truncate logs, and brokers forget producers.
     ForgottenProducers,
-    /// Retention moves the start of logs.
+    /// Retention advances log start offsets.
     Retention,
 }
 
@@ -133,7 +133,7 @@ pub struct State {
     pub partitions: Vec<Partition>,
     pub faults: FaultRates,
     pub next_producer_id: i64,
-    /// Larger batches are refused.
+    /// Larger batches are rejected.
     pub batch_bytes_max: usize,
     /// Newest version of Produce and Fetch.
     pub newest: i16,
@@ -147,9 +147,9 @@ pub struct State {
     pub next_session: i32,
     pub slowest: Duration,
     pub findings: Vec<String>,
-    /// Brokers respond without metadata, as one that is starting may.
+    /// Brokers return empty metadata, as a real broker may during startup.
     pub has_no_metadata: bool,
-    /// Brokers that have not heard of the topic yet.
+    /// Brokers whose metadata does not contain the topic yet.
     pub unaware: BTreeSet<i32>,
     /// The node that accepts all connections, whatever their address.
     pub takes_over: Option<i32>,
@@ -214,7 +214,7 @@ impl SimulatedCluster {
             if !up.is_empty() && partition.leader.is_none_or(|leader| !up.contains(&leader)) {
                 partition.leader = Some(self.dice.pick(&up));
                 partition.leader_epoch += 1;
-                // A leader has every record, also after it is deposed.
+                // A leader has every record, even after it loses leadership.
                 let leader = partition.leader;
                 partition.stale_replica.take_if(|(node, _)| Some(*node) == leader);
             }
@@ -272,7 +272,8 @@ impl SimulatedCluster {
         }
     }
 
-    /// Ends all faults. Partitions leave their read replicas, so that consumers have to go back to the leaders.
+    /// Stops all faults. Also removes the read replicas, so that consumers must fall back to the
+    /// leaders.
     pub fn recover(&self) {
         let mut state = self.state.lock();
         state.faults = FaultRates::default();

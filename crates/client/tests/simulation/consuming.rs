@@ -1,4 +1,4 @@
-//! Members of a group, and the checks of what they read.
+//! Simulates the members of a consumer group and checks what they read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtu
 use crate::network::connect;
 use crate::partition::Partition;
 
-/// Virtual time in which a group reads everything after the last fault.
+/// Virtual time that the group has to read everything after the last fault.
 const RECOVERY: Duration = Duration::from_mins(2);
 
 #[derive(Clone)]
@@ -30,7 +30,7 @@ struct ConsumerScenario {
     nodes: i32,
     pace: Duration,
     duration: Duration,
-    /// The consumer assigns all partitions itself, without a group.
+    /// The consumer assigns all partitions manually, without a group.
     assigns_itself: bool,
 }
 
@@ -76,7 +76,7 @@ impl ConsumerScenario {
     }
 }
 
-/// Simulates the members of one seed; returns what went wrong.
+/// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
     in_virtual_time(simulate(Dice::new(seed)))
 }
@@ -136,7 +136,7 @@ async fn simulate(dice: Dice) -> Vec<String> {
     findings
 }
 
-/// Owned partitions of a member, each with the next offset that it expects.
+/// The partitions that a member owns, each with the next expected offset.
 #[derive(Default)]
 struct Ownership {
     next: BTreeMap<i32, Option<i64>>,
@@ -233,7 +233,7 @@ impl MemberRun {
         std::mem::take(&mut self.owned.lock().findings)
     }
 
-    /// Whether everything was read, or the time for it is over.
+    /// Returns whether all records have been read or the deadline has passed.
     fn is_over(&self) -> bool {
         let now = Instant::now();
         let state = self.simulated.state.lock();
@@ -299,7 +299,7 @@ impl MemberRun {
                 Some(Some(next)) if offset > *next && *next >= partition.log_start => {
                     Some(format!("before {next}"))
                 }
-                // The first record after an assignment follows what the group has read.
+                // The first record after an assignment must not skip past what the group has read.
                 Some(None) if offset > partition.read.max(partition.log_start) => {
                     Some(format!("first after the assignment, read up to {}", partition.read))
                 }

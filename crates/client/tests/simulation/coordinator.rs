@@ -1,4 +1,4 @@
-//! Responses of the group coordinator.
+//! The simulated group coordinator's request handlers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,7 +44,7 @@ pub fn find_coordinator(
     }
 }
 
-/// Error of a node that is not the coordinator, or is still loading.
+/// Returns an error if the node is not the coordinator or is still loading.
 pub fn refusal(simulated: &SimulatedCluster, node: i32) -> Option<ErrorCode> {
     let state = simulated.state.lock();
     if state.coordinator != node {
@@ -101,7 +101,7 @@ pub async fn join(
             let Some(own) = group.members.get(&id) else {
                 return failed(ErrorCode::UnknownMemberId, id);
             };
-            // The leader may have assigned before this member looks.
+            // The leader may have sent the assignment before this member checks the phase.
             let is_preparing = matches!(group.phase, Phase::PreparingRebalance(_));
             if group.generation != generation && !is_preparing {
                 let is_leader = group.leader == id;

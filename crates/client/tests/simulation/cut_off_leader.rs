@@ -1,4 +1,5 @@
-//! A leader that is cut off from the others and goes on answering clients, with a log that ends too early.
+//! Tests with a former leader that is isolated from the cluster but keeps serving clients from a
+//! stale log.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::network::connect;
 const CUT_OFF: i32 = 1;
 const SUCCESSOR: i32 = 2;
 
-/// Three brokers, of which the first leads a partition with one record.
+/// Creates three brokers. The first leads a partition with one record.
 fn three_brokers(seed: u64) -> Arc<SimulatedCluster> {
     let simulated = SimulatedCluster::new(Dice::new(seed), 3, 1, FaultRates::default());
     {
@@ -30,7 +31,7 @@ fn cut_off_leader(simulated: &SimulatedCluster) {
     partition.append_records(1);
 }
 
-/// A client that knows the leader of before, and has to ask it for metadata.
+/// Creates a client that still knows the former leader and has to fetch metadata from it.
 async fn stale_client(simulated: &Arc<SimulatedCluster>, config: &ConsumerConfig) -> Cluster {
     let cluster = connect(simulated, &config.client);
     cluster.metadata_of(&[TOPIC]).await.expect("a broker answers");

@@ -1,4 +1,4 @@
-//! Responses to Fetch, with sessions, and to ListOffsets.
+//! Simulated handlers for Fetch, including fetch sessions, and for ListOffsets.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub struct Session {
     asked: BTreeMap<i32, FetchPartition>,
 }
 
-/// The response, and whether it is empty.
+/// Returns the response and whether it is empty.
 pub fn fetch(
     simulated: &SimulatedCluster,
     node: i32,
@@ -97,7 +97,7 @@ pub fn fetch(
     (FetchResponse { session_id: id, responses, ..FetchResponse::default() }, !brings)
 }
 
-/// Whether a broker answers at once for this partition.
+/// Returns whether this partition makes the broker respond immediately.
 fn has_news(data: &PartitionData) -> bool {
     data.error_code != 0 || data.records.is_some() || data.preferred_read_replica >= 0
 }
@@ -111,7 +111,8 @@ fn failed(index: i32, code: ErrorCode) -> PartitionData {
     }
 }
 
-/// Reads at most `batches` batches. A leader names the `read_replica` instead of sending records.
+/// Reads at most `batches` batches. A leader redirects to `read_replica` instead of sending
+/// records.
 fn read(
     partition: &Partition,
     node: i32,

@@ -1,4 +1,4 @@
-//! State of a group: members of both protocols, committed offsets.
+//! The state of a simulated group: classic and consumer protocol members, and committed offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 pub enum Phase {
     #[default]
     Stable,
-    /// Waiting until this moment for members to rejoin.
+    /// Waiting for members to rejoin, until the given deadline.
     PreparingRebalance(Instant),
     /// Waiting for the leader's assignment.
     CompletingRebalance,
@@ -57,14 +57,14 @@ impl Group {
         id
     }
 
-    /// Gives a static member its id, and removes the member that had its instance id before.
+    /// Registers a static member and removes the member that previously had its instance ID.
     pub fn replace_instance(&mut self, instance_id: &str, id: &str) {
         if let Some(replaced) = self.instances.insert(instance_id.to_owned(), id.to_owned()) {
             self.members.remove(&replaced);
         }
     }
 
-    /// Refuses a static member that was replaced.
+    /// Rejects a static member that has been replaced.
     pub fn check_instance(&self, instance_id: Option<&String>, id: &str) -> Result<(), ErrorCode> {
         let current = instance_id.and_then(|instance_id| self.instances.get(instance_id));
         let is_replaced = current.is_some_and(|current| current != id);
@@ -101,7 +101,7 @@ impl Group {
         Ok(())
     }
 
-    /// Ends the joining phase once all members have joined, or its time is over.
+    /// Completes the join phase once all members have joined or the deadline has passed.
     pub fn settle(&mut self) {
         let Phase::PreparingRebalance(until) = self.phase else { return };
         if Instant::now() >= until {
@@ -140,7 +140,7 @@ impl Group {
         }
     }
 
-    /// Checks a commit of a classic member.
+    /// Validates an offset commit from a classic member.
     pub fn may_commit(&mut self, id: &str, generation: i32) -> Result<(), ErrorCode> {
         match self.check(id, generation) {
             Err(ErrorCode::RebalanceInProgress) => Ok(()),
@@ -166,7 +166,8 @@ impl Group {
         }
     }
 
-    /// A heartbeat of the consumer protocol; returns the member epoch, and the assignment if it changed.
+    /// Handles a consumer protocol heartbeat. Returns the member epoch and, if it changed, the
+    /// assignment.
     pub fn heartbeat(
         &mut self,
         id: &str,
@@ -219,7 +220,7 @@ impl Group {
         Ok((member.epoch, news.then(|| member.assigned.clone())))
     }
 
-    /// Checks a commit of a member of the consumer protocol.
+    /// Validates an offset commit from a consumer protocol member.
     pub fn may_commit_in_epoch(&self, id: &str, epoch: i32) -> Result<(), ErrorCode> {
         let member = self.members.get(id).ok_or(ErrorCode::UnknownMemberId)?;
         if member.epoch == epoch { Ok(()) } else { Err(ErrorCode::StaleMemberEpoch) }

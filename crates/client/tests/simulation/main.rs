@@ -1,23 +1,23 @@
-//! Producer and consumer against a simulated cluster, in memory and in virtual time.
+//! Runs the producer and consumer against a simulated cluster, in memory and in virtual time.
 //!
-//! Everything above the network is the client's real code. A seed decides all settings and faults.
-//! `CLIENT_SEEDS=1..100000` runs these seeds; a failure prints its seed.
+//! Everything above the network is the real client code. A seed determines all settings and faults.
+//! Set `CLIENT_SEEDS=1..100000` to run a range of seeds. A failure prints its seed.
 //!
 //! # Layout
-//! - `network`: connections in memory
-//! - `broker`: a broker's side of a connection, with faults
-//! - `cluster`: state of the cluster, faults that change it
-//! - `fetch`, `coordinator`, `group`: responses for consumers
-//! - `partition`: a log that checks sequences as Kafka's does
-//! - `producing`, `consuming`: what producers and consumers do, and the checks
-//! - `share_group`, `sharing`: responses for share consumers; what they do, and the checks
-//! - `transaction`, `transacting`: the transaction coordinator; a transactional producer and the checks
-//! - `membership`, `own_assignor`: members of a group with a protocol of their own; consumers with an assignor of their own
-//! - `one_by_one`: `recv` and the stream of a consumer
-//! - `read_replica`: a consumer that fetches from a follower
-//! - `cut_off_leader`: a leader that was replaced and has not heard of it
-//! - `topic_policy`: where the partitions of a topic begin
-//! - `reaching`: brokers, topics or names that are late, lost or somewhere else
+//! - `network`: in-memory connections
+//! - `broker`: the broker side of a connection, with fault injection
+//! - `cluster`: cluster state and the faults that change it
+//! - `fetch`, `coordinator`, `group`: handlers for consumer requests
+//! - `partition`: a log that checks sequence numbers as Kafka does
+//! - `producing`, `consuming`: producer and consumer workloads and their checks
+//! - `share_group`, `sharing`: handlers for share consumer requests; the workload and its checks
+//! - `transaction`, `transacting`: the transaction coordinator; the workload and its checks
+//! - `membership`, `own_assignor`: custom group protocols; custom assignors
+//! - `one_by_one`: the consumer's `recv` method and record stream
+//! - `read_replica`: fetching from a follower
+//! - `cut_off_leader`: a leader that does not know it has been replaced
+//! - `topic_policy`: per-topic offset reset policies
+//! - `reaching`: brokers, topics and host names that appear late, disappear or move
 
 mod broker;
 mod cluster;
@@ -43,9 +43,9 @@ mod transaction;
 use std::ops::Range;
 use std::time::Duration;
 
-/// Seeds of an ordinary run.
+/// The seeds that run by default.
 const SEEDS: Range<u64> = 1..201;
-/// Real time for one seed; one that takes longer is in an endless loop.
+/// Wall-clock limit for one seed. A seed that takes longer is assumed to be in an infinite loop.
 const SEED_TIME_MAX: Duration = Duration::from_secs(20);
 const FAILURES_MAX: usize = 5;
 

@@ -1,4 +1,4 @@
-//! Members of a group whose protocol is their own.
+//! Tests for group members that use a custom protocol.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::cluster::{Dice, FaultRates, SimulatedCluster, in_virtual_time};
 use crate::network::connect;
 
-/// Virtual time in which a change reaches every member.
+/// Virtual time allowed for a change to reach every member.
 const SETTLED: Duration = Duration::from_secs(20);
 
 /// Joins with a name; the leader sends all names to each member.

@@ -1,4 +1,4 @@
-//! Connections in memory: a pipe between client and simulated broker.
+//! In-memory connections between the client and the simulated brokers.
 
 use std::io;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub fn connect(simulated: &Arc<SimulatedCluster>, config: &ClientConfig) -> Clus
     connect_over(Arc::new(PipeNetwork(Arc::clone(simulated))), simulated, config)
 }
 
-/// As [`connect`], over another network.
+/// Like [`connect`], but uses the given network.
 pub fn connect_over(
     network: Arc<dyn Network>,
     simulated: &Arc<SimulatedCluster>,
@@ -35,7 +35,8 @@ pub fn connect_over(
     Cluster::in_world(config.clone(), clock, random, network).expect("a valid bootstrap address")
 }
 
-/// A wall clock that steps back and forth by up to a day with every look at it: no time-out may depend on it.
+/// A wall clock that jumps by up to a day in either direction on every read, to show that no
+/// timeout depends on it.
 struct SteppingClock(Arc<SeededRandom>);
 
 impl Clock for SteppingClock {

@@ -1,4 +1,5 @@
-//! Records one by one: `recv` and the stream return them in order, and move the position by one each.
+//! Checks that `recv` and the record stream return records in order and advance the position one
+//! record at a time.
 
 use std::future::poll_fn;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Consumers whose partitions an assignor of their own shares out.
+//! Tests for consumers with a custom partition assignor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::cluster::{Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
-/// Partitions by the numbers that members wish for in their user data.
+/// Assigns each member the partition numbers that it requests in its user data.
 #[derive(Default)]
 struct Wishes {
     wish: Arc<Mutex<&'static str>>,

@@ -1,4 +1,4 @@
-//! A partition's log, which checks sequences as Kafka's does.
+//! A simulated partition log that checks sequence numbers as Kafka does.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
@@ -6,18 +6,20 @@ use bytes::Bytes;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{BatchBuilder, BatchMut, BatchOptions, BatchView, increment_sequence};
 
-/// Batches that a broker remembers for each producer.
+/// Number of batches that a broker remembers for each producer.
 const BATCHES_REMEMBERED: usize = 5;
 
 #[derive(Default)]
 pub struct Partition {
     pub leader: Option<i32>,
     pub leader_epoch: i32,
-    /// Follower that the leader names to consumers with a rack.
+    /// The follower to which the leader redirects consumers that have a rack.
     pub read_replica: Option<i32>,
-    /// A former read replica that still answers, and the offset at which it stopped replicating.
+    /// A former read replica that still serves fetches, and the offset at which it stopped
+    /// replicating.
     pub stale_replica: Option<(i32, i64)>,
-    /// A former leader that is cut off and has not heard of its successor: its epoch and the end of its log.
+    /// An isolated former leader that is unaware of its successor: its node ID, leader epoch and
+    /// log end offset.
     pub cut_off: Option<(i32, i32, i64)>,
     pub log: Vec<AppendedBatch>,
     pub log_start: i64,
@@ -26,7 +28,8 @@ pub struct Partition {
     /// Values of records that a truncation removed.
     pub lost: HashSet<String>,
     producers: HashMap<i64, Producer>,
-    /// All batches that arrived, by producer id, epoch and first sequence; with last sequence and checksum.
+    /// The last sequence number and checksum of every batch received, keyed by producer ID, epoch
+    /// and first sequence number.
     arrived: BTreeMap<(i64, i16, i32), (i32, u32)>,
 }
 
@@ -73,13 +76,13 @@ impl Partition {
         self.read.max(self.log_start) < self.next_offset()
     }
 
-    /// Describes a committed offset beyond what was read.
+    /// Returns a violation if the committed offset is beyond what has been read.
     pub fn check_commit(&mut self, offset: i64) -> Option<String> {
         let most = self.read.max(self.log_start);
         (offset > most).then(|| format!("{offset} committed, read up to {most}"))
     }
 
-    /// Describes a batch that reuses the sequences of another one.
+    /// Returns a violation if the batch reuses the sequence numbers of another batch.
     pub fn check_sequences(&mut self, batch: &BatchView<'_>) -> Option<String> {
         let sequences = sequences(batch)?;
         let Sequences { producer_id, epoch, first, last } = sequences;
@@ -104,16 +107,17 @@ impl Partition {
         }
     }
 
-    /// Names another read replica, or none. The former one refuses fetches, or goes on answering with what it has.
+    /// Changes or removes the read replica. The former replica either rejects fetches or keeps
+    /// serving its stale log.
     pub fn move_read_replica(&mut self, to: Option<i32>, keeps_answering: bool) {
         let end = self.next_offset();
         let former = std::mem::replace(&mut self.read_replica, to);
-        // The leader has every record, also after it is deposed.
+        // The leader has every record, even after it loses leadership.
         let former = former.filter(|node| keeps_answering && Some(*node) != self.leader);
         self.stale_replica = former.map(|node| (node, end));
     }
 
-    /// Elects another leader, while the former one is cut off and goes on answering.
+    /// Elects a new leader while the former leader is isolated and keeps serving requests.
     pub fn replace_cut_off_leader(&mut self, successor: i32) {
         let former = self.leader.expect("a leader");
         self.cut_off = Some((former, self.leader_epoch, self.next_offset()));
@@ -121,7 +125,7 @@ impl Partition {
         self.leader_epoch += 1;
     }
 
-    /// Leader and its epoch as `node` knows them.
+    /// Returns the leader and leader epoch as seen by `node`.
     pub fn leader_seen_by(&self, node: i32) -> (Option<i32>, i32) {
         match self.cut_off {
             Some((former, epoch, _)) if former == node => (Some(former), epoch),
@@ -129,7 +133,7 @@ impl Partition {
         }
     }
 
-    /// End of the records that `node` has; `None` if it has no replica.
+    /// Returns the log end offset on `node`, or `None` if it has no replica.
     pub fn end_on(&self, node: i32) -> Option<i64> {
         if let Some((former, _, end)) = self.cut_off
             && former == node
@@ -171,8 +175,8 @@ impl Partition {
         Ok(base_offset)
     }
 
-    /// Truncates the last batches, as an unclean election does. Keeps one batch of each producer, since a broker accepts
-    /// any sequence of an unknown one.
+    /// Truncates the last batches, as an unclean election does. Keeps one batch per producer,
+    /// because a broker accepts any sequence number from an unknown producer.
     pub fn truncate(&mut self, batches: usize) {
         for _ in 0..batches {
             let Some((last, rest)) = self.log.split_last() else { break };
@@ -198,7 +202,7 @@ impl Partition {
         self.producers.clear();
     }
 
-    /// Base offset of the same batch, if it was appended before.
+    /// Returns the base offset of the original batch if this batch is a duplicate.
     fn find_duplicate(&self, sequences: Sequences) -> Result<Option<i64>, ErrorCode> {
         let Some(known) = self.producers.get(&sequences.producer_id) else { return Ok(None) };
         if sequences.epoch < known.epoch {

@@ -1,4 +1,4 @@
-//! A producer, and the checks of what it wrote.
+//! Simulates a producer and checks what it wrote.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::network::connect;
 
 /// Tolerance for timers and tasks.
 const LATE: Duration = Duration::from_millis(20);
-/// Virtual time in which a record is acknowledged after the last fault; connections must time out first.
+/// Virtual time allowed for an acknowledgement after the last fault. Connections must time out
+/// first.
 const RECOVERY: Duration = Duration::from_secs(30);
 
 /// Result of sending one record.
@@ -92,7 +93,7 @@ impl ProducerScenario {
     }
 }
 
-/// Simulates the producer of one seed; returns what went wrong.
+/// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
     in_virtual_time(simulate(Dice::new(seed)))
 }
@@ -168,7 +169,7 @@ impl ProducerRun {
         let number = *number;
         let mut record = ProducerRecord::new(TOPIC, format!("{partition}-{number}"));
         record.partition = Some(partition as i32);
-        // Without room in the buffer or metadata in time the record is not sent.
+        // The record is not sent if waiting for buffer space or metadata times out.
         let Ok(delivery) = self.producer.send(record).await else { return };
         let limit = self.scenario.config.delivery_timeout + LATE;
         self.watchers.spawn(async move {
@@ -226,8 +227,8 @@ fn check(
             findings.push(format!("{partition}-{number} was not settled in time"));
         }
     }
-    // A batch may be appended long after it expired, under sequences that no epoch fences. Kafka's protocol prevents
-    // that only with transactions.
+    // A batch may be appended long after it expired, because no epoch fences its sequence numbers.
+    // The Kafka protocol prevents this only with transactions.
     if scenario.has_sequence_errors
         || scenario.faults.serves_closed_connections
         || !scenario.config.idempotence

@@ -1,4 +1,4 @@
-//! Scenarios in which brokers, topics or names are late, lost or somewhere else.
+//! Scenarios in which brokers, topics or host names appear late, disappear or move.
 
 use std::io;
 use std::sync::Arc;
@@ -29,7 +29,8 @@ fn restart(simulated: &SimulatedCluster, node: i32, is_up: bool) {
     node.crashes.send_modify(|count| *count += 1);
 }
 
-/// Producers with the fewest retries that their kind may have: idempotent ones need at least one.
+/// Returns producer configurations with the fewest retries allowed. An idempotent producer needs at
+/// least one.
 fn impatient() -> [ProducerConfig; 2] {
     [(false, 0), (true, 1)].map(|(idempotence, retries)| {
         let mut config = ProducerConfig { idempotence, ..ProducerConfig::new("n1:9092") };
@@ -208,7 +209,7 @@ fn brokers_that_never_respond_lead_to_a_new_bootstrap() {
     });
 }
 
-/// Two addresses behind each name, of which the first never responds; or no address at all.
+/// Resolves each host name either to two addresses, the first of which never responds, or to none.
 struct Names {
     pipes: PipeNetwork,
     are_known: bool,

@@ -1,4 +1,4 @@
-//! A consumer that fetches from a follower (KIP-392), and what makes it go back to the leader.
+//! Tests for fetching from a follower (KIP-392) and falling back to the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const LEADER: i32 = 1;
 const FOLLOWER: i32 = 2;
 const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
 
-/// Reads from the follower, then changes the cluster; returns how long the next record takes from then on.
+/// Reads from the follower, applies `change`, and returns how long the next record takes to arrive.
 async fn time_to_next_record(change: fn(&SimulatedCluster)) -> Duration {
     let simulated = SimulatedCluster::new(Dice::new(1), 2, 1, FaultRates::default());
     with_partition(&simulated, |partition| {
@@ -34,7 +34,7 @@ async fn time_to_next_record(change: fn(&SimulatedCluster)) -> Duration {
     let first = consumer.recv().await.expect("the follower has it");
     assert_eq!(first.offset, 0);
 
-    // What only the follower has shows that the consumer reads there.
+    // Receiving a record that only the follower can serve proves that the consumer reads from it.
     with_partition(&simulated, |partition| partition.leader = None);
     with_partition(&simulated, |partition| partition.append_records(1));
     assert_eq!(consumer.recv().await.expect("the follower has it").offset, 1);

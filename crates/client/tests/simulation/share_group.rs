@@ -1,4 +1,5 @@
-//! Responses for share consumers: membership, sessions, locks. Every fifth batch or so is one of control records.
+//! Simulated handlers for share consumers: membership, share sessions and acquisition locks. About
+//! every fifth batch is a control batch.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -36,13 +37,13 @@ pub struct ShareGroup {
     members: HashMap<String, Vec<i32>>,
     sessions: HashMap<(i32, String), Session>,
     locks: HashMap<Place, Lock>,
-    /// The acknowledgement that has ended each offset.
+    /// The final acknowledgement of each offset.
     pub finished: HashMap<Place, i8>,
 }
 
 struct Session {
     epoch: i32,
-    /// Crashes of its node when it was opened.
+    /// The node's crash count when the session was opened.
     crashes: u64,
     partitions: BTreeSet<i32>,
 }
@@ -195,7 +196,7 @@ pub fn acknowledge(
     ShareAcknowledgeResponse { responses: vec![topic], ..Default::default() }
 }
 
-/// Checks the epoch of a request, and counts it.
+/// Checks the request's session epoch and advances it.
 fn advance<'a>(
     simulated: &SimulatedCluster,
     state: &'a mut State,
@@ -214,7 +215,7 @@ fn advance<'a>(
     Ok(session)
 }
 
-/// Takes in the acknowledgements of a partition, all or none.
+/// Applies a partition's acknowledgements atomically.
 fn take_in(
     state: &mut State,
     (node, member): (i32, &str),
@@ -297,7 +298,7 @@ fn acquire(
     data.records = Some(Records::Bytes(bytes.freeze()));
 }
 
-/// Control records in the place of a batch.
+/// Builds control records to replace `batch`.
 fn markers(batch: &AppendedBatch) -> Bytes {
     let marker = EndTransactionMarker { is_commit: true, coordinator_epoch: 0 };
     let mut builder = BatchBuilder::new(BatchOptions {

@@ -1,4 +1,4 @@
-//! Members of a share group, and the checks of what becomes of their records.
+//! Simulates the members of a share group and checks what happens to their records.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,20 +15,20 @@ use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtu
 use crate::network::connect;
 use crate::share_group::{ACCEPT, GAP, Place, REJECT, RELEASE, RENEW, is_control};
 
-/// Virtual time in which a group finishes every record after the last fault.
+/// Virtual time that the group has to finish every record after the last fault.
 const RECOVERY: Duration = Duration::from_mins(2);
 
-/// One member after the other, each until it is closed.
+/// Runs a series of members, starting the next when the previous member closes.
 #[derive(Clone)]
 struct Worker {
     simulated: Arc<SimulatedCluster>,
     config: ShareConsumerConfig,
-    /// Every decision of an application.
+    /// Every acknowledgement that the application has made.
     decided: Arc<Mutex<HashSet<(Place, i8)>>>,
     faults_end: Instant,
 }
 
-/// Simulates the members of one seed; returns what went wrong.
+/// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
     in_virtual_time(simulate(Dice::new(seed)))
 }
@@ -137,7 +137,7 @@ impl Worker {
                 _ => {}
             }
         }
-        // The last commits may fail, and the callback hears of it.
+        // The final commits may fail, which is reported to the callback.
         if let Err(error @ Error::Timeout { .. }) = consumer.close(RECOVERY).await {
             return Err(error);
         }
@@ -148,7 +148,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Counts the offsets that the callback hears of, and checks its successes.
+    /// Counts the offsets reported to the callback and verifies the reported successes.
     fn count_reports(&self, consumer: &mut ShareConsumer) -> Arc<AtomicUsize> {
         let reported = Arc::new(AtomicUsize::new(0));
         let (worker, counter) = (self.clone(), Arc::clone(&reported));

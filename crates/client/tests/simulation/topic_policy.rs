@@ -1,4 +1,4 @@
-//! A topic's own policy for where its partitions begin.
+//! Tests for per-topic offset reset policies.
 
 use std::sync::Arc;
 

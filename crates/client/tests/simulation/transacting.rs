@@ -1,4 +1,4 @@
-//! A transactional producer, and the checks of what it committed.
+//! Simulates a transactional producer and checks what it committed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use tokio::time::{Instant, timeout};
 use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, pass};
 use crate::network::connect;
 
-/// Virtual time in which any call ends or times out.
+/// Virtual time within which every call must complete or time out.
 const PATIENCE: Duration = Duration::from_mins(10);
 
-/// Simulates the transactions of one seed; returns what went wrong.
+/// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
     in_virtual_time(simulate(Dice::new(seed)))
 }
@@ -45,7 +45,7 @@ async fn simulate(dice: Dice) -> Vec<String> {
     {
         let mut state = simulated.state.lock();
         state.transaction.version = dice.below(3) as i16;
-        // Versions of Produce from 12 on belong to version 2.
+        // Produce v12 and later imply transaction version 2.
         state.newest = if state.transaction.version == 2 { 13 } else { state.newest };
     }
     let producer = Producer::over(connect(&simulated, &config.client), config);
@@ -88,7 +88,7 @@ struct Run {
     expected: Vec<String>,
 }
 
-/// Repeats a call that timed out.
+/// Retries a call that timed out.
 macro_rules! until_known {
     ($what:literal, $call:expr) => {{
         let begun = Instant::now();

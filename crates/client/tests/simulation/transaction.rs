@@ -1,4 +1,4 @@
-//! Responses of the transaction coordinator, and the records of its one transactional id.
+//! The simulated transaction coordinator, which tracks the records of a single transactional ID.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ pub struct Transaction {
     pub version: i16,
     epoch: i16,
     partitions: BTreeSet<i32>,
-    /// Epoch and result of the last end, which a client may ask for again.
+    /// The epoch and result of the last EndTxn request, which the client may retry.
     ended: Option<(i16, bool)>,
     /// Values written in the open transaction.
     open: Vec<String>,

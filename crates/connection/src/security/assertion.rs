@@ -1,4 +1,5 @@
-//! Assertions for an issuer of tokens: out of a file, or signed by a key in one.
+//! JWT assertions for the OAuth token endpoint, either read from a file or signed with a private
+//! key.
 
 use std::fs;
 
@@ -6,7 +7,7 @@ use ottla_clock::{Clock as _, OsRandom, Random as _, SystemClock};
 use ottla_security::oauth::AssertionSource;
 use ring::rand::SystemRandom;
 
-/// A new assertion.
+/// Reads or creates an assertion.
 pub(super) fn assertion(source: &AssertionSource) -> Result<String, String> {
     let signer = match source {
         AssertionSource::File(path) => return Ok(read(path)?.trim().to_owned()),

@@ -1,4 +1,4 @@
-//! TLS over a stream that was opened.
+//! Wraps an open stream in TLS.
 
 use std::io;
 use std::pin::Pin;
@@ -12,7 +12,8 @@ use crate::dial::Stream;
 use crate::error::Error;
 use crate::options::ConnectionOptions;
 
-/// Encrypted bytes that one system call reads. TLS itself asks for a quarter of a record at a time.
+/// Size of the read buffer for encrypted data. Without it, the TLS library reads only a quarter of
+/// a TLS record per system call.
 const READ_BYTES: usize = 128 << 10;
 
 /// Both directions as one stream.
@@ -21,7 +22,7 @@ struct Whole {
     outgoing: Box<dyn AsyncWrite + Send + Unpin>,
 }
 
-/// Does the handshake with the peer at `address`, `host:port`.
+/// Performs the TLS handshake with the peer at `address` (`host:port`).
 pub(crate) async fn encrypt(
     tls: &ClientTls,
     address: &str,

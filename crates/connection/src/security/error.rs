@@ -1,24 +1,24 @@
-//! Refusals: of settings, by a peer, or of a peer.
+//! Security configuration errors and authentication errors.
 
 use ottla_security::jaas::JaasError;
 use ottla_security::sasl::client_config::ClientLoginError;
 use ottla_tls::TlsError;
 use ottla_wire::ErrorCode;
 
-/// Settings that can't be used. The text holds no secret.
+/// An invalid security configuration. The message never contains secrets.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecurityError {
-    /// `security.protocol` has another value than the four.
+    /// `security.protocol` is not one of the four valid values.
     #[error(
         "Invalid value {0} for configuration security.protocol: String must be one of (case insensitive): SASL_SSL, \
          PLAINTEXT, SSL, SASL_PLAINTEXT"
     )]
     Protocol(String),
-    /// A setting `ssl.…` is wrong, or a store can't be read.
+    /// An `ssl.*` setting is invalid, or a key store or trust store cannot be read.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// A setting `sasl.…` is wrong.
+    /// A `sasl.*` setting is invalid.
     #[error(transparent)]
     Login(#[from] ClientLoginError),
     /// The configuration of a login module is malformed.
@@ -27,12 +27,12 @@ pub enum SecurityError {
     /// A file can't be read.
     #[error("cannot read {path}: {detail}")]
     File {
-        /// Its path.
+        /// The path of the file.
         path: String,
         /// The operating system's reason.
         detail: String,
     },
-    /// A class of Java would have to be loaded.
+    /// A setting names a Java class, which this client cannot load.
     #[error("{key}={class} is not supported: Java classes are not loaded")]
     JavaClass {
         /// The setting.
@@ -40,24 +40,24 @@ pub enum SecurityError {
         /// The class.
         class: String,
     },
-    /// A value of the wrong form, out of its range, or not allowed.
+    /// A value is malformed, out of range or not allowed.
     #[error("Invalid value {value} for configuration {key}: {reason}")]
     Invalid {
         /// The setting.
         key: &'static str,
-        /// Its value.
+        /// The invalid value.
         value: String,
         /// The reason.
         reason: String,
     },
 }
 
-/// A peer that refuses this side, or is refused by it. Another attempt would end in the same way, so clients don't make
-/// one.
+/// One side failed to authenticate the other. A retry would fail in the same way, so this error is
+/// not retriable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AuthenticationError {
-    /// TLS: certificates, host names, versions.
+    /// The TLS handshake failed because of a certificate, host name or protocol version.
     #[error("SSL handshake with {address} failed: {detail}")]
     Tls {
         /// `host:port`.
@@ -65,7 +65,7 @@ pub enum AuthenticationError {
         /// The reason.
         detail: String,
     },
-    /// The login by SASL.
+    /// SASL authentication failed.
     #[error("{message}")]
     Sasl {
         /// The peer's code.
@@ -76,7 +76,7 @@ pub enum AuthenticationError {
 }
 
 impl AuthenticationError {
-    /// A login that failed on this side.
+    /// Creates the error for a SASL failure detected on this side.
     pub(super) fn login(message: impl Into<String>) -> Self {
         Self::Sasl { code: ErrorCode::SaslAuthenticationFailed, message: message.into() }
     }

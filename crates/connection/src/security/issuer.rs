@@ -1,4 +1,5 @@
-//! Tokens from their issuer. Each is kept for most of its life; when a new one can't be had, it serves until its end.
+//! Fetches and caches OAuth access tokens. A token is refreshed after most of its lifetime. If the
+//! refresh fails, the old token is used until it expires.
 
 use std::time::Duration;
 
@@ -13,13 +14,14 @@ use super::assertion::assertion;
 use super::refresh::Refresh;
 use super::values::number;
 
-/// The most of a refusal that an error shows.
+/// Maximum number of characters of an error response to include in a message.
 const SHOWN_MAX: usize = 1000;
 
-/// Time after a failure in which logins take the old token without asking for a new one. Java's clients wait as long.
+/// How long to keep using the old token after a failed refresh before trying again. The Java
+/// clients use the same delay.
 const PAUSE_MS: i64 = 10_000;
 
-/// The issuer of the tokens of one login.
+/// The token endpoint and cached token for one set of credentials.
 #[derive(Debug)]
 pub(super) struct Issuer {
     endpoint: Endpoint,
@@ -30,7 +32,7 @@ pub(super) struct Issuer {
     current: Mutex<Option<Current>>,
 }
 
-/// A token, which stays out of logs.
+/// The cached token, which must never be logged.
 struct Current {
     token: String,
     refresh_at_ms: i64,
@@ -43,14 +45,14 @@ impl std::fmt::Debug for Current {
     }
 }
 
-/// A request that gave no token.
+/// A failed token request.
 enum Refusal {
     /// Another attempt may succeed.
     Passing(String),
     Final(String),
 }
 
-/// A time in milliseconds among the settings.
+/// Reads a setting that is a duration in milliseconds.
 pub(super) fn millis(settings: Settings<'_>, key: &str, default: f64) -> Duration {
     Duration::from_millis(number(settings, key, default).max(1.0) as u64)
 }
@@ -71,9 +73,9 @@ impl Issuer {
         }
     }
 
-    /// The token for a login.
+    /// Returns a token to authenticate with, refreshing it if necessary.
     pub(super) async fn token(&self) -> Result<String, String> {
-        // Held while a token is fetched, so that many connections fetch one.
+        // Hold the lock while fetching, so that concurrent connections share one request.
         let mut current = self.current.lock().await;
         let now_ms = SystemClock::new().now_ms();
         if let Some(current) = current.as_ref().filter(|current| now_ms < current.refresh_at_ms) {
@@ -90,12 +92,13 @@ impl Issuer {
                 Ok(token)
             }
             Err(error) => {
-                // The attempts have taken their time.
+                // Read the clock again, because the attempts may have taken a while.
                 let now_ms = SystemClock::new().now_ms();
                 match current.as_mut() {
                     Some(current) if now_ms < current.expires_at_ms => {
                         tracing::warn!(
-                            "no new access token, the old one serves until its end: {error}"
+                            "failed to refresh the access token; using the old token until it \
+                             expires: {error}"
                         );
                         current.refresh_at_ms = current.expires_at_ms.min(now_ms + PAUSE_MS);
                         Ok(current.token.clone())
@@ -106,7 +109,7 @@ impl Issuer {
         }
     }
 
-    /// Asks until `sasl.login.retry.backoff.max.ms` have passed, unless the issuer refuses for good.
+    /// Requests a token, retrying transient failures for up to `sasl.login.retry.backoff.max.ms`.
     async fn fetch(&self) -> Result<String, String> {
         let deadline = Instant::now() + self.retry_backoff_max;
         let mut backoff = self.retry_backoff;
@@ -137,7 +140,7 @@ impl Issuer {
             StatusCode::OK | StatusCode::CREATED => token_from_response(response.body())
                 .map_err(|error| Refusal::Final(error.to_string())),
             status => {
-                // The standard keeps secrets out of such a body.
+                // According to the OAuth standard, an error response contains no secrets.
                 let body: String = response.body().chars().take(SHOWN_MAX).collect();
                 let error = format!(
                     "The response code {} and error response {body} was encountered reading the token endpoint \

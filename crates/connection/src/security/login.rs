@@ -1,4 +1,5 @@
-//! A login on a connection: SaslHandshake, then SaslAuthenticate until both sides are content.
+//! SASL authentication: a SaslHandshake request, followed by SaslAuthenticate requests until the
+//! exchange is complete.
 
 use std::time::Duration;
 
@@ -14,10 +15,11 @@ use super::error::AuthenticationError;
 use crate::connection::Connection;
 use crate::error::Error;
 
-/// Version 0 is followed by tokens without headers.
+/// Version 0 is excluded because it is followed by raw SASL tokens without request headers.
 const HANDSHAKE_VERSIONS: std::ops::RangeInclusive<i16> = 1..=i16::MAX;
 
-/// Logs in, and returns the length of the session if it has an end. `timeout` is that of each request.
+/// Authenticates and returns the session lifetime, or `None` if it is unlimited. `timeout` applies
+/// to each request.
 pub(crate) async fn log_in(
     connection: &Connection,
     security: &Security,
@@ -84,7 +86,7 @@ fn check_handshake(mechanism: &str, response: &SaslHandshakeResponse) -> Result<
     Err(AuthenticationError::Sasl { code, message }.into())
 }
 
-/// Random text that nobody can guess, of 192 bits.
+/// Generates an unpredictable 192-bit nonce.
 fn nonce() -> String {
     (0..3).map(|_| format!("{:016x}", OsRandom.next_u64())).collect()
 }

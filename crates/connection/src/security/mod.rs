@@ -1,14 +1,15 @@
-//! The way in at a peer: TLS, a login by SASL, both, or neither.
+//! Connection security: TLS, SASL authentication, both or neither.
 //!
 //! # Layout
-//! - this file: settings, by the names that Java's clients have
-//! - `encryption`: TLS over a stream
-//! - `login`: SaslHandshake and SaslAuthenticate; `renewal`: both again before a session ends
-//! - `tokens`: tokens for OAUTHBEARER; `issuer`: those that are asked for, `refresh`: for how long each is kept
+//! - this file: parses the settings, which have the same names as in the Java clients
+//! - `encryption`: wraps a stream in TLS
+//! - `login`, `renewal`: SASL authentication, and re-authentication before a session expires
+//! - `tokens`, `issuer`, `refresh`: OAUTHBEARER token sources, the token endpoint client and
+//!   refresh timing
 //! - `tokens_disabled`: replaces `tokens` in a build without the Cargo feature `oauth`
-//! - `assertion`: signatures by which an issuer knows a client
-//! - [`keys`]: the table of settings; `values`: their check, and numbers among them
-//! - `error`: refusals, on either side
+//! - `assertion`: signed assertions that identify the client to the token endpoint
+//! - [`keys`], `values`: setting definitions and validation
+//! - `error`: configuration and authentication errors
 
 #[cfg(feature = "oauth")]
 mod assertion;
@@ -37,23 +38,23 @@ use ottla_security::jaas::LoginFile;
 use ottla_security::sasl::ClientLogin;
 use ottla_tls::{ClientTls, Settings};
 
-/// The way in at a peer. The default is neither TLS nor a login.
+/// The security configuration of a connection. The default is plaintext without authentication.
 #[derive(Clone, Debug, Default)]
 pub struct Security {
-    /// TLS; without it bytes go in the clear.
+    /// The TLS configuration, or `None` for plaintext.
     pub tls: Option<ClientTls>,
-    /// The login by SASL.
+    /// The SASL mechanism and credentials, or `None` to skip SASL.
     pub login: Option<Arc<ClientLogin>>,
-    /// Tokens of that login, which its connections share.
+    /// The OAuth token cache, shared by all connections that use these credentials.
     pub tokens: Tokens,
 }
 
 impl Security {
-    /// Reads `security.protocol`, `ssl.…` and `sasl.…`. A login file is looked up as the system property that Java has
-    /// for it, `java.security.auth.login.config`.
+    /// Reads `security.protocol`, `ssl.*` and `sasl.*`. The path of a JAAS file is read from
+    /// `java.security.auth.login.config`, which is a system property in Java.
     ///
     /// # Errors
-    /// A setting is wrong or not supported, or a file can't be read.
+    /// Fails if a setting is invalid or unsupported, or if a file cannot be read.
     pub fn from_settings(settings: Settings<'_>) -> Result<Self, SecurityError> {
         let protocol = settings("security.protocol").unwrap_or_else(|| "PLAINTEXT".to_owned());
         let (has_tls, has_login) = match protocol.trim().to_ascii_uppercase().as_str() {
@@ -82,7 +83,8 @@ fn login_file(path: String) -> Result<LoginFile, SecurityError> {
     Ok(LoginFile::parse(&text)?)
 }
 
-/// Refuses classes of Java that would change how a client logs in. Those of Kafka do what this client does anyway.
+/// Rejects custom Java classes that would change authentication. Kafka's built-in classes are
+/// accepted, because this client implements the same behavior.
 fn refuse_java_classes(settings: Settings<'_>) -> Result<(), SecurityError> {
     const KEYS: [&str; 5] = [
         "sasl.client.callback.handler.class",

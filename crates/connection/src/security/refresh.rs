@@ -1,19 +1,19 @@
-//! The moment from which on a new token takes the place of an old one. Pure.
+//! Computes when to refresh a token. Performs no I/O.
 
 use ottla_tls::Settings;
 
 use super::values::number;
 
-/// The settings `sasl.login.refresh.…`.
+/// The `sasl.login.refresh.*` settings.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Refresh {
-    /// Part of a token's life that passes at least.
+    /// The fraction of a token's lifetime after which it is refreshed.
     window_factor: f64,
-    /// Part of its life by which the moment is late at most, so that many clients don't come at once.
+    /// The maximum random addition to that fraction, so that clients do not all refresh at once.
     window_jitter: f64,
-    /// Least time between two tokens.
+    /// The minimum time between refreshes.
     min_period_ms: f64,
-    /// Time that a token still has when it is replaced.
+    /// The minimum lifetime that a token should have left when it is refreshed.
     buffer_ms: f64,
 }
 
@@ -27,12 +27,12 @@ impl Refresh {
         }
     }
 
-    /// Milliseconds until a token that is new now, and lives for `life_ms`, is to be replaced. `chance` lies between 0
-    /// and 1.
+    /// Returns the milliseconds until a new token with lifetime `life_ms` should be refreshed.
+    /// `chance` is a random number between 0 and 1.
     pub(super) fn after_ms(&self, life_ms: i64, chance: f64) -> i64 {
         let life = life_ms.max(0) as f64;
         let proposed = life * (self.window_factor + self.window_jitter * chance);
-        // A short life has no room for the other two.
+        // Ignore the minimum period and the buffer if the lifetime is too short for both.
         if self.min_period_ms + self.buffer_ms > life {
             return proposed as i64;
         }
@@ -48,7 +48,7 @@ mod tests {
     fn tokens_are_replaced_late_in_their_life_but_in_time() {
         const MINUTE: i64 = 60_000;
         let refresh = Refresh::new(&|_| None);
-        // life, chance, time until the next token
+        // lifetime, random number, time until the refresh
         let cases = [
             (60 * MINUTE, 0.0, 48 * MINUTE),
             (60 * MINUTE, 1.0, 51 * MINUTE),

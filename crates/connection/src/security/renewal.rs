@@ -1,7 +1,9 @@
-//! Logins again on an open connection, before its session ends (KIP-368).
+//! Re-authenticates an open connection before its SASL session expires (KIP-368).
 //!
-//! The first request after most of the session's time waits for a new login, and all behind it do. Requests that were
-//! sent before are answered as ever. An idle connection renews nothing: a peer takes a login after the end too.
+//! The first request after most of the session lifetime has elapsed triggers re-authentication.
+//! That request and all later requests wait for it to finish, while earlier requests complete
+//! normally. An idle connection does not re-authenticate, because peers accept re-authentication
+//! even after the session has expired.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,22 +19,23 @@ use super::{Security, log_in};
 use crate::connection::Connection;
 use crate::error::Error;
 
-/// Peers refuse logins that follow each other within a second.
+/// Peers reject re-authentication more often than once per second.
 const INTERVAL_MIN: Duration = Duration::from_millis(1_010);
 
-/// The session of a connection.
+/// The SASL session of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Renewal {
     security: Security,
     login: Arc<ClientLogin>,
     timeout: Duration,
-    /// Shared by requests while they are queued; a login has it alone.
+    /// Requests hold a read lock while they are being queued. Re-authentication holds the write
+    /// lock.
     gate: Arc<RwLock<()>>,
     due_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Renewal {
-    /// A session that has begun, and ends after `lifetime`.
+    /// Tracks a session that has just started and expires after `lifetime`.
     pub(crate) fn new(
         security: Security,
         login: Arc<ClientLogin>,
@@ -43,7 +46,7 @@ impl Renewal {
         Self { security, login, timeout, gate: Arc::default(), due_at }
     }
 
-    /// Lets a request pass: it is queued while the result is held.
+    /// Re-authenticates if necessary, then returns a guard to hold while queuing a request.
     pub(crate) async fn pass(
         &self,
         connection: &Connection,
@@ -54,7 +57,8 @@ impl Renewal {
                 return Ok(pass);
             }
             drop(pass);
-            // A task of its own: a caller that gives up would leave half a login.
+            // Use a separate task, so that a canceled caller cannot leave the authentication half
+            // finished.
             let renewal = self.clone().renew(connection.for_login());
             tokio::spawn(renewal).await.map_err(|_| connection.shared.reason())??;
         }
@@ -66,7 +70,7 @@ impl Renewal {
 
     async fn renew(self, connection: Connection) -> Result<(), Error> {
         let _alone = self.gate.write().await;
-        // Another request may have come first.
+        // Another request may already have re-authenticated.
         if !self.is_due() {
             return Ok(());
         }
@@ -83,7 +87,8 @@ impl Renewal {
     }
 }
 
-/// After 85 to 95 % of the time, as Java's clients do, so that many of them don't come at once.
+/// Returns a time at 85% to 95% of the lifetime, as in the Java clients, so that connections do not
+/// all re-authenticate at once.
 fn due_at(lifetime: Duration) -> Instant {
     let percent = 85 + OsRandom.below(11) as u32;
     Instant::now() + (lifetime * percent / 100).max(INTERVAL_MIN)

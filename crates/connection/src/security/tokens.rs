@@ -1,4 +1,5 @@
-//! Tokens for OAUTHBEARER: handed over, from a file, without a signature, or from their issuer.
+//! OAUTHBEARER token sources. A token is supplied by the caller, read from a file, generated
+//! unsigned, or fetched from a token endpoint.
 
 use std::sync::Arc;
 
@@ -15,19 +16,20 @@ use super::issuer::{Issuer, millis};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
-/// The system property of Java in which an administrator lists the URLs that clients may name.
+/// The Java system property in which an administrator lists the allowed endpoint URLs.
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
-/// Option of the login module with a token that its owner has got elsewhere. It counts where no endpoint is named.
+/// The login module option for a token that was obtained elsewhere. It applies only if no endpoint
+/// is configured.
 const READY_TOKEN: &str = "ottlaAccessToken";
 
-/// The way to the tokens of one login. Clones share the token.
+/// The token source for one set of credentials. Clones share the cached token.
 #[derive(Clone, Debug, Default)]
 pub struct Tokens(Option<Arc<Issuer>>);
 
 impl Tokens {
-    /// Reads the settings around `sasl.oauthbearer.token.endpoint.url`. TLS to the issuer is set up by options `ssl.…` of
-    /// the login module, as in Java.
+    /// Reads `sasl.oauthbearer.token.endpoint.url` and related settings. As in Java, the login
+    /// module's `ssl.*` options configure TLS for the endpoint.
     pub(super) fn new(
         login: &ClientLogin,
         settings: Settings<'_>,
@@ -59,7 +61,7 @@ impl Tokens {
         Ok(Self(Some(Arc::new(Issuer::new(endpoint, credentials.clone(), settings)))))
     }
 
-    /// The token for a login; `None` if its mechanism needs none.
+    /// Returns a token to authenticate with, or `None` if the mechanism does not use tokens.
     pub(super) async fn token(&self, login: &ClientLogin) -> Result<Option<String>, String> {
         let Some(source) = login.token_source() else { return Ok(None) };
         let token = match source {
@@ -68,7 +70,7 @@ impl Tokens {
                 .and_then(|text| token_from_file(&text).map_err(|error| error.to_string())),
             TokenSource::Endpoint { url, .. } => match &self.0 {
                 Some(issuer) => issuer.token().await,
-                None => Err(format!("no way to the token endpoint {url} is set up")),
+                None => Err(format!("no client is configured for the token endpoint {url}")),
             },
             TokenSource::Unsecured(module) if module.option(READY_TOKEN).is_some() => {
                 return Ok(module.option(READY_TOKEN).map(str::to_owned));

@@ -1,4 +1,4 @@
-//! Values of the settings of TLS and logins.
+//! Validates and parses the values of TLS and SASL settings.
 
 use ottla_settings::Invalid;
 use ottla_tls::Settings;
@@ -6,7 +6,8 @@ use ottla_tls::Settings;
 use super::error::SecurityError;
 use super::keys::KEYS;
 
-/// Checks the values that are set. Java's clients do so whatever the protocol is.
+/// Validates every setting that is set. The Java clients also do this regardless of the security
+/// protocol.
 pub(super) fn check(settings: Settings<'_>) -> Result<(), SecurityError> {
     for key in KEYS.iter().flat_map(|(_, keys)| *keys) {
         let Some(value) = settings(key.name) else { continue };
@@ -18,7 +19,7 @@ pub(super) fn check(settings: Settings<'_>) -> Result<(), SecurityError> {
     Ok(())
 }
 
-/// A number that [`check`] has seen; `default` where it is not set.
+/// Returns a numeric setting that [`check`] has validated, or `default` if it is not set.
 #[cfg(any(test, feature = "oauth"))]
 pub(super) fn number(settings: Settings<'_>, key: &str, default: f64) -> f64 {
     use ottla_settings::{Kind, Value};

@@ -1,4 +1,4 @@
-//! The client-side assignors of the classic protocol. Pure.
+//! The built-in client-side assignors for the classic protocol. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +15,15 @@ use super::{ownership, range, round_robin, sticky};
 /// allows (KIP-881).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
-    /// Per topic: a contiguous range of partitions for each member.
+    /// Assigns each member a contiguous range of each topic's partitions.
     Range,
-    /// All partitions of all topics in turn.
+    /// Assigns the partitions of all topics to the members in turn.
     RoundRobin,
-    /// Balanced, with as few moved partitions as possible; eager: members revoke everything before a rebalance.
+    /// Balances partitions while moving as few as possible. Rebalancing is eager: members revoke
+    /// all partitions first.
     Sticky,
-    /// As [`Sticky`](Self::Sticky), but cooperative: members keep reading during a rebalance (KIP-429).
+    /// Like [`Sticky`](Self::Sticky), but cooperative: members keep consuming during a rebalance
+    /// (KIP-429).
     CooperativeSticky,
 }
 
@@ -32,12 +34,13 @@ pub struct Member {
     pub id: String,
     /// `group.instance.id`, for static members.
     pub instance_id: Option<String>,
-    /// Subscription from its JoinGroup request.
+    /// The subscription from the member's JoinGroup request.
     pub subscription: Subscription,
 }
 
 impl Member {
-    /// Sort key: static members first, by instance id, so that the order survives restarts.
+    /// Returns the sort key. Static members come first, ordered by instance ID, so that the order
+    /// survives restarts.
     fn rank(&self) -> (bool, &str) {
         match &self.instance_id {
             Some(instance_id) => (false, instance_id),
@@ -45,17 +48,17 @@ impl Member {
         }
     }
 
-    /// `client.rack`.
+    /// Returns the member's `client.rack`, if set.
     pub(super) fn rack(&self) -> Option<&String> {
         self.subscription.rack_id.as_ref().filter(|rack| !rack.is_empty())
     }
 
-    /// Whether one of these racks is the member's.
+    /// Returns whether the member's rack is in `racks`.
     pub(super) fn is_on(&self, racks: &Racks) -> bool {
         self.rack().is_some_and(|rack| racks.contains(rack))
     }
 
-    /// Whether the member has a rack, and it is none of these.
+    /// Returns whether the member has a rack that is not in `racks`.
     pub(super) fn is_off(&self, racks: &Racks) -> bool {
         self.rack().is_some_and(|rack| !racks.contains(rack))
     }
@@ -69,7 +72,7 @@ impl Assignor {
     pub const ALL: [Assignor; 4] =
         [Self::Range, Self::RoundRobin, Self::Sticky, Self::CooperativeSticky];
 
-    /// Protocol name in JoinGroup.
+    /// Returns the protocol name used in JoinGroup.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Range => "range",
@@ -79,7 +82,7 @@ impl Assignor {
         }
     }
 
-    /// Simple name of Kafka's class in `partition.assignment.strategy`.
+    /// Returns the unqualified Java class name used in `partition.assignment.strategy`.
     pub const fn class(self) -> &'static str {
         match self {
             Self::Range => "RangeAssignor",
@@ -89,12 +92,12 @@ impl Assignor {
         }
     }
 
-    /// Whether members keep their partitions during a rebalance.
+    /// Returns whether members keep their partitions during a rebalance.
     pub const fn is_cooperative(self) -> bool {
         matches!(self, Self::CooperativeSticky)
     }
 
-    /// User data that the assignor puts into a member's subscription.
+    /// Returns the user data that the assignor adds to a member's subscription, if any.
     pub fn user_data(self, owned: &[TopicPartition], generation: i32) -> Option<Bytes> {
         match self {
             Self::Range | Self::RoundRobin => None,
@@ -150,7 +153,7 @@ fn withhold_moved_partitions(assignment: &mut Assignment, owners: &Owners<'_>) {
     }
 }
 
-/// Members that subscribe to `topic`, in their order.
+/// Returns the members that subscribe to `topic`, preserving their order.
 pub(super) fn subscribers<'a>(members: &[&'a Member], topic: &str) -> Vec<&'a Member> {
     let wants = |member: &&Member| member.subscription.topics.iter().any(|known| known == topic);
     members.iter().copied().filter(wants).collect()

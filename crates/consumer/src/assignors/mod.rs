@@ -1,6 +1,7 @@
-//! Client-side assignors, which the group's leader runs. Pure.
+//! Client-side assignors, which run on the group leader. Performs no I/O.
 //!
-//! Members of a group may run different clients, so protocol names and user data are Kafka's.
+//! A group can mix different client libraries, so the protocol names and user data formats match
+//! Kafka's.
 
 mod assignor;
 mod ownership;

@@ -1,4 +1,5 @@
-//! Partitions that members of sticky groups own, as their subscriptions report them. Pure.
+//! Determines partition ownership for the sticky assignors from the members' subscriptions.
+//! Performs no I/O.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,11 +13,11 @@ use super::{Member, Topics};
 /// Owned partitions of a member, and the generation in which they were assigned.
 type Owned = (Vec<TopicPartition>, i32);
 
-/// Owner of each partition, by member id.
+/// The member ID of each partition's owner.
 pub(super) type Owners<'a> = HashMap<TopicPartition, &'a str>;
 
-/// The member that owns each partition: the one with the newest generation, none if two members of the same generation
-/// claim it.
+/// Returns the owner of each partition, which is the claimant with the newest generation. A
+/// partition has no owner if two members of that generation claim it.
 pub(super) fn owners<'a>(
     members: &[&'a Member],
     topics: &Topics,
@@ -44,7 +45,7 @@ pub(super) fn owners<'a>(
     claims.into_iter().filter_map(|(key, (_, id))| id.map(|id| (key, id))).collect()
 }
 
-/// Partitions that a cooperative member still owns, from its subscription.
+/// Returns the partitions that a cooperative member still owns, according to its subscription.
 pub(super) fn owned_by_subscription(member: &Member) -> Owned {
     let subscription = &member.subscription;
     // Subscriptions before version 2 carry the generation in the assignor's user data.
@@ -54,7 +55,8 @@ pub(super) fn owned_by_subscription(member: &Member) -> Owned {
     (subscription.owned.clone(), generation)
 }
 
-/// Partitions that an eager member has revoked for this rebalance, from the assignor's user data.
+/// Returns the partitions that an eager member revoked for this rebalance, according to its user
+/// data.
 pub(super) fn owned_by_user_data(member: &Member) -> Owned {
     let nothing = (Vec::new(), -1);
     let Some(data) = &member.subscription.user_data else { return nothing };
@@ -77,7 +79,7 @@ fn read_previous(data: &Bytes) -> Option<Owned> {
     Some((partitions, reader.i32().unwrap_or(-1)))
 }
 
-/// User data of an eager sticky member: its last assignment.
+/// Encodes an eager sticky member's previous assignment as user data.
 pub(super) fn previous_assignment(owned: &[TopicPartition], generation: i32) -> Option<Bytes> {
     if owned.is_empty() {
         return None;

@@ -1,8 +1,9 @@
-//! Range assignor: per topic, a contiguous range of partitions for each member. The first members get one more.
+//! The range assignor gives each member a contiguous range of each topic's partitions. If they do
+//! not divide evenly, the first members get one extra.
 //!
-//! Where racks matter, partitions with a replica in a member's rack are assigned first, and the rest in ranges.
-//! Topics with the same subscribers and partition count stay co-partitioned: a member gets the same partitions of all
-//! of them.
+//! With rack awareness, partitions that have a replica in a member's rack are assigned first, and
+//! the rest are assigned in ranges. Topics with the same subscribers and partition count stay
+//! co-partitioned: a member gets the same partition numbers in each of them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -50,7 +51,7 @@ fn assign_by_rack(topics: &mut [TopicShares<'_>]) {
     }
 }
 
-/// Assigns partition by partition of all topics to the first member that can take it in each of them.
+/// Assigns each partition number to the first member that can take it in all of the topics.
 fn assign_co_partitioned(topics: &mut [&mut TopicShares<'_>]) {
     let Some(first) = topics.first() else { return };
     let (subscribers, count) = (first.subscribers.clone(), first.racks.len());
@@ -99,7 +100,7 @@ impl<'a> TopicShares<'a> {
         }
     }
 
-    /// Number of partitions that `member` can still get.
+    /// Returns how many more partitions `member` can be assigned.
     fn room(&self, member: &Member) -> usize {
         let count = self.counts.get(member.id.as_str()).copied().unwrap_or(0);
         (self.share + usize::from(self.larger_shares > 0)).saturating_sub(count)

@@ -1,4 +1,5 @@
-//! Round-robin assignor: all partitions in turn, each to the next member that subscribes to its topic.
+//! The round-robin assignor gives each partition in turn to the next member that subscribes to its
+//! topic.
 
 use std::sync::Arc;
 

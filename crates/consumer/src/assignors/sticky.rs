@@ -1,8 +1,11 @@
-//! Sticky assignors: as balanced as subscriptions allow, with as few moved partitions as that allows.
+//! The sticky assignors balance partitions as evenly as the subscriptions allow, while moving as
+//! few partitions as possible.
 //!
-//! Members keep the partitions that they own, up to a fair share. Free partitions go to the member with the fewest.
-//! Where subscriptions differ, partitions then move from members with more to members with at least two fewer. Where
-//! racks matter, members give up partitions without a replica in their rack, and those with one are assigned first.
+//! Members keep the partitions they own, up to a fair share. Each unassigned partition goes to the
+//! member with the fewest partitions. If subscriptions differ, partitions are then moved to
+//! subscribers that have at least two fewer than the current holder. With rack awareness, members
+//! give up partitions that have no replica in their rack, and rack-local partitions are assigned
+//! first.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -29,7 +32,7 @@ pub(super) fn assign(members: &[&Member], topics: &Topics, owners: &Owners<'_>) 
 /// A partition to assign, with the racks of its replicas.
 type Partition<'a> = (TopicPartition, &'a Racks);
 
-/// Members go by their index here.
+/// Builds an assignment. Members are identified by their index.
 struct Builder<'a> {
     members: &'a [&'a Member],
     topics: &'a Topics,
@@ -102,7 +105,7 @@ impl<'a> Builder<'a> {
                 (subscribers.filter(is_near).collect(), partition)
             })
             .collect();
-        // Partitions with little choice go first.
+        // Partitions with the fewest candidates go first.
         near.sort_by_key(|(members, _)| members.len());
         let mut rest = Vec::new();
         for (members, partition) in near {
@@ -116,8 +119,8 @@ impl<'a> Builder<'a> {
         rest
     }
 
-    /// Assigns each partition to the subscriber with the fewest; among equals, to one in a rack of its replicas, then
-    /// to its owner.
+    /// Assigns each partition to the subscriber with the fewest partitions. Ties go to a member in
+    /// a replica's rack, then to the previous owner.
     fn assign_rest(&mut self, mut free: Vec<Partition<'a>>) {
         // Partitions with few subscribers go first: the others have more choice.
         free.sort_by_key(|(key, _)| self.subscribers_of(key).len());
@@ -134,8 +137,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Moves partitions until no subscriber has two fewer than the owner. Each move lowers the sum of squared counts,
-    /// so the loop ends.
+    /// Moves partitions until no subscriber has at least two fewer partitions than the holder. Each
+    /// move reduces the sum of squared counts, so the loop terminates.
     fn balance(&mut self) {
         while let Some((from, at, to)) = self.best_move() {
             let partition = self.assigned[from].swap_remove(at);
@@ -143,8 +146,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The move between the most different members that brings most partitions into their members' racks: from, index
-    /// of the partition, to.
+    /// Returns the move that addresses the largest imbalance, with ties broken by rack locality, as
+    /// the source member, the partition's index and the destination member.
     fn best_move(&self) -> Option<(usize, usize, usize)> {
         let mut best = None;
         for (from, partitions) in self.assigned.iter().enumerate() {

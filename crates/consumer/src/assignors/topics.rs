@@ -12,8 +12,8 @@ pub(super) type Racks = BTreeSet<String>;
 /// Topics to assign: the racks of each partition, by partition index.
 pub(super) type Topics = BTreeMap<String, Vec<Racks>>;
 
-/// Whether matching racks can bring partitions closer to members: some members have a rack with replicas, and not
-/// all partitions have replicas on the same racks.
+/// Returns whether rack matching can improve locality. It can if some member's rack has replicas
+/// and the partitions are not all replicated to the same racks.
 pub(super) fn needs_rack_matching<'a>(
     members: &[&Member],
     partitions: impl Iterator<Item = &'a Racks> + Clone,
@@ -23,7 +23,8 @@ pub(super) fn needs_rack_matching<'a>(
     members.iter().any(has_replicas) && partitions.into_iter().any(|racks| racks.len() < all.len())
 }
 
-/// The topics of the current assignment, as the group's leader saw them. A change of theirs needs a rebalance.
+/// The topic metadata on which the group leader based the current assignment. If it changes, a
+/// rebalance is needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AssignedTopics(BTreeMap<String, Vec<Replicas>>);
 
@@ -43,14 +44,14 @@ impl AssignedTopics {
         self.0.keys()
     }
 
-    /// The topics as assignors take them.
+    /// Converts the topics to the assignors' input format.
     pub(super) fn topics(&self) -> Topics {
         let racks = |partitions: &Vec<Replicas>| partitions.iter().map(Replicas::racks).collect();
         self.0.iter().map(|(name, partitions)| (name.clone(), racks(partitions))).collect()
     }
 
-    /// Whether metadata has another number of partitions for a topic or, with `compare_racks`, replicas on other
-    /// racks.
+    /// Returns whether a topic's partition count has changed or, if `compare_racks` is set, whether
+    /// replicas have moved to other racks.
     pub(crate) fn have_changed(&self, image: &MetadataImage, compare_racks: bool) -> bool {
         let now = AssignedTopics::new(image, self.names().map(String::as_str));
         self.0.values().zip(now.0.values()).any(|(before, now)| {
@@ -89,8 +90,9 @@ impl Replicas {
         self.available.values().flatten().cloned().collect()
     }
 
-    /// Whether both are on the same racks. A broker that is unavailable on one side counts with its rack on the other:
-    /// its restart moves no replica.
+    /// Returns whether both replica sets are on the same racks. A broker that is unavailable in one
+    /// set is assumed to have its rack from the other set, because a restart does not move
+    /// replicas.
     fn matches(&self, other: &Replicas) -> bool {
         self.racks_beside(other) == other.racks_beside(self)
     }
@@ -110,7 +112,8 @@ mod tests {
 
     use super::*;
 
-    /// Metadata of topic `t`: `1:a 2:b` are brokers with their racks, `1,2 2,1` the replicas of each partition.
+    /// Builds metadata for topic `t`. `1:a 2:b` lists brokers with their racks, and `1,2 2,1` lists
+    /// each partition's replicas.
     fn image(brokers: &str, partitions: &str) -> MetadataImage {
         let mut image = MetadataImage::default();
         for broker in brokers.split_whitespace() {
@@ -136,7 +139,8 @@ mod tests {
 
     #[test]
     fn moved_replicas_need_a_rebalance_and_unavailable_brokers_do_not() {
-        // brokers and partitions before and after, whether they have changed: at all, without comparing racks
+        // brokers and partitions before, the same after, changed when comparing racks, changed when
+        // ignoring racks
         let cases = [
             ("1:a 2:b", "1,2", "1:a 2:b", "1,2", false, false),
             ("1:a 2:b", "1,2", "1:a 2:b", "1,2 2,1", true, true),

@@ -37,7 +37,7 @@ pub(crate) fn marker(offset: i64, producer_id: i64, committed: bool) -> Vec<u8> 
     builder.build().expect("small").to_vec()
 }
 
-/// A compressed batch at offset 0 with values of these sizes.
+/// Builds a compressed batch at offset 0 with values of the given sizes.
 pub(crate) fn compressed(value_sizes: &[usize]) -> Vec<u8> {
     let compression = Compression::of(CompressionType::Zstd);
     let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });

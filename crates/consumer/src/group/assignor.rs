@@ -1,4 +1,5 @@
-//! Client-side assignors of the application's own, beside those of `partition.assignment.strategy`.
+//! Custom client-side assignors, as an alternative to the built-in assignors of
+//! `partition.assignment.strategy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,31 +8,33 @@ use ottla_client_core::{Cluster, Error, TopicPartition};
 
 use super::{BoxFuture, GroupMetadata};
 
-/// A client-side assignor of the application's own, Kafka's `ConsumerPartitionAssignor`.
+/// A custom client-side assignor, equivalent to Kafka's `ConsumerPartitionAssignor`.
 ///
-/// [`Consumer::with_assignor`](crate::Consumer::with_assignor) takes one. All members of the group must bring an
-/// assignor of the same name.
+/// Pass it to [`Consumer::with_assignor`](crate::Consumer::with_assignor). All members of the group
+/// must use an assignor with the same name.
 pub trait PartitionAssignor: Send + Sync {
-    /// Protocol name in JoinGroup.
+    /// Returns the protocol name used in JoinGroup.
     fn name(&self) -> &str;
 
-    /// Whether members keep their partitions during a rebalance (KIP-429). The assignor must then withhold partitions
-    /// that another member owns, until the rebalance after their revocation.
+    /// Returns whether members keep their partitions during a rebalance (KIP-429). If so, the
+    /// assignor must withhold a partition that another member owns until the rebalance that follows
+    /// its revocation.
     fn is_cooperative(&self) -> bool;
 
-    /// User data for the member's subscription. Called at each attempt to join.
+    /// Returns the user data for the member's subscription, if any. Called on every join attempt.
     fn subscription_user_data(&self, topics: &BTreeSet<String>) -> Option<Bytes>;
 
-    /// Assigns partitions to members, by member id. Called in the group's leader alone; `cluster` has fresh metadata of
-    /// all subscribed topics. The group waits for the result, for `max.poll.interval.ms` at most.
+    /// Computes the assignment for each member ID. Called only on the group leader, when `cluster`
+    /// has fresh metadata for all subscribed topics. The group waits up to `max.poll.interval.ms`
+    /// for the result.
     fn assign<'a>(
         &'a self,
         cluster: &'a Cluster,
         members: Vec<AssignorMember>,
     ) -> BoxFuture<'a, Result<BTreeMap<String, AssignedPartitions>, Error>>;
 
-    /// Takes note of the member's own assignment, before partitions are revoked and others are assigned: a listener that
-    /// commits in a transaction needs the new membership for it.
+    /// Receives this member's assignment. Called before any partitions are revoked or assigned,
+    /// because a listener that commits in a transaction needs the new group metadata.
     fn on_assignment(&self, assignment: &AssignedPartitions, group: &GroupMetadata);
 }
 
@@ -44,13 +47,13 @@ pub struct AssignorMember {
     pub instance_id: Option<String>,
     /// `client.rack`.
     pub rack: Option<String>,
-    /// Topics that it subscribes to.
+    /// The subscribed topics.
     pub topics: Vec<String>,
-    /// Partitions that it owns; an eager member has revoked them.
+    /// The partitions that the member owns. An eager member has already revoked its partitions.
     pub owned: Vec<TopicPartition>,
-    /// The generation in which they were assigned, if any.
+    /// The generation in which the owned partitions were assigned, if any.
     pub generation: Option<i32>,
-    /// User data of its assignor.
+    /// The user data from the member's assignor.
     pub user_data: Option<Bytes>,
 }
 

@@ -1,4 +1,4 @@
-//! OffsetCommit, for members and for consumers that assign partitions themselves.
+//! Sends OffsetCommit requests, both for group members and for consumers with manual assignment.
 
 use ottla_client_core::admin::OffsetAndMetadata;
 use ottla_client_core::cluster::{MetadataImage, Topics};
@@ -13,8 +13,8 @@ use super::heartbeat::rejoin_reason_of;
 use super::{Membership, RejoinReason};
 use crate::config::GroupProtocol;
 
-/// First version that names topics by id, so that offsets never reach a topic that was created again under the same
-/// name. Used only if the ids of all topics are known.
+/// The first version that uses topic IDs, which prevents committing offsets to a topic that was
+/// recreated with the same name. Used only if all topic IDs are known.
 const BY_ID: i16 = 10;
 
 /// Commits offsets. Retriable errors are retried until `default.api.timeout.ms` has passed; missing topics are
@@ -95,7 +95,7 @@ fn check(response: &OffsetCommitResponse) -> Result<(), Error> {
     Ok(ApiError::check(refused.map_or(0, |partition| partition.error_code), None)?)
 }
 
-/// Sets the topic ids that metadata knows; returns whether all are known.
+/// Fills in topic IDs from the metadata and returns whether all of them are known.
 fn give_ids(topics: &mut [OffsetCommitRequestTopic], image: &MetadataImage) -> bool {
     for topic in &mut *topics {
         topic.topic_id = image.topic(&topic.name).map_or(Uuid::ZERO, |known| known.topic_id);

@@ -1,4 +1,5 @@
-//! Heartbeats of the classic protocol: they keep the member in the group between polls, and announce rebalances.
+//! Heartbeats for the classic protocol. They keep the member in the group between polls and detect
+//! rebalances.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ pub(crate) struct Heartbeats {
     pub(crate) cluster: Cluster,
     pub(crate) membership: Arc<Membership>,
     pub(crate) timing: GroupTiming,
-    /// Longest time between two polls before the member leaves the group, if that is limited.
+    /// Maximum time between polls before the member leaves the group, or `None` for no limit.
     pub(crate) poll_interval_max: Option<Duration>,
 }
 
@@ -86,7 +87,7 @@ impl Heartbeats {
     }
 }
 
-/// The reason to rejoin that an error implies; `None` if the membership is still valid.
+/// Returns the rejoin reason that an error implies, or `None` if the membership is still valid.
 pub(super) fn rejoin_reason_of(error: &Error) -> Option<RejoinReason> {
     match error.code()? {
         ErrorCode::RebalanceInProgress => Some(RejoinReason::Rebalance),

@@ -1,6 +1,7 @@
-//! Heartbeats of groups whose coordinator assigns (KIP-848, KIP-1071): their timing, their retries, and their end.
+//! The heartbeat loop for groups with server-side assignment (KIP-848, KIP-1071). It handles
+//! timing, retries and the end of the membership.
 //!
-//! The requests themselves are the protocol's.
+//! Each group protocol supplies the actual requests through `HeartbeatProtocol`.
 
 use std::time::Duration;
 
@@ -25,22 +26,22 @@ pub(crate) enum MembershipEnd {
     Fenced,
     /// `max.poll.interval.ms` passed without a poll, so the member left the group.
     PollTimeout,
-    /// The coordinator refused the member.
+    /// The coordinator rejected the member with a fatal error.
     Refused(Error),
 }
 
 /// The part of the heartbeats that depends on the type of the group.
 pub(crate) trait HeartbeatProtocol {
-    /// Whether a heartbeat is to be sent before it is due.
+    /// Returns whether to send a heartbeat before the next one is due.
     fn has_unreported_changes(&self) -> bool;
 
     /// Sends one heartbeat; returns the time until the next one.
     async fn send_heartbeat(&self) -> Result<Duration, Error>;
 
-    /// Sends the last heartbeat.
+    /// Sends the leave heartbeat.
     async fn leave(&self);
 
-    /// Message for a cluster that does not serve the request.
+    /// Returns the error message for a cluster that does not support the request.
     fn unsupported(error: &Error) -> &'static str;
 }
 
@@ -79,7 +80,8 @@ impl HeartbeatLoop<'_> {
                     due = Instant::now() + interval;
                 }
                 Err(error) => {
-                    // A member stays one while its login is refused; polls return the refusal.
+                    // Keep the membership while authentication is failing. Polls report the
+                    // failure.
                     let ended = membership_end::<P>(&error).filter(|ended| {
                         matches!(ended, MembershipEnd::Fenced) || !self.cluster.may_pass(&error)
                     });
@@ -109,12 +111,13 @@ impl HeartbeatLoop<'_> {
     }
 }
 
-/// Member epoch of the last heartbeat: a dynamic member leaves for good, a static one temporarily.
+/// Returns the member epoch for the leave heartbeat. A dynamic member leaves permanently, and a
+/// static member leaves temporarily.
 pub(crate) fn leaving_epoch(metadata: &GroupMetadata) -> i32 {
     if metadata.instance_id.is_some() { LEAVING_TEMPORARILY } else { LEAVING }
 }
 
-/// End of the membership that an error means; `None` if the next heartbeat may succeed.
+/// Returns how an error ends the membership, or `None` if the next heartbeat may succeed.
 fn membership_end<P: HeartbeatProtocol>(error: &Error) -> Option<MembershipEnd> {
     match error.code() {
         Some(ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId) => {

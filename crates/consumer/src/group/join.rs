@@ -19,7 +19,7 @@ use super::{GroupMetadata, GroupPeer, GroupProtocolHandler, Heartbeats, Membersh
 /// Time that a JoinGroup or SyncGroup response may take beyond the rebalance timeout.
 const JOIN_RESPONSE_GRACE: Duration = Duration::from_secs(5);
 
-/// Time limits of a membership.
+/// A member's timeouts and heartbeat interval.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GroupTiming {
     pub(crate) session_timeout: Duration,
@@ -28,13 +28,13 @@ pub(crate) struct GroupTiming {
     pub(crate) request_timeout: Duration,
 }
 
-/// A member that joins its group.
+/// The state needed to join a group.
 pub(crate) struct GroupJoin {
     pub(crate) cluster: Cluster,
     pub(crate) membership: Arc<Membership>,
     pub(crate) protocol_type: String,
     pub(crate) timing: GroupTiming,
-    /// Reason of a rebalance that the member asked for (KIP-800).
+    /// The reason for a rebalance that the member requested (KIP-800).
     pub(crate) reason: Option<String>,
 }
 
@@ -47,14 +47,15 @@ pub(crate) struct JoinedGroup {
     pub(crate) assignment: Bytes,
 }
 
-/// Whether the coordinator does not know the member, or its generation.
+/// Returns whether the error means that the coordinator does not recognize the member or its
+/// generation.
 pub(crate) fn is_removal(error: &Error) -> bool {
     matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration))
 }
 
 impl GroupJoin {
-    /// Joins the group, with retries. Fails with errors that a retry can't resolve, and if the coordinator has
-    /// [removed](is_removal) the member: the next join is that of a new one.
+    /// Joins the group, with retries. Fails on a non-retriable error, or if the coordinator has
+    /// [removed](is_removal) the member, which must then rejoin as a new member.
     pub(crate) async fn join(
         &self,
         handler: &mut dyn GroupProtocolHandler,
@@ -66,7 +67,7 @@ impl GroupJoin {
                 Err(error) => error,
             };
             match error.code() {
-                // The response brought the member id for the next attempt (KIP-394).
+                // `MEMBER_ID_REQUIRED` comes with the member ID for the next attempt (KIP-394).
                 Some(ErrorCode::MemberIdRequired | ErrorCode::RebalanceInProgress) => continue,
                 _ if is_removal(&error) => {
                     self.membership.joined(String::new(), -1);
@@ -99,7 +100,7 @@ impl GroupJoin {
             tokio::select! {
                 biased;
                 assignments = handler.assign(&protocol, &member_id, members) => assignments?,
-                // They end only if the member is not in the group any more.
+                // The heartbeats stop only if the member is no longer in the group.
                 () = heartbeats.run(|| {}) => return Err(match self.membership.rejoin_reason() {
                     Some(RejoinReason::Fenced) => ErrorCode::FencedInstanceId.into(),
                     _ => ErrorCode::UnknownMemberId.into(),
@@ -179,7 +180,7 @@ impl GroupJoin {
         Ok(response)
     }
 
-    /// Both responses wait for the other members.
+    /// Returns the timeout for JoinGroup and SyncGroup, both of which wait for the other members.
     fn response_timeout(&self) -> Option<Duration> {
         let of_group = self.timing.rebalance_timeout.saturating_add(JOIN_RESPONSE_GRACE);
         Some(self.timing.request_timeout.max(of_group))

@@ -1,4 +1,4 @@
-//! Members of groups whose protocol is the application's own.
+//! Membership in groups that use a custom protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,8 @@ pub struct GroupMemberConfig {
     pub client: ClientConfig,
     /// `group.id`.
     pub group_id: String,
-    /// Protocol type of the group, for example `connect`. The coordinator refuses members of another type.
+    /// The group's protocol type, such as `connect`. The coordinator rejects members with a
+    /// different type.
     pub protocol_type: String,
     /// `group.instance.id`: makes the member static (KIP-345).
     pub instance_id: Option<String>,
@@ -30,13 +31,14 @@ pub struct GroupMemberConfig {
     pub session_timeout: Duration,
     /// `heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
-    /// `rebalance.timeout.ms`: the longest time between [`GroupEvent::Rebalancing`] and the next poll, after which the
-    /// group goes on without the member.
+    /// `rebalance.timeout.ms`: the maximum time between [`GroupEvent::Rebalancing`] and the next
+    /// poll. After that, the rebalance completes without this member.
     pub rebalance_timeout: Duration,
 }
 
 impl GroupMemberConfig {
-    /// A dynamic member, with the time limits of Kafka's Connect workers.
+    /// Creates the configuration for a dynamic member, with the default timeouts of a Kafka Connect
+    /// worker.
     pub fn new(
         client: ClientConfig,
         group_id: impl Into<String>,
@@ -54,13 +56,13 @@ impl GroupMemberConfig {
     }
 }
 
-/// Change of a membership.
+/// A change in group membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GroupEvent {
-    /// A rebalance begins: give up what the protocol says, then poll again to join.
+    /// A rebalance is starting. Release whatever the protocol requires, then poll again to rejoin.
     Rebalancing,
-    /// The member joined the group, or joined it again.
+    /// The member joined or rejoined the group.
     Assigned {
         /// Protocol that the group uses.
         protocol: String,
@@ -68,18 +70,19 @@ pub enum GroupEvent {
         leader_id: String,
         /// The member's own identity.
         metadata: GroupMetadata,
-        /// Its assignment, as the leader's [`GroupProtocolHandler::assign`] made it.
+        /// This member's assignment, as computed by the leader's [`GroupProtocolHandler::assign`].
         assignment: Bytes,
     },
-    /// The coordinator removed the member: its assignment may be another member's already. The next poll joins as a new
-    /// member.
+    /// The coordinator removed the member, and its assignment may already belong to another member.
+    /// The next poll joins as a new member.
     Lost,
 }
 
-/// Member of a classic group of any protocol type, such as Connect workers form.
+/// A member of a classic group with any protocol type, such as a group of Connect workers.
 ///
-/// [`poll`](Self::poll) joins the group and waits for changes. Heartbeats run beside it, so the member stays in the group
-/// while it works. Dropped without [`leave`](Self::leave) it stays until its session times out.
+/// [`poll`](Self::poll) joins the group and waits for changes. Heartbeats run in the background, so
+/// the member stays in the group between polls. If it is dropped without calling
+/// [`leave`](Self::leave), it stays in the group until its session times out.
 ///
 /// ```no_run
 /// # mod ottla_client {
@@ -131,7 +134,7 @@ pub enum GroupEvent {
 pub struct GroupMember {
     cluster: Cluster,
     config: GroupMemberConfig,
-    /// Locked by the join under way.
+    /// Locked while a join is in progress.
     handler: Arc<Mutex<Box<dyn GroupProtocolHandler>>>,
     membership: Arc<Membership>,
     /// Notified when the membership needs a rejoin.
@@ -140,18 +143,19 @@ pub struct GroupMember {
     heartbeats: Option<AbortOnDrop>,
     must_join: bool,
     has_assignment: bool,
-    /// Reason of a rejoin that the application asked for.
+    /// The reason for a rejoin that the application requested.
     requested: Option<String>,
 }
 
-/// A join under way.
+/// A join in progress.
 struct Joining {
     outcome: oneshot::Receiver<Result<JoinedGroup, Error>>,
     _task: AbortOnDrop,
 }
 
 impl GroupMember {
-    /// A member that joins with the first [`poll`](Self::poll), over the connections of `cluster`.
+    /// Creates a member that uses the connections of `cluster` and joins on the first
+    /// [`poll`](Self::poll).
     pub fn new(
         cluster: Cluster,
         config: GroupMemberConfig,
@@ -175,14 +179,14 @@ impl GroupMember {
         }
     }
 
-    /// Waits for the next change of the membership. Joins the group when that is due, and retries while the network or
-    /// the coordinator fails.
+    /// Waits for the next membership change. Joins the group when necessary, retrying network and
+    /// coordinator failures.
     ///
-    /// Fails if the coordinator refuses the member, for example with `InconsistentGroupProtocol` if the group has another
-    /// protocol type; polling again then tries again. After `FencedInstanceId` another member with the same
-    /// `group.instance.id` has replaced this one, which can't go on.
+    /// Fails if the coordinator rejects the member, for example with `InconsistentGroupProtocol` if
+    /// the group has a different protocol type. Polling again retries the join. `FencedInstanceId`
+    /// is fatal: another member with the same `group.instance.id` has replaced this member.
     ///
-    /// Cancel-safe: a join under way continues, and the next poll returns its result.
+    /// Cancel-safe: a join in progress continues, and the next poll returns its result.
     pub async fn poll(&mut self) -> Result<GroupEvent, Error> {
         loop {
             if let Some(joining) = &mut self.joining {
@@ -215,15 +219,15 @@ impl GroupMember {
         self.requested = Some(reason.to_owned());
     }
 
-    /// The member's identity; its generation is -1 outside the group.
+    /// Returns the member's identity. The generation is -1 while the member is not in the group.
     pub fn metadata(&self) -> GroupMetadata {
         self.membership.metadata()
     }
 
-    /// Leaves the group, so that it rebalances at once. A static member stays until its session times out, so that its
-    /// restart causes no rebalance.
+    /// Leaves the group, which triggers an immediate rebalance. A static member instead stays until
+    /// its session times out, so that it can restart without a rebalance.
     pub async fn leave(mut self, reason: &str) {
-        // Stops a join under way, which would bring the member back.
+        // Cancel any join in progress, which would add the member back to the group.
         let is_joining = self.joining.take().is_some();
         self.heartbeats = None;
         let metadata = self.membership.metadata();
@@ -231,7 +235,7 @@ impl GroupMember {
         leave(&self.cluster, &metadata, reason, is_joining).await;
     }
 
-    /// Event of a rebalance, or of a removal from the group, if there is one to return.
+    /// Returns the pending rebalance or removal event, if any.
     fn check_membership(&mut self) -> Result<Option<GroupEvent>, Error> {
         let is_due = match self.membership.rejoin_reason() {
             None => self.requested.is_some(),

@@ -1,4 +1,4 @@
-//! Group membership: ids, generation, reasons to rejoin; LeaveGroup.
+//! Shared membership state (IDs, generation and rejoin reason), and the LeaveGroup request.
 
 use ottla_client_core::members::GroupMetadata;
 use ottla_client_core::{Cluster, Target};
@@ -13,11 +13,11 @@ use crate::config::GroupProtocol;
 /// Reason why a member of a classic group has to join again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RejoinReason {
-    /// The group rebalances; the member keeps its id.
+    /// The group is rebalancing. The member keeps its ID.
     Rebalance,
     /// The coordinator does not know the member or its generation: its partitions are lost.
     UnknownMember,
-    /// Another member with the same `group.instance.id` replaced it. The consumer can't go on.
+    /// Another member with the same `group.instance.id` replaced this member. This is fatal.
     Fenced,
     /// `max.poll.interval.ms` passed without a poll, so the member left the group.
     PollTimeout,
@@ -33,12 +33,13 @@ struct State {
     metadata: GroupMetadata,
     rejoin_reason: Option<RejoinReason>,
     polled_at: Instant,
-    /// True if offsets are committed only as a member, although the consumer assigns its partitions itself.
+    /// Whether commits require active membership even though the partitions are assigned manually.
     commits_as_member: bool,
 }
 
 impl Membership {
-    /// A consumer outside the group; `member_id` is empty with the classic protocol.
+    /// Creates the state of a consumer that has not joined yet. With the classic protocol,
+    /// `member_id` is empty.
     pub(crate) fn new(protocol: GroupProtocol, metadata: GroupMetadata) -> Self {
         let polled_at = Instant::now();
         let state = State { metadata, rejoin_reason: None, polled_at, commits_as_member: false };
@@ -53,12 +54,13 @@ impl Membership {
         Target::Group(self.state.lock().metadata.group_id.clone())
     }
 
-    /// Has commits fail while the consumer is outside the group: a group without members would take them.
+    /// Makes commits fail while the consumer is not a member. Otherwise an empty group would accept
+    /// them.
     pub(crate) fn commit_only_as_member(&self) {
         self.state.lock().commits_as_member = true;
     }
 
-    /// Identity to commit with; `None` if the consumer may not commit.
+    /// Returns the identity to commit with, or `None` if the consumer may not commit.
     pub(crate) fn committer(&self) -> Option<GroupMetadata> {
         let state = self.state.lock();
         (!state.commits_as_member || state.metadata.generation >= 0).then(|| state.metadata.clone())
@@ -82,8 +84,8 @@ impl Membership {
         }
     }
 
-    /// Records why the member of `seen` has to rejoin. Ignored if the membership has changed since; a rebalance never
-    /// replaces a more serious reason.
+    /// Records why the member must rejoin, unless its metadata has changed since `seen`. A
+    /// rebalance never overrides a more serious reason.
     pub(crate) fn require_rejoin(&self, seen: &GroupMetadata, reason: RejoinReason) {
         let mut state = self.state.lock();
         if state.metadata != *seen {
@@ -116,10 +118,11 @@ impl Membership {
     }
 }
 
-/// Sends LeaveGroup for a dynamic member. A static member stays, so that its restart causes no rebalance.
+/// Sends LeaveGroup for a dynamic member. A static member stays in the group, so that it can
+/// restart without a rebalance.
 ///
-/// While a JoinGroup waits on the connection to the coordinator, which may take minutes, the request uses the data
-/// connection to the same broker.
+/// A pending JoinGroup request can block the coordinator connection for minutes, so in that case
+/// this uses the data connection to the same broker.
 pub(crate) async fn leave(
     cluster: &Cluster,
     metadata: &GroupMetadata,
@@ -134,7 +137,7 @@ pub(crate) async fn leave(
             group_id: metadata.group_id.clone(),
             ..LeaveGroupRequest::default()
         };
-        // Versions 0 to 2 name one member, later ones a list.
+        // Versions 0 to 2 take a single member, and later versions take a list.
         if version < 3 {
             request.member_id.clone_from(&metadata.member_id);
         } else {

@@ -1,18 +1,19 @@
-//! Group membership: joining, heartbeats, offset commits, leaving.
+//! Group membership: joining, heartbeats, offset commits and leaving.
 //!
-//! [`GroupMember`] is a member of a group with a protocol of the application's own; a [`PartitionAssignor`] shares out the
-//! partitions of a [`Consumer`](crate::Consumer); a [`StreamsMember`] gets tasks of Kafka Streams from the coordinator.
+//! [`GroupMember`] joins a group that uses a custom protocol. A [`PartitionAssignor`] customizes
+//! how partitions are assigned to each [`Consumer`](crate::Consumer). A [`StreamsMember`] receives
+//! Kafka Streams tasks from the coordinator.
 //!
 //! # Layout
-//! - `protocol`, `join`, `heartbeat`: classic protocol: the part of each protocol type; JoinGroup and SyncGroup; the
-//!   heartbeat task
-//! - `member`: members of any protocol type
-//! - `subscribed_join`, `assignor`: consumers: joining with a subscription; assignors of the application's own
+//! - `protocol`, `join`, `heartbeat`: the classic protocol's handler trait, JoinGroup and
+//!   SyncGroup, and heartbeat task
+//! - `member`: members with any protocol type
+//! - `subscribed_join`, `assignor`: joining as a consumer; custom assignors
 //! - `consumer_protocol`: membership with the consumer protocol (KIP-848)
 //! - `streams_protocol`: membership in a streams group (KIP-1071)
-//! - `heartbeat_loop`: timing, retries and end of the heartbeats of these two
+//! - `heartbeat_loop`: the heartbeat loop shared by the consumer and streams protocols
 //! - `commit`: OffsetCommit
-//! - `membership`: shared state of the membership, LeaveGroup
+//! - `membership`: shared membership state and LeaveGroup
 
 mod assignor;
 mod commit;

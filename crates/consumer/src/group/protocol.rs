@@ -6,9 +6,11 @@ use bytes::Bytes;
 pub use futures_core::future::BoxFuture;
 use ottla_client_core::Error;
 
-/// A member's part in the protocol of its group: metadata to join with, and the assignment by the group's leader.
+/// Implements a group protocol: supplies the metadata to join with and, on the group leader,
+/// computes the assignment.
 pub trait GroupProtocolHandler: Send {
-    /// Protocols that the member supports, each with its metadata, by preference. Called at each attempt to join.
+    /// Returns the supported protocols and their metadata, in order of preference. Called on every
+    /// join attempt.
     fn protocols(&mut self) -> Vec<(String, Bytes)>;
 
     /// Computes the assignment of each member, by member id. Called only if this member, `leader_id`, is the group's

@@ -1,4 +1,5 @@
-//! Joining as a consumer: the subscription as metadata, and the assignment of partitions by the group's leader.
+//! Joins a classic group as a consumer: sends the subscription as member metadata and, on the group
+//! leader, assigns the partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,20 +27,20 @@ const PROTOCOL_TYPE: &str = "consumer";
 pub(crate) struct SubscribedJoin {
     pub(crate) cluster: Cluster,
     pub(crate) config: ConsumerConfig,
-    /// Assignor of the application's own, instead of those in `config`.
+    /// A custom assignor that replaces the assignors in `config`.
     pub(crate) assignor: Option<Arc<dyn PartitionAssignor>>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) topics: BTreeSet<String>,
-    /// Partitions that it keeps during the rebalance (cooperative protocol).
+    /// The partitions that the consumer keeps during a cooperative rebalance.
     pub(crate) owned: Vec<TopicPartition>,
-    /// Its last assignment, for the eager sticky assignor.
+    /// The previous assignment, for the eager sticky assignor.
     pub(crate) previous: Vec<TopicPartition>,
     /// Generation of that assignment.
     pub(crate) generation: i32,
     /// Offset commit to wait for before the join request.
     pub(crate) commit: Option<Commit>,
-    /// Heartbeats of the last generation. They end with the join request: the coordinator expects none from a member that
-    /// waits for its answer.
+    /// The heartbeat task of the previous generation. It stops when JoinGroup is sent, because the
+    /// coordinator expects no heartbeats from a member that is waiting for that response.
     pub(crate) heartbeats: Option<AbortOnDrop>,
 }
 
@@ -106,7 +107,7 @@ impl SubscribedJoin {
     }
 }
 
-/// The consumer's part in the rebalance.
+/// The consumer's implementation of the group protocol.
 struct SubscriptionHandler {
     join: SubscribedJoin,
     /// Topics that this member assigned as the group's leader.

@@ -1,4 +1,4 @@
-//! Rebalances of the classic protocol.
+//! Rebalancing with the classic protocol.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::positions::{Lookup, Position};
 struct AssignmentChange {
     revoked: Vec<TopicPartition>,
     added: Vec<TopicPartition>,
-    /// Whether another rebalance is needed: to assign the revoked partitions to their new owners, or because topics
-    /// were assigned that the subscription does not have any more.
+    /// Whether another rebalance is needed, either to give the revoked partitions to their new
+    /// owners or because the assignment includes topics that are no longer subscribed.
     must_rejoin: bool,
 }
 
@@ -38,7 +38,7 @@ impl AssignmentChange {
 }
 
 impl Consumer {
-    /// Joins the group if that is due.
+    /// Joins the group if necessary.
     pub(super) fn step_classic(&mut self) -> Result<(), Error> {
         let (Some(subscribed), Some(membership)) = (&mut self.subscribed, &self.membership) else {
             return Ok(());
@@ -129,7 +129,7 @@ impl Consumer {
         }
     }
 
-    /// Takes over the result of the join with this number.
+    /// Applies the result of join attempt `number`.
     pub(crate) fn joined(
         &mut self,
         number: u64,
@@ -149,7 +149,7 @@ impl Consumer {
                 if !is_removal(&error) {
                     return Err(error);
                 }
-                // Other members may have had the partitions meanwhile.
+                // Other members may have owned the partitions in the meantime.
                 self.lose_partitions();
                 return Ok(());
             }
@@ -174,7 +174,7 @@ impl Consumer {
         };
         let events = self.event_sender.clone();
         subscribed.heartbeats = Some(AbortOnDrop::new(heartbeats.run(move || {
-            // Wakes a poll that waits for records. If the queue is full, its other events do.
+            // Wake a waiting poll. If the queue is full, the events already in it will do so.
             let _ = events.try_send(Event::GroupChanged);
         })));
         if let Some(assignor) = &self.assignor {

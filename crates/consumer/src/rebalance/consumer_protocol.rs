@@ -1,7 +1,11 @@
-//! Rebalances of the consumer protocol (KIP-848): the coordinator assigns, and the member reconciles.
+//! Rebalancing with the consumer protocol (KIP-848), in which the coordinator computes a target
+//! assignment and the member reconciles with it.
 //!
-//! Reconciling commits and revokes partitions first, then acknowledges, then reads the added ones. It happens in the
-//! caller's polls; heartbeats are a task of their own.
+//! The member first stops reading the revoked partitions and commits their offsets. Only after that
+//! commit has finished does it acknowledge the assignment and start reading the added partitions.
+//! The coordinator does not reassign a partition before the acknowledgement, so the next owner sees
+//! the commit. Reconciliation runs inside the caller's polls, while heartbeats run in a separate
+//! task.
 
 use std::sync::Arc;
 
@@ -20,7 +24,7 @@ pub(crate) struct Reconciler {
     member: Arc<MemberHandle>,
     _heartbeats: AbortOnDrop,
     owned: Owned,
-    /// Whether the listener has heard of a first assignment.
+    /// Whether the listener has been notified of the first assignment.
     is_assigned: bool,
     /// Assigned topics whose names are not in the metadata yet.
     unresolved: Vec<Uuid>,
@@ -139,7 +143,7 @@ impl Consumer {
         let Some(reconciler) = &mut subscribed.reconciler else { return };
         tracing::info!(revoked = ?change.revoked, added = ?change.added, "assignment reconciled");
         self.positions.add(&change.added, Lookup::Committed);
-        // As in Kafka's client, the listener hears of the first assignment even if it is empty.
+        // As in the Java client, notify the listener of the first assignment even if it is empty.
         let is_first = !std::mem::replace(&mut reconciler.is_assigned, true);
         if is_first || !change.added.is_empty() || !change.revoked.is_empty() {
             for (key, offset) in subscribed.listener.assigned(&change.added) {
@@ -150,7 +154,7 @@ impl Consumer {
         reconciler.member.set_owned(reconciler.owned.partitions());
     }
 
-    /// Assigned topics whose names are not in the metadata yet.
+    /// Returns the assigned topics whose names are not in the metadata yet.
     pub(crate) fn unresolved_topics(&self) -> Vec<Uuid> {
         let reconciler = self.subscribed.as_ref().and_then(|own| own.reconciler.as_ref());
         reconciler.map(|reconciler| reconciler.unresolved.clone()).unwrap_or_default()

@@ -13,14 +13,15 @@ use crate::commits::Offsets;
 use crate::config::GroupProtocol;
 use crate::group::consumer_protocol::TopicSelection;
 
-/// Callbacks for changes of the assignment, made inside `poll`.
+/// Callbacks for assignment changes. They are called inside `poll`.
 pub trait RebalanceListener: Send {
-    /// Partitions were assigned. Returns positions to start from instead of the committed offsets.
+    /// Called after partitions are assigned. Returns positions to start from instead of the
+    /// committed offsets.
     fn assigned(&mut self, _partitions: &[TopicPartition]) -> Vec<(TopicPartition, i64)> {
         Vec::new()
     }
 
-    /// Partitions are about to be revoked. Returns offsets to commit before.
+    /// Called before partitions are revoked. Returns offsets to commit first.
     fn revoked(
         &mut self,
         _partitions: &[TopicPartition],
@@ -28,16 +29,17 @@ pub trait RebalanceListener: Send {
         Vec::new()
     }
 
-    /// Partitions were lost, and may belong to another member already, so no offsets can be committed for them.
+    /// Called after partitions are lost. They may already belong to another member, so their
+    /// offsets cannot be committed.
     fn lost(&mut self, _partitions: &[TopicPartition]) {}
 }
 
-/// The listener of a subscription without one.
+/// The default listener, which does nothing.
 struct NoListener;
 
 impl RebalanceListener for NoListener {}
 
-/// Way in which topics are subscribed to.
+/// How a subscription selects its topics.
 enum SubscriptionType {
     Topics,
     Pattern(Box<dyn Fn(&str) -> bool + Send>),
@@ -48,11 +50,11 @@ enum SubscriptionType {
 /// A subscription and the state of its group membership.
 pub(crate) struct ActiveSubscription {
     kind: SubscriptionType,
-    /// Subscribed topics; unknown until metadata has come for a pattern.
+    /// The subscribed topics. For a pattern, `None` until metadata arrives.
     pub(super) topics: Option<BTreeSet<String>>,
     pub(super) listener: Box<dyn RebalanceListener>,
     pub(super) must_join: bool,
-    /// Number and task of the join under way.
+    /// The attempt number and task of the join in progress.
     pub(crate) joining: Option<(u64, AbortOnDrop)>,
     pub(super) heartbeats: Option<AbortOnDrop>,
     /// Generation of the current assignment.
@@ -87,7 +89,8 @@ impl ActiveSubscription {
         matches!(self.kind, SubscriptionType::Pattern(_))
     }
 
-    /// Topics to request metadata for: the subscribed ones and, for the group's leader, those of all members.
+    /// Returns the topics to request metadata for: the subscribed topics and, on the group leader,
+    /// every member's topics.
     pub(crate) fn topics_of_interest(&self) -> impl Iterator<Item = &String> {
         let assigned = self.assigned_topics.iter().flat_map(AssignedTopics::names);
         self.topics.iter().flatten().chain(assigned)
@@ -97,7 +100,8 @@ impl ActiveSubscription {
         self.topics.as_ref().is_some_and(|topics| topics.contains(&*partition.topic))
     }
 
-    /// Subscription for the coordinator; `None` until metadata has come for a pattern.
+    /// Returns the subscription to send to the coordinator. For a client-side pattern, returns
+    /// `None` until metadata arrives.
     pub(super) fn topic_selection(&self) -> Option<TopicSelection> {
         match &self.kind {
             SubscriptionType::ServerPattern(regex) => Some(TopicSelection::Regex(regex.clone())),
@@ -116,8 +120,11 @@ impl ActiveSubscription {
 }
 
 impl Consumer {
-    /// Subscribes to these topics: the group's members share their partitions. Replaces earlier topics; an empty list is
-    /// [`unsubscribe`](Self::unsubscribe).
+    /// Subscribes to `topics`, whose partitions are divided among the group's members. Replaces the
+    /// previous topics. An empty list is equivalent to [`unsubscribe`](Self::unsubscribe).
+    ///
+    /// Fails if `group.id` is not set, a topic name is empty, or the consumer uses a pattern or
+    /// manual assignment.
     pub async fn subscribe<T: Into<String>>(
         &mut self,
         topics: impl IntoIterator<Item = T>,
@@ -221,7 +228,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// The subscribed topics; for a pattern, those that are known to match.
+    /// Returns the subscribed topics. For a pattern, these are the topics currently known to match.
     pub fn subscription(&self) -> Vec<String> {
         let topics = self.subscribed.iter().filter_map(|own| own.topics.as_ref());
         topics.flatten().cloned().collect()
@@ -237,12 +244,14 @@ impl Consumer {
         self.leave_group("the consumer unsubscribed from all topics").await;
     }
 
-    /// Whether a rebalance is under way: offsets that are committed in a transaction may then be refused.
+    /// Returns whether a rebalance is in progress, during which transactional offset commits may be
+    /// rejected.
     pub fn is_rebalancing(&self) -> bool {
         self.subscribed.as_ref().is_some_and(|subscribed| subscribed.joining.is_some())
     }
 
-    /// Makes the group rebalance at the next poll. Without effect with the consumer protocol.
+    /// Triggers a rebalance on the next poll. Has no effect with the consumer protocol. Fails if
+    /// the consumer is not subscribed.
     pub fn enforce_rebalance(&mut self) -> Result<(), Error> {
         let none =
             || misuse("Tried to force a rebalance but consumer does not have a group.".to_owned());
@@ -259,8 +268,8 @@ impl Consumer {
         if mixes { Err(mixed_subscription()) } else { Ok(()) }
     }
 
-    /// Revokes all partitions; returns the offsets that the listener wants committed, and those of partitions that were
-    /// revoked before, if there was no join since.
+    /// Revokes all partitions. Returns the offsets that the listener wants committed, plus the
+    /// pending offsets of partitions revoked since the last join.
     pub(crate) fn revoke_everything(&mut self) -> Offsets {
         let assigned = self.positions.assigned();
         self.positions.remove(&assigned);
@@ -283,7 +292,7 @@ impl Consumer {
             let matching = names.filter(|name| matches(name)).collect();
             subscribed.set_topics(matching);
         }
-        // Kafka's client, too, follows racks only if the leader has one.
+        // Like the Java client, track rack changes only if the group leader has a rack.
         let compare_racks = !self.config.client.rack.is_empty();
         let assigned = &subscribed.assigned_topics;
         if assigned.as_ref().is_some_and(|topics| topics.have_changed(image, compare_racks)) {

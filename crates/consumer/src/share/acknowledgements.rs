@@ -1,4 +1,4 @@
-//! Decisions on their way to a broker. Pure.
+//! Acknowledgements that are waiting to be sent to a broker. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,17 @@ use ottla_wire::Uuid;
 use super::record::AcknowledgeType;
 use super::waiting::{Lock, Records};
 
-/// A partition by the id of its topic.
+/// A topic ID and a partition index.
 pub(super) type PartitionId = (Uuid, i32);
 
-/// The place where records were acquired. They can be acknowledged nowhere else.
+/// The partition, broker and share session in which records were acquired. They can be acknowledged
+/// only there.
 #[derive(Clone, Debug)]
 pub(super) struct Origin {
     pub(super) partition: TopicPartition,
     pub(super) topic_id: Uuid,
     pub(super) node: i32,
-    /// Number of the session with that broker.
+    /// The local sequence number of the share session with that broker.
     pub(super) session: u64,
 }
 
@@ -27,7 +28,7 @@ impl Origin {
     }
 }
 
-/// One decision on neighbouring offsets.
+/// An acknowledgement of a contiguous range of offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Decision {
     pub(super) first_offset: i64,
@@ -37,7 +38,7 @@ pub(super) struct Decision {
 }
 
 impl Decision {
-    /// Appends it to `decisions`, or extends the last of them.
+    /// Appends this decision to `decisions`, merging it into the last entry if possible.
     pub(super) fn append_to(self, decisions: &mut Vec<Decision>) {
         match decisions.last_mut() {
             Some(last)
@@ -51,23 +52,23 @@ impl Decision {
     }
 }
 
-/// The occasion of acknowledgements, which says how long they may wait.
+/// The trigger for a set of acknowledgements, which determines how long they may be delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// Gaps and corrupt batches: they wait for the next request.
+    /// Gaps and corrupt batches. Sent with the next request.
     Unreadable,
-    /// Offsets that the application never got, of a partition that is not fetched any more: they do not wait.
+    /// Undelivered records of a partition that is no longer fetched. Sent immediately.
     Unassigned,
-    /// A poll: they go with its fetch if there is one.
+    /// A poll. Piggybacked on the poll's fetch, if there is one.
     Poll,
-    /// A commit or a close: they never go with a fetch, whose response may be long in coming.
+    /// A commit or close. Never piggybacked on a fetch, whose response may take a long time.
     Commit,
-    /// A renewal of records that wait for a poll. It shares no request with other causes, since a broker or a group that
-    /// does not support renewals would reject those too.
+    /// A lock renewal for buffered records. Sent in a separate request, because a broker or group
+    /// that does not support renewals would reject the other acknowledgements too.
     Waiting(Lock),
 }
 
-/// Decisions in one partition, in the order of their offsets.
+/// The acknowledgements for one partition, in offset order.
 #[derive(Debug)]
 pub(super) struct Acknowledgements {
     pub(super) origin: Origin,
@@ -78,7 +79,7 @@ pub(super) struct Acknowledgements {
 }
 
 impl Acknowledgements {
-    /// The same decision for records that the application does not have.
+    /// Creates acknowledgements of one type for records that were not delivered to the application.
     pub(super) fn of_all(
         origin: Origin,
         records: &Records,
@@ -92,7 +93,7 @@ impl Acknowledgements {
         matches!(self.cause, Cause::Waiting(_))
     }
 
-    /// Each offset that has a record, with its decision.
+    /// Returns each offset that has a record, with its acknowledgement type.
     pub(super) fn offsets(&self) -> Vec<(i64, AcknowledgeType)> {
         let decided = self.decisions.iter().filter_map(|decision| {
             let kind = decision.kind?;
@@ -102,12 +103,14 @@ impl Acknowledgements {
     }
 }
 
-/// The decisions of one request, by partition and first offset: brokers want them in order, without overlap.
+/// The acknowledgements of one request, keyed by partition and first offset. Brokers require them
+/// to be sorted and non-overlapping.
 #[derive(Debug, Default)]
 pub(super) struct Merged(pub(super) BTreeMap<PartitionId, BTreeMap<i64, Decision>>);
 
 impl Merged {
-    /// Adds all decisions, or none if an offset has one already: a record that was delivered twice has two.
+    /// Adds all of the decisions, or returns false and adds none if any offset is already covered.
+    /// That happens when a record was delivered twice.
     pub(super) fn add(&mut self, acknowledgements: &Acknowledgements) -> bool {
         let known = self.0.entry(acknowledgements.origin.id()).or_default();
         let decisions = acknowledgements.decisions.iter();

@@ -1,11 +1,16 @@
-//! Batches and acquired offsets of one partition into records. Pure.
+//! Decodes the acquired records of one partition from its fetched batches. Performs no I/O.
 //!
-//! Brokers send whole batches and never read them, so each acquired offset is sorted here: a record, a gap (compacted
-//! away, or a control record), part of a corrupt batch (rejected, as by Kafka's client), or beyond the batches that came
-//! (released: nothing is given up unseen). A valid batch whose codec this build lacks is released too, because another
-//! member may be able to read it.
+//! Brokers send whole batches without inspecting their records, so this module classifies each
+//! acquired offset:
+//! - A record is delivered to the application.
+//! - A compacted offset or control record is acknowledged as a gap.
+//! - An offset in a corrupt batch is rejected, as in the Java client.
+//! - An offset beyond the received batches is released, so that no record is discarded unseen.
+//! - An offset in a valid batch whose codec this build lacks is released, because another member
+//!   may be able to read it.
 //!
-//! The batches stay compressed until a poll takes their records, and each poll decodes only as much as its budget allows.
+//! The batches stay compressed until a poll takes their records, and each poll decodes only as much
+//! as its budget allows.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -24,7 +29,7 @@ use crate::record::ConsumerRecord;
 #[derive(Debug, Default)]
 pub(super) struct Decoded {
     pub(super) records: Vec<ShareRecord>,
-    /// Decisions on the offsets that the application does not get.
+    /// Acknowledgements for the offsets that are not delivered to the application.
     pub(super) decisions: Vec<Decision>,
     /// The first batch that could not be read.
     pub(super) unreadable: Option<Error>,
@@ -49,10 +54,10 @@ pub(super) struct Decoder {
     batches: Batches,
     /// The batch in which the last poll stopped.
     current: Option<(Batch, RecordReader)>,
-    /// Last offset and error of the corrupt batches since the last good one. The checksum covers that offset, so the
-    /// next good batch shows more reliably where they end.
+    /// The last offset and error of the corrupt batches since the last valid batch. That offset may
+    /// itself be corrupt, so the start of the next valid batch is a more reliable boundary.
     corrupt: Option<(i64, String)>,
-    /// Acquired offsets that are not sorted yet.
+    /// Acquired offsets that have not been classified yet.
     left: VecDeque<AcquiredRecords>,
     decoded: Decoded,
 }
@@ -104,7 +109,8 @@ impl Decoder {
         std::mem::take(&mut self.decoded)
     }
 
-    /// The same decision for all acquired offsets that are left, in order and without overlap.
+    /// Returns acknowledgements of type `kind` for all remaining offsets, sorted and
+    /// non-overlapping.
     pub(super) fn decisions(&self, kind: AcknowledgeType) -> Vec<Decision> {
         let mut decisions: Vec<Decision> = Vec::new();
         for range in &self.left {
@@ -180,7 +186,8 @@ impl Decoder {
                     self.decide_through(record.offset.saturating_sub(1), None);
                     let is_acquired =
                         self.left.front().is_some_and(|next| next.first_offset == record.offset);
-                    // A record between acquired ones counts too, because it shares their decompressed chunk.
+                    // Charge for records between acquired records too, because they share the same
+                    // decompressed chunk.
                     if is_acquired || !self.decoded.records.is_empty() {
                         budget.spend(&batch, &record);
                     }
@@ -198,7 +205,8 @@ impl Decoder {
         }
     }
 
-    /// Decides on the offsets that are left after the last batch. `error` is the reason why no further batch was found.
+    /// Acknowledges the offsets that remain after the last batch. `error` is the reason why no
+    /// further batch could be read.
     fn finish(&mut self, error: Option<BatchError>) {
         if let Some((last_offset, detail)) = self.corrupt.take() {
             self.fail_through(last_offset, AcknowledgeType::Reject, detail);
@@ -218,7 +226,7 @@ impl Decoder {
         }
     }
 
-    /// Decides on the acquired offsets up to `last`.
+    /// Acknowledges the acquired offsets up to and including `last`.
     fn decide_through(&mut self, last: i64, kind: Option<AcknowledgeType>) {
         while let Some(next) = self.left.front().filter(|next| next.first_offset <= last) {
             let (first_offset, last_offset) = (next.first_offset, next.last_offset.min(last));
@@ -227,7 +235,8 @@ impl Decoder {
         }
     }
 
-    /// Decides on the acquired offsets up to `last`, and reports them as unreadable if there are any.
+    /// Acknowledges the acquired offsets up to and including `last`, and reports them as unreadable
+    /// if there are any.
     fn fail_through(&mut self, last: i64, kind: AcknowledgeType, detail: String) {
         if let Some(next) = self.left.front().filter(|next| next.first_offset <= last) {
             let (partition, offset) = (self.partition.clone(), next.first_offset);
@@ -236,7 +245,7 @@ impl Decoder {
         self.decide_through(last, Some(kind));
     }
 
-    /// Takes the offsets up to `last` out of those that are left, also where ranges overlap.
+    /// Removes the offsets up to and including `last` from the remaining ranges, which may overlap.
     fn pass(&mut self, last: i64) {
         while let Some(next) = self.left.front_mut() {
             if next.last_offset > last {
@@ -264,7 +273,8 @@ mod tests {
         poll(&mut decoder(parts, acquired))
     }
 
-    /// Records as `offset/deliveries`, decisions, and the offset of the error.
+    /// Polls and formats the records as `offset/deliveries`, followed by the decisions and the
+    /// error offset.
     fn poll(decoder: &mut Decoder) -> String {
         let decoded = decoder.take(&mut PollBudget::new(usize::MAX));
         let records = decoded.records.iter();
@@ -304,7 +314,8 @@ mod tests {
 
     #[test]
     fn corrupt_batch_is_rejected_without_its_neighbours() {
-        // The last byte of the distance to the last offset, which the batch then overstates.
+        // Corrupt the low byte of the last offset delta, so that the batch overstates its last
+        // offset.
         let parts = [batch(0, 1, -1), flipped(batch(1, 2, -1), 26), batch(3, 1, -1)];
         assert_eq!(decoded(&parts, &[(0, 3, 1)]), "0/1 3/1 Reject:1-2 unreadable:1");
         assert_eq!(decoded(&parts, &[(0, 0, 1), (3, 3, 1)]), "0/1 3/1");

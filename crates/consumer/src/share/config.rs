@@ -8,7 +8,8 @@ use ottla_client_core::config::{ConfigError, Configured, Properties, invalid};
 
 use crate::config::ConsumerConfig;
 
-/// Keys of the consumer that a share consumer refuses: the group's settings decide these, or they have no meaning.
+/// Consumer settings that a share consumer rejects, because they are either controlled by the group
+/// or not applicable.
 const REFUSED: [&str; 10] = [
     "auto.offset.reset",
     "enable.auto.commit",
@@ -26,7 +27,7 @@ const REFUSED: [&str; 10] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AcknowledgementMode {
-    /// A poll or a commit accepts all records of the poll before.
+    /// A poll or commit accepts all records from the previous poll.
     Implicit,
     /// The application acknowledges each record before the next poll.
     Explicit,
@@ -36,14 +37,16 @@ pub enum AcknowledgementMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AcquireMode {
-    /// The limit is rounded up to whole batches, and all brokers are asked at once.
+    /// The limit is rounded up to whole batches, and the consumer fetches from all brokers
+    /// concurrently.
     BatchOptimized,
-    /// The consumer never has more records locked than the limit, so it asks one broker at a time.
+    /// The consumer never acquires more records than the limit, so it fetches from one broker at a
+    /// time.
     RecordLimit,
 }
 
-/// Share consumer configuration, with Kafka's defaults. The first offset, the isolation level, the duration of locks and
-/// the limit of deliveries are settings of the group.
+/// Share consumer configuration, with Kafka's defaults. The initial offset, isolation level, lock
+/// duration and delivery count limit are group settings.
 #[derive(Clone, Debug)]
 pub struct ShareConsumerConfig {
     /// Connection and retry settings.
@@ -71,7 +74,8 @@ pub struct ShareConsumerConfig {
 }
 
 impl ShareConsumerConfig {
-    /// Defaults for these bootstrap servers (`host:port`, comma-separated) and this share group.
+    /// Creates the default configuration for a comma-separated list of `host:port` addresses and a
+    /// share group.
     pub fn new(bootstrap_servers: &str, group_id: &str) -> Self {
         let consumer = ConsumerConfig::new(bootstrap_servers, None);
         Self {
@@ -89,7 +93,8 @@ impl ShareConsumerConfig {
         }
     }
 
-    /// Reads Kafka's share consumer properties from pairs. Keys without effect are logged as warnings.
+    /// Parses Kafka share consumer properties from key-value pairs and logs any warnings. Fails if
+    /// a setting is missing or invalid.
     pub fn from_pairs<K: Into<String>, V: Into<String>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<ShareConsumerConfig, ConfigError> {
@@ -97,7 +102,8 @@ impl ShareConsumerConfig {
         Ok(Self::from_properties(&values)?.with_logged_warnings())
     }
 
-    /// Reads Kafka's share consumer properties.
+    /// Parses Kafka share consumer properties and returns the configuration with any warnings.
+    /// Fails if a setting is missing or invalid.
     pub fn from_properties(
         values: &BTreeMap<String, String>,
     ) -> Result<Configured<ShareConsumerConfig>, ConfigError> {
@@ -149,7 +155,7 @@ impl ShareConsumerConfig {
     }
 }
 
-/// One of two values, refused in Kafka's words.
+/// Reads a setting with two allowed values, rejecting others with Kafka's error message.
 fn either<T: Copy>(
     properties: &mut Properties<'_>,
     key: &'static str,

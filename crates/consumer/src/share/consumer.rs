@@ -19,16 +19,17 @@ use super::shared::Shared;
 use crate::client::{AbortOnDrop, misuse};
 use crate::fetched::PollBudget;
 
-/// Longest wait before a poll looks again for work that nothing announces, such as old metadata.
+/// Maximum time between checks for work that nothing signals, such as refreshing stale metadata.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// Numbers the default `client.id` of each share consumer.
+/// The counter used in each share consumer's default `client.id`.
 static CONSUMERS: AtomicU32 = AtomicU32::new(1);
 
 /// Results of commits by partition: the first error, if there is one.
 type Results = BTreeMap<TopicPartition, Result<(), Error>>;
 
-/// A member of a share group: it gets records that no other member has at the moment, and acknowledges each.
+/// A member of a share group. It acquires records that no other member currently holds, and
+/// acknowledges them individually.
 ///
 /// ```no_run
 /// # mod ottla_client { pub use ottla_consumer::*; pub use ottla_client_core::Error; }
@@ -51,7 +52,7 @@ type Results = BTreeMap<TopicPartition, Result<(), Error>>;
 pub struct ShareConsumer {
     shared: Arc<Shared>,
     membership: Arc<Membership>,
-    /// From the first poll of a subscription on.
+    /// The heartbeat task, started by the first poll after subscribing.
     heartbeats: Option<AbortOnDrop>,
     /// The coordinator may know this member.
     has_joined: bool,
@@ -72,7 +73,8 @@ impl ShareConsumer {
         Self::over(Cluster::new(config.client.clone())?, config)
     }
 
-    /// Creates a share consumer that uses the connections of `cluster`, and ends them when it is closed.
+    /// Creates a share consumer that uses the connections of `cluster`. Closing the consumer closes
+    /// those connections.
     pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
         config.check()?;
         let attributes = [("group_id", Some(config.group_id.as_str()))];
@@ -89,12 +91,13 @@ impl ShareConsumer {
         })
     }
 
-    /// The consumer's connection to the cluster.
+    /// Returns the cluster that this consumer uses.
     pub fn cluster(&self) -> &Cluster {
         &self.shared.cluster
     }
 
-    /// Subscribes to these topics, in place of those before. No topics at all is [`unsubscribe`](Self::unsubscribe).
+    /// Subscribes to `topics`, replacing the previous subscription. An empty list is equivalent to
+    /// [`unsubscribe`](Self::unsubscribe). Fails if a topic name is empty.
     pub async fn subscribe(
         &mut self,
         topics: impl IntoIterator<Item = impl Into<String>>,
@@ -115,27 +118,31 @@ impl ShareConsumer {
         Ok(())
     }
 
-    /// The subscribed topics, in order.
+    /// Returns the subscribed topics, sorted by name.
     pub fn subscription(&self) -> Vec<String> {
         self.membership.state.lock().topics.iter().cloned().collect()
     }
 
-    /// Commits the decisions of [`acknowledge`](Self::acknowledge), releases all other records and leaves the group. Fails
-    /// if a commit does, or after `default.api.timeout.ms`.
+    /// Commits the acknowledgements made with [`acknowledge`](Self::acknowledge), releases all
+    /// other records and leaves the group. Fails if a commit fails or `default.api.timeout.ms`
+    /// expires.
     pub async fn unsubscribe(&mut self) -> Result<(), Error> {
         let limit = self.shared.config.client.api_timeout;
         let left = timeout(limit, self.leave_group()).await;
         left.unwrap_or_else(|_| Err(timed_out("unsubscribing", limit)))
     }
 
-    /// Returns the next records, or none after `timeout`. They are locked for this consumer for
-    /// [`acquisition_lock_timeout`](Self::acquisition_lock_timeout), counted from their fetch. Locks that have lost a tenth
-    /// of that time while their records waited in the consumer are renewed first.
+    /// Returns the next records, or an empty list if `timeout` expires. The records are locked for
+    /// this consumer for [`acquisition_lock_timeout`](Self::acquisition_lock_timeout), measured
+    /// from when they were fetched. If a tenth of that time has passed while they were buffered,
+    /// their locks are renewed first.
     ///
-    /// A poll decompresses at most 4 MiB and one record. The other acquired records wait for the next poll.
+    /// A poll decompresses at most 4 MiB plus one record. Any other acquired records stay buffered
+    /// for the next poll.
     ///
-    /// It first sends the acknowledgements of the poll before: in implicit mode it accepts all of those records, in explicit
-    /// mode it fails unless each was acknowledged. The consumer stays usable after an error.
+    /// Each poll first sends the acknowledgements for the previous poll's records. In implicit
+    /// mode, it accepts all of them. In explicit mode, it fails unless every record has been
+    /// acknowledged. The consumer remains usable after an error.
     ///
     /// Cancel-safe: dropping the future interrupts the poll and loses no records.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ShareRecord>, Error> {
@@ -148,7 +155,7 @@ impl ShareConsumer {
         }
         let started = Instant::now();
         loop {
-            // Before the step, so that a callback that panics takes no records with it.
+            // Run the callback before the step, so that no records are lost if it panics.
             self.report_completed();
             let records = self.step()?;
             let left = timeout.saturating_sub(started.elapsed());
@@ -156,13 +163,14 @@ impl ShareConsumer {
                 return Ok(records);
             }
             let pause = left.min(self.time_to_next_step());
-            // Either way the next step shows what there is.
+            // Whether notified or timed out, the next step checks the current state.
             let _ = tokio::time::timeout(pause, self.shared.changed.notified()).await;
         }
     }
 
-    /// Decides on a record of the last poll, in explicit mode. The next commit or poll sends the decision; until then
-    /// another call replaces it.
+    /// Acknowledges a record from the last poll. The next commit or poll sends the acknowledgement,
+    /// and until then another call can replace it. Fails in implicit mode, or if the consumer no
+    /// longer holds the record.
     pub fn acknowledge(
         &mut self,
         record: &ShareRecord,
@@ -177,9 +185,11 @@ impl ShareConsumer {
         }
     }
 
-    /// Sends the acknowledgements, in implicit mode for all records of the last poll, and waits up to
-    /// `default.api.timeout.ms` until brokers have stored them. Returns a result for each partition, earlier commits that
-    /// were still on their way included. Records of a partition with an error may be delivered again.
+    /// Sends the acknowledgements and waits up to `default.api.timeout.ms` for brokers to store
+    /// them. In implicit mode, accepts all records from the last poll.
+    ///
+    /// Returns a result for each partition, including the results of earlier commits that were
+    /// still in flight. If a partition has an error, its records may be delivered again.
     pub async fn commit_sync(&mut self) -> Vec<(TopicPartition, Result<(), Error>)> {
         self.commit_async();
         let (limit, started) = (self.shared.config.client.api_timeout, Instant::now());
@@ -197,8 +207,8 @@ impl ShareConsumer {
         results.into_iter().collect()
     }
 
-    /// Sends the acknowledgements as [`commit_sync`](Self::commit_sync) does, and returns at once. The
-    /// [callback](Self::set_acknowledgement_commit_callback) gets the results.
+    /// Like [`commit_sync`](Self::commit_sync), but returns immediately. The results are passed to
+    /// the [callback](Self::set_acknowledgement_commit_callback).
     pub fn commit_async(&mut self) {
         self.report_completed();
         let decided = self.held.take_decided(Cause::Commit);
@@ -212,8 +222,9 @@ impl ShareConsumer {
         self.shared.send(requests);
     }
 
-    /// Has `callback` told the result of all acknowledgements, whether a commit or a poll has sent them. It is called
-    /// inside polls, commits, `unsubscribe` and `close`. Without one, failures of a poll's acknowledgements are only logged.
+    /// Sets a callback that receives the result of every acknowledgement, whether it was sent by a
+    /// commit or a poll. The callback runs inside polls, commits, `unsubscribe` and `close`.
+    /// Without a callback, failed acknowledgements sent by a poll are only logged.
     pub fn set_acknowledgement_commit_callback(
         &mut self,
         callback: impl FnMut(AcknowledgementCommit) + Send + 'static,
@@ -221,14 +232,15 @@ impl ShareConsumer {
         self.callback = Some(Box::new(callback));
     }
 
-    /// The time for which a record is locked, as a broker has told it last; `None` before the first fetch.
+    /// Returns the acquisition lock duration most recently reported by a broker, or `None` before
+    /// the first fetch.
     pub fn acquisition_lock_timeout(&self) -> Option<Duration> {
         self.shared.sessions.lock().lock_timeout()
     }
 
-    /// Commits the decisions of [`acknowledge`](Self::acknowledge), releases all other records, leaves the group and
-    /// disconnects. In implicit mode the records of the last poll are released, unless they were committed. Fails if a
-    /// commit does, or after `timeout`.
+    /// Commits the acknowledgements made with [`acknowledge`](Self::acknowledge), releases all
+    /// other records, leaves the group and disconnects. In implicit mode, the records from the last
+    /// poll are released unless they were committed. Fails if a commit fails or `timeout` expires.
     pub async fn close(mut self, timeout: Duration) -> Result<(), Error> {
         let left = tokio::time::timeout(timeout, self.leave_group()).await;
         self.shared.cluster.close().await;
@@ -239,7 +251,8 @@ impl ShareConsumer {
         self.shared.config.acknowledgement_mode == AcknowledgementMode::Implicit
     }
 
-    /// Sends the decisions on the last poll, and takes fetched records or fetches.
+    /// Sends the acknowledgements for the last poll, then returns buffered records or starts new
+    /// fetches.
     fn step(&mut self) -> Result<Vec<ShareRecord>, Error> {
         self.membership.polled();
         self.has_joined = true;
@@ -255,7 +268,8 @@ impl ShareConsumer {
         self.held.take_decided(Cause::Poll).into_iter().for_each(|decided| sessions.queue(decided));
         sessions.refresh_waiting(Instant::now());
         let (mut records, mut requests) = (Vec::new(), Vec::new());
-        // Only bytes divide the records of a partition: `max.poll.records` is a soft limit in batch-optimized mode.
+        // Only the byte limit splits a partition's records, because `max.poll.records` is a soft
+        // limit in batch-optimized mode.
         let mut budget = PollBudget::new(usize::MAX);
         let mut corrupt = Vec::new();
         while error.is_none()
@@ -300,12 +314,12 @@ impl ShareConsumer {
         let now = Instant::now();
         let resumes_at = self.shared.sessions.lock().resumes_at(now);
         let backoffs = resumes_at.into_iter().chain(self.leaders.resumes_at());
-        // A poll that waits counts as polling.
+        // Wake up often enough that a waiting poll does not exceed `max.poll.interval.ms`.
         let longest = LOOK_AGAIN.min(self.shared.config.poll_interval_max / 2);
         backoffs.map(|at| at.saturating_duration_since(now)).fold(longest, Duration::min)
     }
 
-    /// Tells the callback of the acknowledgements that have a result; returns the results of commits.
+    /// Passes completed acknowledgements to the callback, and returns the results of commits.
     fn report_completed(&mut self) -> Results {
         let completed = self.shared.sessions.lock().take_completed();
         let mut results = Results::new();
@@ -359,7 +373,7 @@ impl ShareConsumer {
     }
 }
 
-/// Adds results; the first error of a partition stays.
+/// Merges results, keeping each partition's first error.
 fn merge(
     results: &mut Results,
     more: impl IntoIterator<Item = (TopicPartition, Result<(), Error>)>,

@@ -1,6 +1,8 @@
-//! Membership in a share group: the task that joins and keeps the assignment, and leaving.
+//! Share group membership: the heartbeat task that joins the group and tracks the assignment, and
+//! the leave request.
 //!
-//! Nothing is revoked in a share group, and locks belong to sessions: a new assignment only changes what is fetched next.
+//! Share groups have no revocation step, and locks belong to share sessions, so a new assignment
+//! only changes what is fetched next.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,8 +22,9 @@ use super::shared::Shared;
 const JOINING: i32 = 0;
 const LEAVING: i32 = -1;
 
-/// Pause after a heartbeat with a subscription. It doubles up to the group's interval: the coordinator assigns partitions
-/// only once it has initialized them, which takes far less than that interval.
+/// Initial delay after a heartbeat that carries a subscription. It doubles up to the group's
+/// heartbeat interval. The coordinator assigns partitions only after initializing them, which takes
+/// far less than a full interval.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 const UNSUPPORTED: &str = "The cluster does not support the share group protocol. To use share groups, the cluster \
@@ -30,7 +33,8 @@ const UNSUPPORTED: &str = "The cluster does not support the share group protocol
 /// Membership state that polls and the heartbeat task share.
 pub(super) struct Membership {
     pub(super) state: Mutex<MemberState>,
-    /// Wakes the task after a change of the subscription, or for a poll after it has left.
+    /// Wakes the task when the subscription changes, or on the first poll after the member has
+    /// left.
     pub(super) changed: Notify,
 }
 
@@ -99,7 +103,8 @@ impl Heartbeats {
     /// Sends one heartbeat; returns the time until the next one.
     async fn beat(&mut self) -> Duration {
         let topics = self.membership.state.lock().topics.clone();
-        // After a failure the topics are sent again, which also has the assignment sent again.
+        // After a failure, resend the topics, which also makes the coordinator resend the
+        // assignment.
         let is_reported = self.reported.take().is_some_and(|reported| reported == topics);
         let names = (!is_reported).then(|| topics.iter().cloned().collect());
         let response = match send(&self.shared, self.epoch, names).await {
@@ -126,7 +131,7 @@ impl Heartbeats {
         let backoff = Backoff::new(config.client.retry_backoff, config.client.retry_backoff_max);
         let pause = backoff.after(self.failures, self.shared.cluster.random().next_u64());
         match error.code() {
-            // A group that is not found was deleted after this member's session had timed out.
+            // If the group is not found, it was deleted after this member's session timed out.
             Some(
                 ErrorCode::FencedMemberEpoch
                 | ErrorCode::UnknownMemberId
@@ -139,7 +144,8 @@ impl Heartbeats {
                 let refusal = ApiError { code, message: Some(UNSUPPORTED.to_owned()) };
                 self.shared.report("ShareGroupHeartbeat", &refusal.into());
             }
-            // A coordinator that is starting is no cause for a warning; one that stays away is, now and then.
+            // Do not warn about a coordinator that is merely starting. Warn occasionally if it
+            // stays unavailable.
             _ if error.is_retriable() && self.failures >= 8 && self.failures.is_power_of_two() => {
                 tracing::warn!(group = %config.group_id, %error, "ShareGroupHeartbeat failed, will retry");
             }
@@ -168,7 +174,8 @@ impl Heartbeats {
     }
 }
 
-/// Sends the last heartbeat. If that fails, the coordinator removes the member when its session times out.
+/// Sends the leave heartbeat. If that fails, the coordinator removes the member when its session
+/// times out.
 pub(super) async fn leave(shared: &Shared) {
     let mut outcome = send(shared, LEAVING, None).await;
     // The coordinator may have moved since the last heartbeat.

@@ -1,4 +1,5 @@
-//! Records that the application has and must decide on. Pure.
+//! Tracks records that were delivered to the application and await acknowledgement. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use super::acknowledgements::{Acknowledgements, Cause, Decision, Origin};
 use super::record::{AcknowledgeType, ShareRecord};
 use super::waiting::Records;
 
-/// Records of the last poll whose decisions have not left yet.
+/// Records from the last poll whose acknowledgements have not been sent yet.
 #[derive(Debug, Default)]
 pub(super) struct Held(Vec<HeldPartition>);
 
@@ -19,7 +20,7 @@ struct HeldPartition {
 }
 
 impl Held {
-    /// Notes records that a poll returns; `kind` is their decision unless the application makes one.
+    /// Adds the records that a poll returns. `kind` is their default acknowledgement type.
     pub(super) fn add(
         &mut self,
         origin: Origin,
@@ -30,7 +31,8 @@ impl Held {
         self.0.push(HeldPartition { origin, offsets, renewed: BTreeMap::new() });
     }
 
-    /// Decides on a record, in place of an earlier decision. Returns false if the record is not held.
+    /// Sets a record's acknowledgement type, replacing any earlier one. Returns false if the record
+    /// is not held.
     pub(super) fn decide(&mut self, record: &ShareRecord, kind: AcknowledgeType) -> bool {
         let mut is_held = false;
         for held in &mut self.0 {
@@ -54,7 +56,7 @@ impl Held {
         self.0.iter().flat_map(|held| &held.offsets).any(|(_, kind)| kind.is_none())
     }
 
-    /// Takes the decisions out; undecided records stay.
+    /// Removes and returns the acknowledgements. Unacknowledged records remain held.
     pub(super) fn take_decided(&mut self, cause: Cause) -> Vec<Acknowledgements> {
         let mut taken = Vec::new();
         for held in &mut self.0 {

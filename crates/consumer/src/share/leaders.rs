@@ -23,7 +23,8 @@ pub(super) struct Leaders {
 }
 
 impl Leaders {
-    /// The assigned partitions of subscribed topics by leader. Requests metadata if it is old or lacks one.
+    /// Groups the assigned partitions of subscribed topics by leader. Refreshes the metadata if it
+    /// is stale or incomplete.
     pub(super) fn find(
         &mut self,
         shared: &Arc<Shared>,
@@ -54,7 +55,7 @@ impl Leaders {
         leaders
     }
 
-    /// The end of the backoff, while it lasts.
+    /// Returns when the current backoff ends, if there is one.
     pub(super) fn resumes_at(&self) -> Option<Instant> {
         self.not_before.filter(|at| Instant::now() < *at)
     }

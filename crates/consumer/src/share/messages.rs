@@ -1,4 +1,4 @@
-//! ShareFetch and ShareAcknowledge: requests in the protocol's shape, and their responses out of it. Pure.
+//! Builds ShareFetch and ShareAcknowledge requests and parses their responses. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -23,7 +23,7 @@ use super::sessions::{Fetch, Request, Response};
 /// First version of both requests with renewals and `record_limit`.
 const RENEWAL_VERSION: i16 = 2;
 
-/// A ShareFetch, and the versions that can carry it.
+/// Builds a ShareFetch request and returns it with the versions that can represent it.
 pub(super) fn fetch_request(
     config: &ShareConsumerConfig,
     member_id: &str,
@@ -69,7 +69,7 @@ pub(super) fn fetch_request(
     (message, versions::<ShareFetchRequest>(is_limited))
 }
 
-/// A ShareAcknowledge, and the versions that can carry it.
+/// Builds a ShareAcknowledge request and returns it with the versions that can represent it.
 pub(super) fn acknowledge_request(
     config: &ShareConsumerConfig,
     member_id: &str,
@@ -101,7 +101,7 @@ pub(super) fn acknowledge_request(
     (message, versions::<ShareAcknowledgeRequest>(is_renew_ack))
 }
 
-/// The response to `fetch`, with its records still in their batches.
+/// Parses the response to `fetch` without decoding its batches.
 pub(super) fn fetch_response(
     message: ShareFetchResponse,
     fetch: &Fetch,
@@ -132,7 +132,7 @@ pub(super) fn fetch_response(
     Ok(response)
 }
 
-/// The response to a ShareAcknowledge.
+/// Parses a ShareAcknowledge response.
 pub(super) fn acknowledge_response(message: ShareAcknowledgeResponse) -> Result<Response, Error> {
     ApiError::check(message.error_code, message.error_message)?;
     let lock_timeout = lock_timeout(message.acquisition_lock_timeout_ms);
@@ -171,7 +171,7 @@ fn versions<M: Message>(needs_renewal_version: bool) -> RangeInclusive<i16> {
     if needs_renewal_version { RENEWAL_VERSION..=*M::VERSIONS.end() } else { M::VERSIONS }
 }
 
-/// `None` where a response leaves it out.
+/// Returns the lock timeout, or `None` if the response omits it.
 fn lock_timeout(timeout_ms: i32) -> Option<Duration> {
     u64::try_from(timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis)
 }

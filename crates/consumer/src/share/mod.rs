@@ -1,19 +1,21 @@
-//! The consumer of a share group (KIP-932): brokers lend it records, and it acknowledges each.
+//! The share consumer (KIP-932), which acquires records under time-limited locks and acknowledges
+//! them individually.
 //!
-//! Only a poll starts a fetch, because fetched records are locked against the other members. Acknowledgements and
-//! heartbeats go on between polls. Responses wait in `sessions`, so a dropped `poll` loses nothing.
+//! Only a poll starts a fetch, because fetched records are locked and unavailable to other members.
+//! Acknowledgements and heartbeats continue between polls. Responses are buffered in `sessions`, so
+//! canceling a `poll` loses nothing.
 //!
 //! # Layout
-//! - `consumer`: public methods
-//! - `config`, `record`: configuration; records and decisions on them
-//! - `held`: records that the application has and must decide on (pure)
-//! - `acknowledgements`: decisions on their way to a broker (pure)
-//! - `acquired`: batches and acquired offsets into records, gaps and corrupt offsets (pure)
-//! - `sessions`: the session with each broker, and the request that is due (pure)
-//! - `waiting`: fetched records that no poll has returned yet, and the age of their locks (pure)
-//! - `messages`: ShareFetch and ShareAcknowledge (pure)
-//! - `shared`: state that the consumer and its tasks share; sending requests
-//! - `heartbeats`, `leaders`: the assigned partitions, and the brokers that lead them
+//! - `consumer`: the public API
+//! - `config`, `record`: configuration; record and acknowledgement types
+//! - `held`: delivered records that await acknowledgement (no I/O)
+//! - `acknowledgements`: acknowledgements waiting to be sent (no I/O)
+//! - `acquired`: classifies acquired offsets as records, gaps or corrupt data (no I/O)
+//! - `sessions`: the share session with each broker and its next request (no I/O)
+//! - `waiting`: buffered records and the age of their locks (no I/O)
+//! - `messages`: ShareFetch and ShareAcknowledge (no I/O)
+//! - `shared`: state shared with background tasks; sending requests
+//! - `heartbeats`, `leaders`: the assigned partitions and their leaders
 
 mod acknowledgements;
 mod acquired;

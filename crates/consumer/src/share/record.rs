@@ -1,4 +1,4 @@
-//! Records of a share group, and decisions on them.
+//! Share group records and acknowledgement types.
 
 use std::ops::Deref;
 
@@ -12,7 +12,7 @@ use crate::record::ConsumerRecord;
 pub struct ShareRecord {
     /// The record.
     pub record: ConsumerRecord,
-    /// Number of deliveries to the group, this one included.
+    /// The number of times the record has been delivered to the group, including this delivery.
     pub delivery_count: i16,
 }
 
@@ -24,17 +24,20 @@ impl Deref for ShareRecord {
     }
 }
 
-/// The decision on a delivered record.
+/// How a delivered record is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum AcknowledgeType {
     /// The record was processed.
     Accept,
-    /// The record shall be delivered again, unless it has reached the group's limit of deliveries.
+    /// Make the record available for redelivery, unless it has reached the group's delivery count
+    /// limit.
     Release,
-    /// The record can't be processed: it is not delivered again, and becomes a dead letter if the group has them.
+    /// The record cannot be processed. It is not redelivered, and goes to the dead-letter queue if
+    /// the group has one.
     Reject,
-    /// Processing goes on: the lock starts anew, and a later poll returns the record again (KIP-1222).
+    /// The record is still being processed. Its lock is renewed, and a later poll returns it again
+    /// (KIP-1222).
     Renew,
 }
 
@@ -44,7 +47,7 @@ pub enum AcknowledgeType {
 pub struct AcknowledgementCommit {
     /// The partition.
     pub partition: TopicPartition,
-    /// The offsets in ascending order, each with its decision.
+    /// The offsets in ascending order, each with its acknowledgement type.
     pub offsets: Vec<(i64, AcknowledgeType)>,
     /// After an error the records may be delivered again.
     pub result: Result<(), Error>,

@@ -1,7 +1,15 @@
-//! The share session with each broker, and the request that is due. Pure.
+//! Tracks the share session with each broker and decides which request to send next. Performs no
+//! I/O.
 //!
-//! A session has one request in flight. After a request that failed as a whole the session counts as lost: the next
-//! fetch opens another, and acknowledgements of records from the lost one fail.
+//! A fetch with epoch 0 opens a session, and each successful request increments the epoch, so a
+//! session has at most one request in flight. A request with epoch -1 closes the session and
+//! releases its records.
+//!
+//! If a whole request fails, the client cannot know what the broker applied, so it treats the
+//! session as lost and the next fetch opens a new one. Acquired records are tagged with the session
+//! that they came from. Buffered records from a lost session are discarded, and acknowledgements
+//! for its records fail instead of being sent in the new session. The broker redelivers
+//! unacknowledged records, so losing a session can cause duplicates but not data loss.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -25,7 +33,7 @@ const FINAL_EPOCH: i32 = -1;
 /// Partitions with their names.
 pub(super) type Partitions = BTreeMap<PartitionId, TopicPartition>;
 
-/// A ShareFetch, or without `fetch` a ShareAcknowledge.
+/// A ShareFetch request, or a ShareAcknowledge request if `fetch` is `None`.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) node: i32,
@@ -34,7 +42,7 @@ pub(super) struct Request {
     pub(super) fetch: Option<Fetch>,
 }
 
-/// The part of a request that fetches.
+/// The fetch parameters of a ShareFetch request.
 #[derive(Debug)]
 pub(super) struct Fetch {
     /// All partitions of the session.
@@ -110,8 +118,9 @@ impl Sessions {
         }
     }
 
-    /// The error for a codec that this build lacks. After it the consumer must not fetch again: each fetch would count
-    /// as a delivery, until the broker archives the records.
+    /// Returns the error for a codec that this build lacks. Once it is set, the consumer must stop
+    /// fetching, because each fetch would count as a delivery until the broker archived the
+    /// records.
     pub(super) fn unsupported(&self) -> Option<&Error> {
         self.unsupported.as_ref()
     }
@@ -127,8 +136,8 @@ impl Sessions {
         }
     }
 
-    /// Prepares the waiting records for a poll: renews locks that have aged, and discards records that are no longer
-    /// locked for this member. The broker delivers those again.
+    /// Prepares the buffered records for a poll. Renews aging locks and discards records that this
+    /// member no longer holds a lock on, which the broker will redeliver.
     pub(super) fn refresh_waiting(&mut self, now: Instant) {
         let sessions = &self.sessions;
         self.waiting.retain(|Acquired { origin, .. }| {
@@ -147,13 +156,14 @@ impl Sessions {
         self.waiting.retain(|acquired| now.duration_since(acquired.lock.since) < lock_timeout);
     }
 
-    /// Takes the next records that wait for a poll.
+    /// Takes the next buffered records.
     pub(super) fn take_acquired(&mut self) -> Option<Acquired> {
         self.waiting.pop()
     }
 
-    /// Decodes records from [`take_acquired`](Self::take_acquired) until the budget is spent, and returns them with the
-    /// error of a corrupt batch. It queues the decisions on offsets without a record. The rest waits for the next poll.
+    /// Decodes records from [`take_acquired`](Self::take_acquired) until the budget is spent, and
+    /// returns them with any corrupt batch error. Queues acknowledgements for offsets without a
+    /// record, and keeps the remainder for the next poll.
     pub(super) fn decode(
         &mut self,
         Acquired { origin, records, lock }: Acquired,
@@ -185,18 +195,20 @@ impl Sessions {
         (records, unreadable)
     }
 
-    /// Takes the application's acknowledgements that have a result.
+    /// Takes the application's completed acknowledgements.
     pub(super) fn take_completed(&mut self) -> Vec<Completed> {
         std::mem::take(&mut self.completed)
     }
 
-    /// The fetches for a poll that has no records; `leaders` has the assigned partitions by broker.
+    /// Returns the fetches to send when a poll has no records. `leaders` maps each broker to its
+    /// assigned partitions.
     pub(super) fn fetches(
         &mut self,
         mut leaders: BTreeMap<i32, Partitions>,
         now: Instant,
     ) -> Vec<Request> {
-        // Renewed records come back, and their next renewal must not wait behind a long poll.
+        // Renewed records will be returned again, and a long poll must not block their next
+        // renewal.
         if !self.waiting.is_empty() || self.sessions.values().any(Session::is_renewing) {
             return Vec::new();
         }
@@ -215,7 +227,8 @@ impl Sessions {
             let next = leaders.keys().find(|node| **node > self.last_node);
             self.last_node = *next.or(leaders.keys().next()).expect("there is a leader");
             leaders.retain(|node, _| *node == self.last_node);
-            // One broker's long poll holds up the records of the others: none waits until all were found empty.
+            // A long poll on one broker delays records from the others, so do not wait until every
+            // broker has returned an empty response.
             wait_max = match brokers > 1 && self.empty_fetches < brokers {
                 true => Duration::ZERO,
                 false => wait_max / u32::try_from(brokers).unwrap_or(u32::MAX),
@@ -227,12 +240,12 @@ impl Sessions {
         fetches.collect()
     }
 
-    /// The requests that acknowledge without a fetch, or close a session.
+    /// Returns the ShareAcknowledge requests to send, including requests that close a session.
     pub(super) fn acknowledgements(&mut self) -> Vec<Request> {
         self.sessions.iter_mut().filter_map(|(node, session)| session.acknowledge(*node)).collect()
     }
 
-    /// Takes in the outcome of the request to `node`, whose session epoch was `epoch`.
+    /// Applies the result of the request that was sent to `node` with session epoch `epoch`.
     pub(super) fn responded(
         &mut self,
         node: i32,
@@ -249,7 +262,8 @@ impl Sessions {
         match &outcome {
             Ok(_) if epoch == FINAL_EPOCH => orphans = session.end(),
             Ok(_) => session.epoch = epoch.checked_add(1).unwrap_or(1),
-            // A renewal that the broker is too old for was never sent.
+            // The broker is too old for renewals, so the request was never sent and the session is
+            // intact.
             Err(Error::UnsupportedVersion { .. }) if !is_fetch && epoch != FINAL_EPOCH => {}
             Err(_) => {
                 session.resumes_at = Some(now + self.backoff);
@@ -288,7 +302,8 @@ impl Sessions {
         }
     }
 
-    /// Has all sessions closed once their acknowledgements are sent, and forgets the records that wait.
+    /// Discards the buffered records and marks all sessions to be closed once their
+    /// acknowledgements are sent.
     pub(super) fn close(&mut self) {
         self.waiting.clear();
         self.sessions.values_mut().for_each(|session| session.is_closing = true);
@@ -298,18 +313,18 @@ impl Sessions {
         self.sessions.values().any(|session| session.is_closing)
     }
 
-    /// The next end of a backoff.
+    /// Returns the earliest time at which a backoff ends.
     pub(super) fn resumes_at(&self, now: Instant) -> Option<Instant> {
         let of_sessions = self.sessions.values().filter_map(|session| session.resumes_at);
         of_sessions.chain(self.failed.values().copied()).filter(|at| now < *at).min()
     }
 
-    /// The duration of locks, as a broker has told it last.
+    /// Returns the lock duration most recently reported by a broker.
     pub(super) fn lock_timeout(&self) -> Option<Duration> {
         self.lock_timeout
     }
 
-    /// Returns the records of a renewal to those that wait for a poll.
+    /// Puts the records of a renewal back into the buffer.
     fn keep_renewed(&mut self, sent: &mut Acknowledgements, is_renewed: bool, now: Instant) {
         let Some(records) = sent.renewed.take() else { return };
         let origin = sent.origin.clone();
@@ -344,8 +359,9 @@ impl Session {
         sent.chain(&self.queued).any(|acknowledgements| acknowledgements.renewed.is_some())
     }
 
-    /// Whether the next request can be a fetch of `partitions`. A fetch adds each partition that it acknowledges to the
-    /// session, so acknowledgements of other partitions go first, by themselves.
+    /// Returns whether the next request can be a fetch of `partitions`. A fetch adds every
+    /// partition that it acknowledges to the session, so acknowledgements for other partitions must
+    /// be sent separately first.
     fn may_fetch(&mut self, partitions: &Partitions, now: Instant) -> bool {
         let mut merged = Merged::default();
         let mut may_wait = true;
@@ -378,7 +394,7 @@ impl Session {
         self.is_closing.then(|| self.request(node, FINAL_EPOCH, None))
     }
 
-    /// A request with as many of the queued acknowledgements as one can carry.
+    /// Builds a request with as many of the queued acknowledgements as can be combined.
     fn request(&mut self, node: i32, epoch: i32, fetch: Option<Fetch>) -> Request {
         let mut acknowledged = Merged::default();
         let renews_waiting = self.queued.front().is_some_and(Acknowledgements::renews_waiting);

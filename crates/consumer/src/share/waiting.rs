@@ -1,7 +1,9 @@
-//! Fetched records that wait for a poll, while their locks run. Pure.
+//! Buffers fetched records until a poll returns them, and tracks the age of their locks. Performs
+//! no I/O.
 //!
-//! Each broker answers with up to `max.poll.records`, and a poll returns only that many in total. The time for which the
-//! others wait must not be charged to the application, so each poll first renews the locks that have aged.
+//! Each broker returns up to `max.poll.records`, but a poll returns only that many in total. The
+//! time that the remaining records spend in the buffer must not reduce the application's processing
+//! time, so each poll first renews aging locks.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,10 +14,10 @@ use super::acknowledgements::{Decision, Origin};
 use super::acquired::Decoder;
 use super::record::{AcknowledgeType, ShareRecord};
 
-/// A lock is renewed once it has lost one in this many parts of its duration.
+/// A lock is renewed once its age exceeds the lock duration divided by this value.
 const RENEWAL_DIVISOR: u32 = 10;
 
-/// Records of one partition that wait for a poll.
+/// The buffered records of one partition.
 #[derive(Debug)]
 pub(super) struct Acquired {
     pub(super) origin: Origin,
@@ -23,7 +25,7 @@ pub(super) struct Acquired {
     pub(super) lock: Lock,
 }
 
-/// Acquired records of one partition that the application does not have.
+/// Acquired records of one partition that the application does not currently hold.
 #[derive(Debug)]
 pub(super) enum Records {
     /// Records that are still in their batches.
@@ -33,7 +35,7 @@ pub(super) enum Records {
 }
 
 impl Records {
-    /// The same decision for all of their offsets.
+    /// Returns acknowledgements of type `kind` for all of the offsets.
     pub(super) fn decisions(&self, kind: AcknowledgeType) -> Vec<Decision> {
         match self {
             Self::Fetched(decoder) => decoder.decisions(kind),
@@ -49,17 +51,18 @@ impl Records {
     }
 }
 
-/// The age of the locks of some records.
+/// The age of the locks on a set of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Lock {
-    /// The arrival of the response that granted or renewed them.
+    /// When the response that granted or renewed the locks arrived.
     pub(super) since: Instant,
-    /// [`Waiting::turn`] at the last attempt to renew them. There is one attempt per turn, or an application that polls
-    /// rarely would only ever renew.
+    /// The value of [`Waiting::turn`] at the last renewal attempt. Only one attempt is made per
+    /// turn. Otherwise an application that polls rarely would keep renewing and never get records.
     pub(super) renewed_in: Option<u64>,
 }
 
-/// At most one response of each broker: nothing is fetched while records wait here.
+/// The record buffer. It holds at most one response per broker, because nothing is fetched until it
+/// is empty.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     queue: VecDeque<Acquired>,

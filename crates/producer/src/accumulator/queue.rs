@@ -1,4 +1,15 @@
-//! Batches of one partition, and their sequences. Pure.
+//! The batches and sequence numbers of one partition. Performs no I/O.
+//!
+//! A broker detects a retried batch by its epoch and sequence numbers, and remembers only the last
+//! five batches of each producer. Two rules therefore prevent duplicates. A batch that may have
+//! been written keeps its sequence numbers until it completes. And no new batch is sent if it could
+//! evict an in-flight batch from the broker's cache.
+//!
+//! When a batch fails permanently and it is unknown what was written, the partition becomes
+//! `Unresolved`, and only retries are sent until all numbered batches have completed. If the last
+//! assigned sequence number has been acknowledged by then, the partition continues normally.
+//! Otherwise there is a `Gap`: the partition waits for a new producer epoch and for its in-flight
+//! batches, then renumbers the remaining batches from 0.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,12 +27,13 @@ use crate::sequences::{Identity, Sequences};
 /// Batches of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Batches for another attempt, in order; they go before open ones.
+    /// Batches awaiting a retry, in order. They are sent before the open batches.
     pub(super) again: VecDeque<SealedBatch>,
-    /// Only the last one takes records.
+    /// Batches that have not been sent yet. Only the last one accepts records.
     pub(super) open: VecDeque<OpenBatch>,
     pub(super) in_flight: Vec<InFlight>,
-    /// The numbered batches that were sent last, as many as a broker remembers of a producer.
+    /// The most recently sent batches with sequence numbers, as many as a broker caches per
+    /// producer.
     remembered: VecDeque<Order>,
     pub(super) sequences: Sequences,
     pub(super) problem: Option<SequenceProblem>,
@@ -30,10 +42,12 @@ pub(super) struct Queue {
 /// A problem that keeps a partition from using its next sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SequenceProblem {
-    /// A failed batch, or one before it, may have been written. All other batches are settled with their sequences
-    /// first: a batch that a broker has must not come again with others.
+    /// A failed batch, or an earlier batch, may have been written. All other batches must first
+    /// complete with their current sequence numbers, because resending a written batch with new
+    /// numbers would duplicate it.
     Unresolved,
-    /// There is a gap and nothing after it is written: sequences restart at 0 under the next epoch.
+    /// There is a gap, and nothing after it was written. Sequence numbers restart at 0 in the next
+    /// epoch.
     Gap,
 }
 
@@ -87,7 +101,8 @@ impl Queue {
         };
         Ok(Some(Added {
             delivery: PendingDelivery { outcome, first: index, record },
-            // With another complete batch before these the sender has been told: that one waits for its broker.
+            // If an earlier complete batch is queued, the sender has already been woken and is
+            // waiting for the broker.
             wake: if begins { waiting <= 2 } else { batch_complete && waiting == 1 },
             bytes: last.size() - bytes_before,
             batch_complete,
@@ -102,7 +117,7 @@ impl Queue {
         !self.again.is_empty() || !self.open.is_empty()
     }
 
-    /// Time at which the first batch is ready; `None` if it waits for another batch.
+    /// Returns when the first batch will be ready, or `None` if it must wait for another batch.
     pub(super) fn ready_at(&self, rules: &Rules, ratio: f32, flushing: bool) -> Option<Millis> {
         if rules.one_at_a_time && !self.in_flight.is_empty() {
             return None;
@@ -113,8 +128,9 @@ impl Queue {
             let ordered = front.base_sequence.is_some() || rules.one_at_a_time;
             return if overtakes && ordered { None } else { Some(front.not_before) };
         }
-        // The batches of a connection that ended return one by one, and some are sent again while others still count
-        // as in flight. A new batch could push those out of the few that the broker remembers.
+        // After a disconnect, batches are requeued one at a time, so some are resent while others
+        // still count as in flight. A new batch could evict the latter from the broker's small
+        // duplicate-detection cache.
         if self.in_flight.len() >= self.sequences.in_flight_max() || self.is_memory_full() {
             return None;
         }
@@ -125,9 +141,10 @@ impl Queue {
         Some(front.created_at.saturating_add(rules.linger))
     }
 
-    /// Returns true if another batch would have the broker forget one that is in flight. It would not know that one
-    /// again, and refuse its next attempt as if records were missing before it. A request can be so late when its
-    /// broker does not answer, and another one leads already.
+    /// Returns true if another batch would evict an in-flight batch from the broker's
+    /// duplicate-detection cache. The broker would then reject a retry of the evicted batch as out
+    /// of order. A request can be outstanding for that long if its broker hangs while another
+    /// broker has already become the leader.
     fn is_memory_full(&self) -> bool {
         let oldest =
             self.remembered.front().filter(|_| self.remembered.len() == IDEMPOTENT_IN_FLIGHT_MAX);
@@ -135,7 +152,7 @@ impl Queue {
     }
 
     pub(super) fn report(&mut self, problem: SequenceProblem) {
-        // A gap is certain; it stays.
+        // A gap is definite, so never downgrade it.
         if self.problem != Some(SequenceProblem::Gap) {
             self.problem = Some(problem);
         }
@@ -149,7 +166,7 @@ impl Queue {
         }
     }
 
-    /// A batch failed without being written. Earlier ones may have been written.
+    /// Records that a batch failed without being written. Earlier batches may have been written.
     pub(super) fn misses(&mut self, order: &Order) {
         let is_last = !self.is_open_before(order);
         self.report(if is_last { SequenceProblem::Gap } else { SequenceProblem::Unresolved });
@@ -161,26 +178,27 @@ impl Queue {
         open.any(|other| other < order)
     }
 
-    /// Returns true if the partition needs an epoch after `identity`. Failed batches are resolved once all others are
-    /// settled.
+    /// Returns whether the partition needs a newer epoch than that of `identity`. Also resolves
+    /// failed batches once all other batches have completed.
     pub(super) fn needs_new_epoch(&mut self, identity: Option<Identity>) -> bool {
         let Some(identity) = identity else { return false };
         let is_settled = self.again.is_empty() && self.in_flight.is_empty();
         if self.problem == Some(SequenceProblem::Unresolved) && is_settled {
-            // The broker accepted a later sequence, so it has the failed batch too.
+            // If the broker accepted a later sequence number, it must have the failed batch too.
             self.problem = Some(SequenceProblem::Gap).filter(|_| !self.sequences.is_complete());
         }
         self.problem == Some(SequenceProblem::Gap) && !self.sequences.is_stale(identity)
     }
 
-    /// Returns true if the first batch can be sent, with its own sequence or a new one of `identity`.
+    /// Returns whether the first batch can be sent, renumbering the queued retries for `identity`
+    /// if necessary.
     pub(super) fn may_go(&mut self, identity: Option<Identity>) -> bool {
         let Some(identity) = identity else { return true };
         let is_stale = self.sequences.is_stale(identity);
         match self.problem {
             Some(SequenceProblem::Unresolved) => return !self.again.is_empty(),
             Some(SequenceProblem::Gap) if !is_stale || !self.in_flight.is_empty() => return false,
-            // Numbered batches keep their sequences until they are settled.
+            // Batches keep their sequence numbers until they complete.
             None if !is_stale || !self.again.is_empty() => return true,
             None if !self.in_flight.is_empty() => return false,
             Some(SequenceProblem::Gap) | None => {}

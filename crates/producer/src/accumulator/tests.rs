@@ -1,4 +1,4 @@
-//! Decisions of the accumulator, step by step.
+//! Step-by-step tests of the accumulator's decisions.
 
 mod seeds;
 
@@ -50,7 +50,7 @@ fn only(drained: Drained) -> SealedBatch {
     batches.remove(0)
 }
 
-/// Settles a first batch, so that the next ones may be in flight together.
+/// Completes the first batch, so that later batches may be in flight concurrently.
 fn begin(accumulator: &mut Accumulator, identity: Option<Identity>) {
     accumulator.flushes = 1;
     add(accumulator, 0, 0);
@@ -82,11 +82,12 @@ fn the_sender_is_woken_once_for_the_batches_that_wait_for_a_broker() {
     begin(&mut accumulator, None);
     accumulator.flushes = 0;
     let woken: Vec<bool> = (0..8).map(|_| add(&mut accumulator, 0, 0).wake).collect();
-    // Two records a batch: the first begins to linger, the third completes a batch.
+    // Each batch holds two records. The first record starts the linger timer, and the third
+    // completes a batch.
     assert_eq!(woken, [true, false, true, false, false, false, false, false]);
     let taken: Vec<Option<Millis>> =
         (0..4).map(|_| drain(&mut accumulator, 1, None).next).collect();
-    // Each drain takes one; the last batch lingers.
+    // Each drain takes one batch. The last batch lingers.
     assert_eq!(taken, [Some(0), Some(0), Some(5), Some(5)]);
 }
 
@@ -97,7 +98,7 @@ fn records_without_keys_move_on_between_two_batches() {
     let choice = Choice { topic: &topic, key: None, partition_count: 2, available: &|| vec![0, 1] };
     let mut chosen = Vec::new();
     for chance in [0, 0, 0, 0, 1, 1, 1, 1, 0] {
-        // Without room, the record finds its batch complete, and asks again.
+        // A record that does not fit completes the batch and chooses a partition again.
         let value = [7; 100];
         let content = Content { timestamp: 1, key: None, value: Some(&value), headers: &[] };
         let first = accumulator.choose(&choice, || chance);
@@ -132,7 +133,7 @@ fn returned_batches_are_not_overtaken() {
     assert_eq!(first.base_sequence, Some(1));
     assert_eq!(second.base_sequence, Some(1 + first.count));
     assert!(accumulator.is_next(&first) && !accumulator.is_next(&second));
-    // The second is refused for the gap before it, while the first is still in flight.
+    // The second batch is rejected as out of order while the first is still in flight.
     let (order, sequence) = (second.order.clone(), second.base_sequence);
     accumulator.returned(&order, vec![second]);
     assert!(drain(&mut accumulator, 23, Some(IDENTITY)).by_leader.is_empty());
@@ -177,7 +178,7 @@ fn batches_in_flight_stay_within_the_number_that_a_broker_remembers() {
     }
 }
 
-/// One of them may wait for a broker that is gone, while the others go to the next leader.
+/// One batch may be stuck on a dead broker while the others go to the new leader.
 #[test]
 fn no_batch_is_sent_that_would_push_one_in_flight_out_of_the_memory_of_a_broker() {
     let mut accumulator = Accumulator::new(rules());
@@ -232,7 +233,7 @@ fn possibly_written_batches_keep_their_sequence_until_settled() {
         };
         let (mut lost, mut behind) = (send(0), send(1));
         let number = behind.base_sequence;
-        // A connection ended, and either batch may be written. The first has no time left.
+        // The connection closed, so either batch may have been written. The first has expired.
         (lost.may_be_written, behind.may_be_written) = (true, true);
         let order = behind.order.clone();
         accumulator.returned(&order, vec![behind]);

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use ottla_client_core::Error;
 use tokio::sync::Notify;
 
-/// Result of a call that waits for a coordinator, set once. It outlives a caller that gave up, who may ask again.
+/// The result of a call that waits for a coordinator. It is set once, and outlives a timed-out
+/// caller so that the call can be retried.
 #[derive(Debug, Default)]
 pub(crate) struct Call {
     result: OnceLock<Result<(), Error>>,
@@ -16,14 +17,15 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Sets the result and wakes all waiters. Only the first result counts.
+    /// Sets the result and wakes all waiters. The first result wins.
     pub(super) fn settle(&self, result: Result<(), Error>) {
-        // A call that failed with the producer may still get a response.
+        // A call that was failed by a fatal producer error may still get a response.
         let _ = self.result.set(result);
         self.known.notify_waiters();
     }
 
-    /// Counts an attempt that the coordinator refuses. Returns true if it is one to tell of: each would be a line a second.
+    /// Counts a rejected attempt and returns whether to log it. Logging every attempt would produce
+    /// one line per second.
     pub(super) fn refused(&self) -> bool {
         (self.refusals.fetch_add(1, Ordering::Relaxed) + 1).is_power_of_two()
     }
@@ -33,7 +35,7 @@ impl Call {
         self.is_acknowledged.load(Ordering::Acquire)
     }
 
-    /// The result, if it is known; the caller has seen it then.
+    /// Returns the result if it is available, and marks it as seen.
     pub(crate) fn result(&self) -> Option<Result<(), Error>> {
         let result = self.result.get()?;
         self.is_acknowledged.store(true, Ordering::Release);

@@ -1,4 +1,4 @@
-//! Consequences of error codes, by request, as in Kafka's Java client. Pure.
+//! Classifies the errors of each transactional request, as the Java client does. Performs no I/O.
 
 use ottla_client_core::{ApiError, Error};
 use ottla_wire::ErrorCode;
@@ -8,19 +8,19 @@ use super::request::Request;
 /// The consequence of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Consequence {
-    /// Send it again.
+    /// Retry the request.
     Retry,
-    /// The transaction can only be aborted.
+    /// The transaction must be aborted.
     Abortable,
-    /// The transaction can only be aborted, and the next one needs a new epoch.
+    /// The transaction must be aborted, and the next transaction needs a new epoch.
     AbortableWithNewEpoch,
     /// The producer is not initialized; `init_transactions` may be called again.
     Uninitialized,
-    /// The producer can only be closed.
+    /// The producer must be closed.
     Fatal,
 }
 
-/// The consequence of an error, in the response or on the way.
+/// Classifies an API or transport error.
 pub(super) fn of_error(request: &Request, error: &Error) -> Consequence {
     match error {
         Error::Api(refusal) => of_code(request, refusal.code),
@@ -29,7 +29,7 @@ pub(super) fn of_error(request: &Request, error: &Error) -> Consequence {
     }
 }
 
-/// The consequence of an error code.
+/// Classifies an error code.
 pub(super) fn of_code(request: &Request, code: ErrorCode) -> Consequence {
     use ErrorCode::*;
     match (request, code) {
@@ -65,7 +65,7 @@ pub(super) fn of_code(request: &Request, code: ErrorCode) -> Consequence {
     }
 }
 
-/// The error with the words that Kafka's Java client has for it.
+/// Gives the error the message that the Java client uses.
 pub(super) fn explained(request: &Request, error: Error) -> Error {
     use ErrorCode::*;
     let Error::Api(ApiError { code, message }) = error else { return error };
@@ -77,7 +77,7 @@ pub(super) fn explained(request: &Request, error: Error) -> Error {
     };
     let text = code.message();
     let (code, message) = match (request, code) {
-        // Old coordinators answer with this code for a fenced producer.
+        // Older coordinators return this code for a fenced producer.
         (_, InvalidProducerEpoch) => (ProducerFenced, Option::None),
         (_, GroupAuthorizationFailed) => {
             (code, Some(format!("Not authorized to access group: {group}")))

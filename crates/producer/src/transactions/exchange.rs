@@ -1,4 +1,5 @@
-//! A request on its way to the coordinator and back: messages, versions, routing.
+//! Sends transactional requests: finds the coordinator, chooses the version, builds the message and
+//! interprets the response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::sequences::Identity;
 
 /// Newest version of AddPartitionsToTxn for clients; later ones are for brokers.
 const ADD_PARTITIONS_MAX: i16 = 3;
-/// Versions from these on belong to `transaction.version` 2 (KIP-890).
+/// The first versions that imply `transaction.version` 2 (KIP-890).
 const IMPLICIT_END_FROM: i16 = 5;
 const IMPLICIT_OFFSETS_FROM: i16 = 5;
 /// The first version of TxnOffsetCommit with topic ids.
@@ -31,7 +32,7 @@ const OFFSETS_BY_ID_FROM: i16 = 6;
 /// The first version of InitProducerId that takes the current epoch.
 const BUMP_FROM: i16 = 3;
 
-/// Sends a request after its pause, and waits for the response.
+/// Sends a request after its backoff and waits for the response.
 pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: Outgoing) -> Answered {
     if !outgoing.pause.is_zero() {
         tokio::time::sleep(outgoing.pause).await;
@@ -55,18 +56,19 @@ pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: Outgo
     Answered { request, call, outcome, versions }
 }
 
-/// The error as the transaction sees it. A coordinator that refuses a client which was let in before counts as away.
+/// Converts an authentication failure into a retriable disconnect if the client has authenticated
+/// successfully before.
 fn passing(cluster: &Cluster, call: &Call, error: Error) -> Error {
     if error.is_retriable() || !cluster.may_pass(&error) {
         return error;
     }
     if call.refused() {
-        tracing::warn!(%error, "the coordinator refuses this client, the transaction waits");
+        tracing::warn!(%error, "authentication with the coordinator failed; the transaction request will be retried");
     }
     Error::Disconnected { address: "the coordinator".to_owned(), detail: error.to_string() }
 }
 
-/// The error that shows that the coordinator has to be looked up again.
+/// Returns the error, if any, that requires looking up the coordinator again.
 fn moved(outcome: &Result<Answer, Error>) -> Option<Error> {
     use ErrorCode::*;
     let is_about_coordinator = |code: ErrorCode| {
@@ -125,7 +127,7 @@ impl Exchange<'_> {
         self.connection.call(&build(version), version, timeout).await
     }
 
-    /// Producer id and epoch of the transaction.
+    /// Returns the transaction's producer ID and epoch.
     fn identity(&self) -> (i64, i16) {
         self.outgoing.identity.map_or((-1, -1), |identity| (identity.producer_id, identity.epoch))
     }
@@ -221,7 +223,8 @@ impl Exchange<'_> {
         Ok(Answer::Partitions(results))
     }
 
-    /// Takes offsets of deleted topics for committed. The group would have none of them, and the transaction would wait.
+    /// Treats offsets for deleted topics as committed. The group would not keep them anyway, and
+    /// retrying would block the transaction.
     async fn pass_over_deleted(&self, results: &mut [(TopicPartition, ErrorCode)]) {
         let is_unknown =
             |code| matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
@@ -231,7 +234,7 @@ impl Exchange<'_> {
             return;
         }
         let names: Vec<&str> = names.iter().map(|name| &**name).collect();
-        // One broker may only be behind.
+        // Ask several brokers, because a single broker may just have stale metadata.
         let Ok(image) = self.cluster.metadata_from_several(&names).await else { return };
         for (key, code) in results.iter_mut().filter(|(_, code)| is_unknown(*code)) {
             if image.refused.get(&key.topic) == Some(&ErrorCode::UnknownTopicOrPartition) {
@@ -272,7 +275,7 @@ impl Exchange<'_> {
             topics: topics.into_iter().map(topic).collect(),
             ..TxnOffsetCommitRequest::default()
         };
-        // Older versions can't name the member, and are not fenced by its generation.
+        // Older versions do not carry the member ID, so they are not fenced by generation.
         if version >= 3 {
             request.generation_id_or_member_epoch = commit.group.generation;
             request.member_id.clone_from(&commit.group.member_id);

@@ -1,10 +1,12 @@
-//! The state machine of a transactional producer. Pure.
+//! The state machine of a transactional producer. Performs no I/O.
 //!
-//! Calls, failures of batches and answers of coordinators come in; [`next_request`](TransactionManager::next_request)
-//! gives out what is to be sent, one request at a time. Decisions and messages are those of Kafka's Java client.
+//! Its inputs are application calls, batch failures and coordinator responses.
+//! [`next_request`](TransactionManager::next_request) returns the requests to send, one at a time.
+//! Behavior and error messages follow the Java client.
 //!
 //! # Layout
-//! Here: calls, states and requests. [`answers`]: effects of the answers of coordinators.
+//! This file handles calls, state transitions and requests. [`answers`] handles coordinator
+//! responses.
 
 mod answers;
 
@@ -22,7 +24,8 @@ use super::request::{CoordinatorVersions, OffsetsOfGroup, Outgoing, Request};
 use super::state::State;
 use crate::sequences::Identity;
 
-/// The level of `transaction.version` from which on brokers add partitions and every transaction has its own epoch.
+/// The first `transaction.version` at which brokers add partitions implicitly and every transaction
+/// has its own epoch.
 const IMPLICIT_FROM: i16 = 2;
 
 /// Transactions of one producer.
@@ -43,14 +46,14 @@ pub(crate) struct TransactionManager {
     has_begun: bool,
     /// Partitions with records of the open transaction.
     partitions: BTreeSet<TopicPartition>,
-    /// Partitions among them that may be written to.
+    /// The subset of `partitions` that may be written to.
     added_partitions: BTreeSet<TopicPartition>,
-    /// Partitions among them that no request has carried yet.
+    /// The subset of `partitions` not yet included in an AddPartitionsToTxn request.
     new_partitions: Vec<TopicPartition>,
     queue: Vec<Queued>,
     is_in_flight: bool,
     last_call: Option<StateCall>,
-    /// The reason why the last request is sent again.
+    /// The error that caused the last retry.
     last_failure: Option<Error>,
 }
 
@@ -58,11 +61,11 @@ pub(crate) struct TransactionManager {
 struct Queued {
     request: Request,
     call: Arc<Call>,
-    /// Time to wait before it is sent again; `None` before the first attempt.
+    /// The backoff before a retry, or `None` for the first attempt.
     pause: Option<Duration>,
 }
 
-/// A call that changes the state. After a time-out it has to be repeated before any other.
+/// A call that changes the state. If it times out, it must be retried before any other call.
 #[derive(Debug)]
 struct StateCall {
     operation: &'static str,
@@ -105,7 +108,7 @@ impl TransactionManager {
         Ok(self.request(INIT, Request::Identify { current: None }))
     }
 
-    /// `begin_transaction`.
+    /// `begin_transaction`: opens a transaction locally.
     pub(crate) fn begin(&mut self) -> Result<(), Error> {
         self.check_no_call("beginTransaction")?;
         self.check_state()?;
@@ -122,7 +125,7 @@ impl TransactionManager {
         Ok(self.request(COMMIT, Request::End { committed: true }))
     }
 
-    /// `abort_transaction`: ends the transaction once no batch is on its way.
+    /// `abort_transaction`: ends the transaction once no batch is in flight.
     pub(crate) fn abort(&mut self) -> Result<Arc<Call>, Error> {
         if let Some(call) = self.repeated_call(ABORT)? {
             return Ok(call);
@@ -136,7 +139,8 @@ impl TransactionManager {
         Ok(self.request(ABORT, Request::End { committed: false }))
     }
 
-    /// Ends an open transaction because the producer is closed; `None` if there is none.
+    /// Ends the open transaction because the producer is closing. Returns `None` if no transaction
+    /// is open.
     pub(crate) fn close(&mut self) -> Option<Arc<Call>> {
         if self.is_ending() {
             self.last_call.as_ref().map(|last| Arc::clone(&last.call))
@@ -147,7 +151,7 @@ impl TransactionManager {
         }
     }
 
-    /// `send_offsets_to_transaction`.
+    /// `send_offsets_to_transaction`: queues a transactional offset commit.
     pub(crate) fn send_offsets(
         &mut self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
@@ -193,7 +197,8 @@ impl TransactionManager {
         Ok(())
     }
 
-    /// Makes `partition`, which has a record now, part of the transaction. Returns true if a request is due for it.
+    /// Adds `partition` to the transaction after a record was appended. Returns whether an
+    /// AddPartitionsToTxn request is needed.
     pub(crate) fn add_partition(&mut self, partition: &TopicPartition) -> bool {
         if self.partitions.contains(partition) {
             return false;
@@ -213,7 +218,8 @@ impl TransactionManager {
         self.state != State::FatalError && self.added_partitions.contains(partition)
     }
 
-    /// A record or a batch failed for good, so the transaction can't be committed.
+    /// Handles the permanent failure of a record or batch, after which the transaction cannot be
+    /// committed.
     pub(crate) fn send_failed(&mut self, error: &Error) {
         use ErrorCode::*;
         if !self.is_open() {
@@ -231,7 +237,7 @@ impl TransactionManager {
         }
     }
 
-    /// A partition's sequences have a gap that no other batch can close. Returns true if that was not known.
+    /// Handles a sequence gap that no other batch can fill. Returns whether the state changed.
     pub(crate) fn sequences_lost(&mut self) -> bool {
         let before = self.state;
         if self.needs_new_epoch || matches!(before, State::AbortableError | State::FatalError) {
@@ -244,7 +250,7 @@ impl TransactionManager {
         self.state != before
     }
 
-    /// Producer id and epoch for batches.
+    /// Returns the producer ID and epoch to use for batches.
     pub(crate) fn identity(&self) -> Option<Identity> {
         self.identity
     }
@@ -258,7 +264,8 @@ impl TransactionManager {
         self.is_implicit
     }
 
-    /// Returns true while batches have to leave without lingering, because the transaction ends.
+    /// Returns whether the transaction is committing or aborting, in which case batches must not
+    /// linger.
     pub(crate) fn is_ending(&self) -> bool {
         matches!(self.state, State::Committing | State::Aborting)
     }
@@ -268,12 +275,12 @@ impl TransactionManager {
         self.is_ending() || matches!(self.state, State::InTransaction | State::AbortableError)
     }
 
-    /// Returns true while a request waits or is in flight.
+    /// Returns true while a request is queued or in flight.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_in_flight || !self.queue.is_empty()
     }
 
-    /// The error for batches that have no sequence yet: they are not written any more.
+    /// Returns the error with which to fail unsent batches, if they must no longer be written.
     pub(crate) fn error_of_waiting_batches(&self) -> Option<Error> {
         match self.state {
             State::AbortableError => self.cause.clone(),
@@ -282,17 +289,18 @@ impl TransactionManager {
         }
     }
 
-    /// The error that ended the producer.
+    /// Returns the fatal error, if any.
     pub(crate) fn fatal_error(&self) -> Option<Error> {
         if self.state == State::FatalError { self.cause.clone() } else { None }
     }
 
-    /// The reason why the last request had to be repeated.
+    /// Returns the error that caused the last retry.
     pub(crate) fn last_failure(&self) -> Option<Error> {
         self.last_failure.clone()
     }
 
-    /// Takes the next request, if none is in flight. The end of a transaction waits while `has_batches`.
+    /// Takes the next request, unless one is in flight. EndTxn is held back while `has_batches` is
+    /// true.
     pub(crate) fn next_request(&mut self, has_batches: bool) -> Option<Outgoing> {
         if self.is_in_flight {
             return None;
@@ -310,7 +318,8 @@ impl TransactionManager {
             }
             let Queued { request, call, pause } = self.queue.remove(first);
             if let Some(error) = self.cause_of_state() {
-                // The coordinator may have begun the transaction already. The next epoch ends it.
+                // An earlier attempt may have started the transaction on the coordinator. An epoch
+                // bump aborts it.
                 self.needs_new_epoch |= pause.is_some() && !self.is_implicit;
                 call.settle(Err(error));
             } else if is_end && !self.has_begun {
@@ -329,7 +338,7 @@ impl TransactionManager {
         }
     }
 
-    /// Leaves nothing to do but to abort the transaction.
+    /// Handles an abortable error.
     fn fail_transaction(&mut self, error: Error, has_gap: bool) {
         if has_gap && !self.is_implicit {
             if self.versions.is_some_and(|versions| !versions.bumps_epochs) {
@@ -337,7 +346,8 @@ impl TransactionManager {
             }
             self.needs_new_epoch |= self.is_open();
         }
-        // A transaction that is being aborted anyway needs no error, and without one there is nothing to abort.
+        // Keep the state if the transaction is already being aborted, or if there is no transaction
+        // to abort.
         if self.state.may_become(State::AbortableError) {
             tracing::debug!(transactional_id = %self.transactional_id, %error, "the transaction has to be aborted");
             self.state = State::AbortableError;
@@ -345,12 +355,12 @@ impl TransactionManager {
         }
     }
 
-    /// Leaves nothing to do but to close the producer.
+    /// Enters the fatal error state, in which the producer can only be closed.
     fn fail(&mut self, error: Error) {
         if !matches!(error, Error::Closed) {
             tracing::error!(
                 transactional_id = %self.transactional_id,
-                "the transactional producer can only be closed: {error}"
+                "the transactional producer hit a fatal error and must be closed: {error}"
             );
         }
         self.state = State::FatalError;
@@ -379,7 +389,7 @@ impl TransactionManager {
         self.versions.is_some_and(|versions| versions.transaction_version >= IMPLICIT_FROM)
     }
 
-    /// The call that timed out and was not repeated yet.
+    /// Returns the call that timed out and has not been retried yet.
     fn open_call(&self) -> Option<&StateCall> {
         self.last_call.as_ref().filter(|last| !last.call.is_acknowledged())
     }
@@ -391,7 +401,7 @@ impl TransactionManager {
         }
     }
 
-    /// The call that `operation` repeats after a time-out.
+    /// Returns the timed-out call that `operation` retries. Fails if a different call is pending.
     fn repeated_call(&self, operation: &'static str) -> Result<Option<Arc<Call>>, Error> {
         match self.open_call() {
             Some(open) if open.operation == operation => Ok(Some(Arc::clone(&open.call))),
@@ -404,7 +414,7 @@ impl TransactionManager {
         self.state_error().map_or(Ok(()), Err)
     }
 
-    /// The error of every call in an error state.
+    /// Returns the error with which every call fails in an error state.
     fn state_error(&self) -> Option<Error> {
         let is_fatal = match self.state {
             State::FatalError => true,
@@ -436,7 +446,7 @@ impl TransactionManager {
         })
     }
 
-    /// The failure that led to an error state, for a request that is not sent because of it.
+    /// Returns the cause of the current error state, for failing a request that will not be sent.
     fn cause_of_state(&self) -> Option<Error> {
         let cause = self.cause.clone()?;
         match self.state {

@@ -1,14 +1,26 @@
-//! Transactions: the producer's side of Kafka's protocol, in versions 0, 1 and 2 of `transaction.version`.
+//! The producer side of Kafka's transaction protocol, for `transaction.version` 0, 1 and 2.
 //!
-//! The state machine takes calls of the user, failures of batches and responses of coordinators, and returns one
-//! request at a time. It never learns the time, nor how a request reaches its broker.
+//! InitProducerId obtains a producer ID and epoch, which fences earlier producers with the same
+//! transactional ID. Before version 2, the producer registers each partition with
+//! AddPartitionsToTxn and holds back its batches until that succeeds, so the coordinator knows
+//! every partition that needs a transaction marker. Likewise, AddOffsetsToTxn precedes
+//! TxnOffsetCommit. With version 2 (KIP-890), brokers add partitions implicitly, and each EndTxn
+//! response carries a new epoch that fences late writes from the finished transaction.
+//!
+//! EndTxn is sent only when no batch is queued or in flight, and any failed batch forces an abort,
+//! so a committed transaction contains all of its records. A failed batch can also leave a sequence
+//! gap. Before version 2, the producer recovers from that by requesting an epoch bump after the
+//! abort (KIP-360).
+//!
+//! The state machine consumes application calls, batch failures and coordinator responses, and
+//! emits one request at a time. It has no access to the clock or the network.
 //!
 //! # Layout
-//! - `manager`: the state machine (pure)
-//! - `state`, `consequence`: states and the ways between them; the consequences of error codes (pure)
-//! - `request`: requests and their answers, as the state machine sees them (pure)
-//! - `exchange`: a request on its way to the coordinator and back
-//! - `call`: the result of a call, to be awaited
+//! - `manager`: the state machine (no I/O)
+//! - `state`, `consequence`: states and transitions; error classification (no I/O)
+//! - `request`: the state machine's view of requests and responses (no I/O)
+//! - `exchange`: sending a request to the coordinator
+//! - `call`: the awaitable result of a call
 
 mod call;
 mod consequence;

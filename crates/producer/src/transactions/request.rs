@@ -1,4 +1,5 @@
-//! Requests of a transactional producer to its coordinators, and their answers. Pure.
+//! The requests that a transactional producer sends to its coordinators, and their responses.
+//! Performs no I/O.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +45,8 @@ impl Request {
         }
     }
 
-    /// Requests with a lower number go first: a transaction ends after everything that belongs to it.
+    /// Returns the send priority, lowest first, so that EndTxn follows all other requests of the
+    /// transaction.
     pub(super) fn priority(&self) -> u8 {
         match self {
             Request::Identify { current: None } => 0,
@@ -62,7 +64,7 @@ impl Request {
 pub(crate) struct Outgoing {
     pub(super) request: Request,
     pub(super) call: Arc<Call>,
-    /// Time to wait before it is sent.
+    /// The delay before sending the request.
     pub(super) pause: Duration,
     pub(super) transactional_id: Arc<str>,
     pub(super) identity: Option<Identity>,
@@ -70,31 +72,32 @@ pub(crate) struct Outgoing {
     pub(super) is_implicit: bool,
 }
 
-/// Facts that a coordinator's connection was opened with.
+/// The capabilities that the coordinator reported when the connection was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CoordinatorVersions {
     /// Epoch of the finalized features; -1 if unknown.
     pub(super) features_epoch: i64,
     /// Finalized level of `transaction.version`.
     pub(super) transaction_version: i16,
-    /// Returns a new epoch for an old one (InitProducerId 3, KIP-360).
+    /// Whether the coordinator supports epoch bumps (InitProducerId v3, KIP-360).
     pub(super) bumps_epochs: bool,
 }
 
 /// A successful response.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Answer {
-    /// To InitProducerId.
+    /// The InitProducerId response.
     Identified(Identity),
-    /// To AddPartitionsToTxn and TxnOffsetCommit.
+    /// The AddPartitionsToTxn or TxnOffsetCommit response.
     Partitions(Vec<(TopicPartition, ErrorCode)>),
-    /// To AddOffsetsToTxn.
+    /// The AddOffsetsToTxn response.
     OffsetsAdded,
-    /// To EndTxn, with the identity for the next transaction if the coordinator chose one.
+    /// The EndTxn response, with the identity for the next transaction if the coordinator assigned
+    /// one.
     Ended(Option<Identity>),
 }
 
-/// The end of a request.
+/// A completed request and its result.
 #[derive(Debug)]
 pub(crate) struct Answered {
     pub(super) request: Request,

@@ -1,11 +1,11 @@
-//! States of a transactional producer, with the names of Kafka's Java client. Pure.
+//! The states of a transactional producer, named as in the Java client.
 
 /// State of a transactional producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// `init_transactions` was not called yet, or was refused.
+    /// `init_transactions` has not been called, or was rejected.
     Uninitialized,
-    /// Waits for a producer id or a new epoch.
+    /// Waiting for a producer ID or a new epoch.
     Initializing,
     /// No transaction is open.
     Ready,
@@ -15,9 +15,9 @@ pub(super) enum State {
     Committing,
     /// `abort_transaction` was called.
     Aborting,
-    /// The transaction can only be aborted.
+    /// The transaction must be aborted.
     AbortableError,
-    /// The producer can only be closed.
+    /// The producer must be closed.
     FatalError,
 }
 
@@ -34,7 +34,7 @@ impl State {
         State::FatalError,
     ];
 
-    /// The name in messages of Kafka's Java client.
+    /// Returns the name that the Java client uses in its messages.
     pub(super) const fn name(self) -> &'static str {
         match self {
             State::Uninitialized => "UNINITIALIZED",
@@ -48,7 +48,7 @@ impl State {
         }
     }
 
-    /// Returns true if `next` may follow.
+    /// Returns whether the transition to `next` is valid.
     pub(super) const fn may_become(self, next: State) -> bool {
         use State::*;
         match next {

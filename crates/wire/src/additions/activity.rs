@@ -1,17 +1,18 @@
-//! A broker's last changes, refusals and refused logins.
+//! A broker's recent changes, rejected requests and authentication failures.
 
 use super::Addition;
 use crate::codec::{DecodeError, EncodeError, Reader, Writer};
 
-/// The least size of an event: its lengths and numbers.
+/// Minimum encoded size of an event: its length prefixes and numeric fields.
 const EVENT_BYTES_MIN: usize = 34;
 
-/// The events that a broker remembers. Asked for and told in DescribeCluster.
+/// The recent events that a broker has retained. Requested and returned in DescribeCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeActivity {
-    /// Time since which none is missing: the broker's start, or the last time of one that it had no room for.
+    /// The time since which the list is complete, in milliseconds since the Unix epoch. This is the
+    /// broker's start time, or the latest time of an evicted event.
     pub complete_since_ms: i64,
-    /// Of each kind the latest last.
+    /// The events, oldest first within each kind.
     pub events: Vec<Event>,
 }
 
@@ -21,7 +22,7 @@ pub enum EventKind {
     /// A change that was made.
     #[default]
     Change = 0,
-    /// A request that the authorizer refused, or a change that failed.
+    /// A request that the authorizer denied, or a change that failed.
     Refusal = 1,
     /// A failed authentication.
     RefusedLogin = 2,
@@ -42,22 +43,23 @@ pub struct Event {
     pub error_code: i16,
     /// The code of the ACL operation that the client lacked.
     pub missing_operation: Option<i8>,
-    /// The code of the resource's type in ACLs; 0 for a login.
+    /// The ACL resource type code, or 0 for an authentication failure.
     pub resource_type: i8,
-    /// The name of the resource; empty for a login.
+    /// The resource name, or empty for an authentication failure.
     pub resource: String,
-    /// Such as `User:alice`. For a login the user that the client claimed to be, or empty.
+    /// The principal, such as `User:alice`. For an authentication failure, the claimed user, or
+    /// empty.
     pub principal: String,
     /// The network address of the client.
     pub address: String,
-    /// The name of the API; for a login the mechanism, or empty.
+    /// The API name. For an authentication failure, the SASL mechanism, or empty.
     pub request: String,
-    /// The change in words, or the reason why a login was refused.
+    /// A description of the change, or the reason why authentication failed.
     pub detail: String,
 }
 
 impl Event {
-    /// The end of a text that was cut.
+    /// The character that ends a truncated string.
     pub const CUT: char = '…';
 
     fn write(&self, writer: &mut Writer) -> Result<(), EncodeError> {

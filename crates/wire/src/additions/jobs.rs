@@ -3,7 +3,7 @@
 use super::Addition;
 use crate::codec::{DecodeError, EncodeError, Reader, Writer};
 
-/// The smallest size of a job: its lengths and numbers.
+/// Minimum encoded size of a job: its length prefixes and numeric fields.
 const JOB_BYTES_MIN: usize = 29;
 
 /// The failing background jobs that a node knows of. Requested and returned in DescribeCluster and BrokerHeartbeat.
@@ -20,13 +20,13 @@ pub struct JobFailure {
     pub node_id: i32,
     /// The `job_name` label of the job's metric, such as `remote-copy`.
     pub name: String,
-    /// The failure as an operator reads it.
+    /// A summary of the failure for operators.
     pub summary: String,
     /// The consequence and the next step.
     pub hint: String,
     /// The first few partitions, topics or groups for which the job fails.
     pub subjects: Vec<String>,
-    /// The number of all such subjects.
+    /// The total number of affected partitions, topics or groups.
     pub subject_count: i32,
     /// How long the job has been failing, in milliseconds.
     pub failing_for_ms: i64,

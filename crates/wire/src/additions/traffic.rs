@@ -1,17 +1,17 @@
-//! Rates of a partition, and a node's report of itself.
+//! Partition traffic rates and node status reports.
 
 use std::ops::AddAssign;
 
 use super::Addition;
 use crate::codec::{DecodeError, EncodeError, Reader, Writer};
 
-/// The least sizes of elements: their lengths and numbers.
+/// Minimum encoded sizes of array elements: their length prefixes and numeric fields.
 const POINT_BYTES: usize = 56;
 const CERTIFICATE_BYTES_MIN: usize = 9;
 const CLIENT_BYTES_MIN: usize = 11;
 
-/// Traffic a second, of producers and consumers. Asked for in ListOffsets (version 6 or later), told in each partition
-/// without an error.
+/// Producer and consumer traffic per second. Requested in ListOffsets (version 6 or later), and
+/// returned for each partition that has no error.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Rates {
     /// Records produced per second.
@@ -22,33 +22,35 @@ pub struct Rates {
     pub bytes_out: f64,
 }
 
-/// A broker's history, and its notes for a person. Asked for and told in DescribeCluster.
+/// A broker's metrics history and items that may need attention. Requested and returned in
+/// DescribeCluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeReport {
-    /// The last 30 to 60 seconds, with the sizes of the last point.
+    /// Metrics for the last 30 to 60 seconds, with the disk sizes from the latest history point.
     pub now: Point,
-    /// A point a minute since the node's start, for 26 hours at most; the latest last.
+    /// One point per minute since the node started, oldest first, covering at most 26 hours.
     pub history: Vec<Point>,
-    /// Certificates of its listeners.
+    /// The certificates of the broker's listeners.
     pub certificates: Vec<Certificate>,
-    /// Clients whose last request was delayed for a quota, the longest delay first.
+    /// Clients whose last request was throttled by a quota, longest delay first.
     pub throttled: Vec<ThrottledClient>,
-    /// Keys in its configuration file that have no effect.
+    /// Settings in the broker's configuration file that have no effect.
     pub idle_keys: Vec<String>,
 }
 
-/// A broker in the minute before a moment.
+/// A broker's metrics for a one-minute interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Point {
     /// The end of the interval, in milliseconds since the Unix epoch.
     pub at_ms: i64,
     /// The average traffic during the interval.
     pub rates: Rates,
-    /// Time within which 99 of 100 produce requests were answered, estimated from a histogram; 0 without any.
+    /// The 99th percentile produce latency in milliseconds, estimated from a histogram. 0 if there
+    /// were no produce requests.
     pub slow_write_ms: f64,
-    /// Bytes of all its logs.
+    /// The total size of the broker's logs in bytes.
     pub stored_bytes: i64,
-    /// Room in the log directory that has least; -1 where that is not known.
+    /// The free bytes in the log directory with the least free space, or -1 if unknown.
     pub free_bytes: i64,
 }
 
@@ -61,14 +63,14 @@ pub struct Certificate {
     pub expires_at_ms: i64,
 }
 
-/// A client that a quota holds back.
+/// A client that is throttled by a quota.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ThrottledClient {
-    /// Empty where the quota is not by user.
+    /// The user, or empty if the quota is not per user.
     pub user: String,
-    /// Empty where the quota is not by client id.
+    /// The client ID, or empty if the quota is not per client ID.
     pub client_id: String,
-    /// The quota's key, such as `producer_byte_rate`.
+    /// The quota name, such as `producer_byte_rate`.
     pub quota: String,
     /// The throttle time of the client's last request, in milliseconds.
     pub delay_ms: i64,

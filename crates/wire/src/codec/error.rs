@@ -1,32 +1,32 @@
-//! Errors of reading and writing messages.
+//! Errors from decoding and encoding messages.
 
-/// An error in the bytes of a message. `offset` counts from the start of the reader's buffer.
+/// An error from decoding a message. `offset` is relative to the start of the reader's buffer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// The bytes end inside a value.
+    /// The input ends in the middle of a value.
     #[error("{needed} bytes needed at offset {offset}, {remaining} left")]
     Truncated {
         /// Offset of the value.
         offset: usize,
-        /// Its length.
+        /// The length of the value in bytes.
         needed: usize,
         /// The number of bytes that are left.
         remaining: usize,
     },
-    /// A variable-length integer does not end, or exceeds its type.
+    /// A variable-length integer is unterminated or overflows its type.
     #[error("variable-length integer at offset {offset} is too long")]
     VarintTooLong {
         /// Offset of the integer.
         offset: usize,
     },
-    /// Null where this version allows none.
+    /// A field is null but is not nullable in this version.
     #[error("null at offset {offset} in a field that can't be null")]
     Null {
         /// Offset of the length or marker.
         offset: usize,
     },
-    /// More elements than the bytes that are left could hold.
+    /// An element count is larger than the remaining bytes could hold.
     #[error("{count} elements at offset {offset} do not fit into {remaining} bytes")]
     CountTooLarge {
         /// Offset of the count.
@@ -36,8 +36,8 @@ pub enum DecodeError {
         /// The number of bytes that are left.
         remaining: usize,
     },
-    /// More elements than there is memory for.
-    #[error("{count} elements at offset {offset} take more memory than a message may")]
+    /// An element count would exceed the reader's memory limit.
+    #[error("{count} elements at offset {offset} exceed the memory limit for a message")]
     TooMuchMemory {
         /// Offset of the count.
         offset: usize,
@@ -49,30 +49,30 @@ pub enum DecodeError {
     StringTooLong {
         /// Offset of the string.
         offset: usize,
-        /// Its length in bytes.
+        /// The length of the string in bytes.
         length: usize,
     },
-    /// A tag that does not exceed the one before it.
+    /// Tags are not in strictly ascending order.
     #[error("tag {tag} at offset {offset} follows tag {previous}")]
     TagOrder {
         /// Offset of the tagged field.
         offset: usize,
-        /// Its tag.
+        /// The out-of-order tag.
         tag: u32,
-        /// The tag before it.
+        /// The previous tag.
         previous: u32,
     },
     /// A known tag in a version that does not have it.
     #[error("tag {tag} at offset {offset} is not valid for version {version}")]
     TagNotValid {
-        /// Offset of its content.
+        /// Offset of the field's content.
         offset: usize,
-        /// Its tag.
+        /// The invalid tag.
         tag: u32,
         /// The version that was read.
         version: i16,
     },
-    /// A tagged field whose content ends before its size says.
+    /// A tagged field's content is shorter than its declared size.
     #[error("tag {tag} at offset {offset} has {unread} bytes too many")]
     TaggedFieldSize {
         /// Offset after the content.
@@ -103,27 +103,27 @@ pub enum DecodeError {
     TrailingBytes {
         /// Offset after the message.
         offset: usize,
-        /// The number of bytes after it.
+        /// The number of trailing bytes.
         remaining: usize,
     },
 }
 
-/// An error of a message that can't be written.
+/// An error from encoding a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EncodeError {
-    /// A field holds more than its default in a version that does not have it.
+    /// A field has a non-default value in a version that does not support it.
     #[error("Attempted to write a non-default {field} at version {version}")]
     UnsupportedField {
-        /// Kafka's name of the field.
+        /// Kafka's name for the field.
         field: &'static str,
         /// The version.
         version: i16,
     },
-    /// Null where this version allows none.
+    /// A field is null but is not nullable in this version.
     #[error("{field} is null, which version {version} does not allow")]
     Null {
-        /// Kafka's name of the field.
+        /// Kafka's name for the field.
         field: &'static str,
         /// The version.
         version: i16,
@@ -143,7 +143,7 @@ pub enum EncodeError {
     /// A string of more than 32767 bytes.
     #[error("a string of {length} bytes is too long to be serialized")]
     StringTooLong {
-        /// Its length in bytes.
+        /// The length of the string in bytes.
         length: usize,
     },
     /// A byte field, an array or a frame that does not fit into a signed 32-bit length.
@@ -152,8 +152,8 @@ pub enum EncodeError {
         /// The length or count.
         length: usize,
     },
-    /// A record slot in a message that has to be one piece of memory.
-    #[error("records that are kept elsewhere can't be written into one piece of memory")]
+    /// A message with a record slot cannot be encoded into a contiguous buffer.
+    #[error("a record slot cannot be written to a contiguous buffer")]
     SlotNotAllowed,
     /// A version that the schema does not have.
     #[error("Can't write version {version} of {message}")]

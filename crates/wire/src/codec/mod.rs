@@ -1,16 +1,16 @@
-//! Pure. Reading and writing of messages, with all that the schemas share.
+//! Encoding and decoding primitives shared by all schemas. Performs no I/O.
 //!
-//! The generated code in `messages` is only calls into this module.
+//! The generated code in `messages` consists only of calls into this module.
 //!
 //! # Layout
-//! - `message`: the trait of every schema
-//! - `reader`: checked reads from a received buffer, byte fields as slices of it
-//! - `writer`: chunks that never copy large byte fields
-//! - `error`: errors of reading and writing
-//! - `numbered`: a number, then a message, as internal topics have it
+//! - `message`: the trait that every schema implements
+//! - `reader`: bounds-checked, zero-copy reads from a received buffer
+//! - `writer`: chunked output that never copies large byte fields
+//! - `error`: decoding and encoding errors
+//! - `numbered`: messages prefixed with a type or version, as used in internal topics
 //! - `records_field`: record data inside a message
-//! - `tagged`: tagged fields, known and unknown
-//! - `tree`: a message as names and values, for tools
+//! - `tagged`: known and unknown tagged fields
+//! - `tree`: a message as a tree of names and values, for tools
 
 mod error;
 mod message;

@@ -1,22 +1,22 @@
-//! A number, then a message: the format of records in internal topics.
+//! The record format of internal topics: a 16-bit number followed by a message.
 //!
-//! Before a key the number is its type or version, before a value it is the value's version.
+//! In a key, the number is the record type or version. In a value, it is the value's version.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{DecodeError, EncodeError, Message};
 
-/// An error in a number and the message after it.
+/// An error from decoding a number-prefixed message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NumberedError {
-    /// Not even a number fits.
-    #[error("{length} bytes hold no number")]
+    /// The input is too short to contain the number.
+    #[error("{length} bytes are too few for a type or version prefix")]
     TooShort {
         /// The number of bytes.
         length: usize,
     },
-    /// The number is known and the rest is not the message that it announces.
-    #[error("the message after number {number} is malformed")]
+    /// The message that follows the number is malformed.
+    #[error("the message with type or version {number} is malformed")]
     Message {
         /// The number.
         number: i16,
@@ -25,10 +25,10 @@ pub enum NumberedError {
     },
 }
 
-/// Splits `bytes` after the number that they begin with.
+/// Splits `bytes` into the leading number and the remainder.
 ///
 /// # Errors
-/// [`NumberedError::TooShort`].
+/// Returns [`NumberedError::TooShort`] if there are fewer than two bytes.
 pub fn split_number(bytes: &Bytes) -> Result<(i16, Bytes), NumberedError> {
     match bytes.split_first_chunk::<2>() {
         Some((number, _)) => Ok((i16::from_be_bytes(*number), bytes.slice(2..))),
@@ -36,19 +36,19 @@ pub fn split_number(bytes: &Bytes) -> Result<(i16, Bytes), NumberedError> {
     }
 }
 
-/// Reads a message whose number is its version.
+/// Decodes a message that is prefixed with its version.
 ///
 /// # Errors
-/// [`NumberedError`].
+/// Returns [`NumberedError`] if the input is too short or malformed.
 pub fn decode_numbered<M: Message>(bytes: &Bytes) -> Result<M, NumberedError> {
     let (number, body) = split_number(bytes)?;
     M::decode_exact(&body, number).map_err(|source| NumberedError::Message { number, source })
 }
 
-/// Writes `number`, then the message as its `version` has it.
+/// Writes `number`, followed by the message encoded in `version`.
 ///
 /// # Errors
-/// [`EncodeError`], when the version can't carry the message.
+/// Returns [`EncodeError`] if `version` cannot represent the message.
 pub fn encode_numbered<M: Message>(
     number: i16,
     version: i16,

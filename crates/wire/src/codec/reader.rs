@@ -1,25 +1,25 @@
-//! Checked reads from a received buffer.
+//! Bounds-checked reads from a received buffer.
 //!
-//! No input makes it panic or allocate more than the bytes that are left
-//! justify: a count is compared with them before room for its elements is made.
+//! No input can cause a panic or an allocation out of proportion to its size. Each element count is
+//! checked against the remaining bytes before memory is allocated.
 
 use bytes::Bytes;
 
 use super::{DecodeError, Records};
 use crate::Uuid;
 
-/// The longest string of the protocol, in bytes.
+/// Maximum length of a protocol string in bytes.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Room that is made for the elements of an array before the first of them was read.
+/// Maximum number of array elements to preallocate.
 const ELEMENTS_RESERVED_MAX: usize = 1024;
 
-/// A position in a received buffer. Byte fields come out as slices of that buffer.
+/// A cursor over a received buffer. Byte fields are returned as slices of that buffer.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     source: &'a Bytes,
     rest: &'a [u8],
-    /// Memory that the elements of arrays may still take, in bytes.
+    /// The remaining memory budget for array elements, in bytes.
     pub(super) element_bytes_left: usize,
 }
 
@@ -33,23 +33,24 @@ macro_rules! fixed_width {
 }
 
 impl<'a> Reader<'a> {
-    /// A reader at the start of `source`.
+    /// Creates a reader at the start of `source`.
     pub fn new(source: &'a Bytes) -> Self {
         Self::bounded(source, usize::MAX)
     }
 
-    /// A reader for untrusted bytes: the elements of all arrays together may take `element_bytes_max` bytes of memory.
-    /// A small request can decode into a much larger structure, so the request size is no memory limit.
+    /// Creates a reader for untrusted input that limits the total memory of all array elements to
+    /// `element_bytes_max` bytes. A small request can decode into a much larger structure, so
+    /// limiting the request size is not enough.
     pub fn bounded(source: &'a Bytes, element_bytes_max: usize) -> Self {
         Reader { source, rest: source, element_bytes_left: element_bytes_max }
     }
 
-    /// The number of bytes that are left.
+    /// Returns the number of unread bytes.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// The position, counted from the start of the whole buffer.
+    /// Returns the position relative to the start of the whole buffer.
     pub fn offset(&self) -> usize {
         self.rest.as_ptr().addr() - self.source.as_ptr().addr()
     }
@@ -61,7 +62,7 @@ impl<'a> Reader<'a> {
         Ok(self.i8()? != 0)
     }
 
-    /// Reads sixteen bytes.
+    /// Reads a 16-byte UUID.
     pub fn uuid(&mut self) -> Result<Uuid, DecodeError> {
         Ok(Uuid::from_bytes(self.array_of_bytes()?))
     }
@@ -86,8 +87,8 @@ impl<'a> Reader<'a> {
         Ok((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
-    /// Reads a string: compact length if `flexible`, else a 16-bit one. As in Java, what is not
-    /// UTF-8 becomes U+FFFD.
+    /// Reads a string with a compact length if `flexible`, and a 16-bit length otherwise. As in
+    /// Java, invalid UTF-8 is replaced with U+FFFD.
     pub fn string(&mut self, flexible: bool) -> Result<String, DecodeError> {
         let offset = self.offset();
         self.nullable_string(flexible)?.ok_or(DecodeError::Null { offset })
@@ -105,7 +106,7 @@ impl<'a> Reader<'a> {
             return Err(DecodeError::StringTooLong { offset, length });
         }
         let bytes = self.take(length)?;
-        // The check of whole strings is several times faster than the replacement of what is wrong in them.
+        // Validation is several times faster than lossy conversion, so try it first.
         Ok(Some(match str::from_utf8(bytes) {
             Ok(text) => text.to_owned(),
             Err(_) => String::from_utf8_lossy(bytes).into_owned(),
@@ -162,8 +163,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads and checks the count of an array. Apart from the elements, because those are compiled for each
-    /// array of the schemas.
+    /// Reads and validates an array's element count. This is separate from reading the elements,
+    /// which is monomorphized for every array in the schemas.
     fn start_array(
         &mut self,
         flexible: bool,
@@ -189,7 +190,7 @@ impl<'a> Reader<'a> {
         Ok(elements)
     }
 
-    /// Reads a nullable structure: a byte before it is -1 for null.
+    /// Reads a nullable struct, which is preceded by a marker byte that is -1 for null.
     pub fn nullable_struct<T>(
         &mut self,
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, DecodeError>,
@@ -200,7 +201,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a structure in a tagged field that may be null: the marker before it is 0 for null.
+    /// Reads a nullable struct in a tagged field, where the marker is 0 for null.
     pub fn nullable_tagged_struct<T>(
         &mut self,
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, DecodeError>,
@@ -211,7 +212,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Everything that is left, as a slice of the buffer; the reader is at the end afterwards.
+    /// Consumes the remaining bytes and returns them as a slice of the buffer.
     pub fn rest(&mut self) -> Bytes {
         let rest = self.rest;
         self.rest = &rest[rest.len()..];
@@ -231,7 +232,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Counts the memory of `count` elements.
+    /// Charges `count` elements against the memory budget.
     pub(super) fn charge(
         &mut self,
         offset: usize,
@@ -248,7 +249,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A reader of the next `length` bytes; this one goes on after them.
+    /// Returns a reader for the next `length` bytes and advances this reader past them.
     pub(super) fn split_to(&mut self, length: usize) -> Result<Reader<'a>, DecodeError> {
         let rest = self.take(length)?;
         Ok(Reader { source: self.source, rest, element_bytes_left: self.element_bytes_left })
@@ -295,7 +296,7 @@ impl<'a> Reader<'a> {
         match flexible {
             true => self.compact_length(),
             false => {
-                // As in Java, any negative length says null.
+                // As in Java, any negative length means null.
                 Ok(usize::try_from(self.i32()?).ok())
             }
         }

@@ -1,4 +1,4 @@
-//! Record data inside a message: here, or kept elsewhere until it is sent.
+//! Record data inside a message, either in memory or as a placeholder that is filled at send time.
 
 use bytes::Bytes;
 
@@ -7,17 +7,17 @@ use bytes::Bytes;
 pub enum Records {
     /// The batches themselves.
     Bytes(Bytes),
-    /// A gap that the sender fills with batches, by `sendfile` for example.
+    /// A placeholder that the sender fills with batches, for example using `sendfile`.
     Slot {
-        /// Index of the piece, as the sender counts them.
+        /// An index, defined by the sender, that identifies the data.
         index: u32,
-        /// Its length in bytes.
+        /// The length of the data in bytes.
         len: u32,
     },
 }
 
 impl Records {
-    /// The length in bytes.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         match self {
             Records::Bytes(bytes) => bytes.len(),
@@ -25,12 +25,12 @@ impl Records {
         }
     }
 
-    /// True when there are no bytes.
+    /// Returns whether the length is zero.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The batches, unless they are kept elsewhere.
+    /// Returns the batches, or `None` for a slot.
     pub fn bytes(&self) -> Option<&Bytes> {
         match self {
             Records::Bytes(bytes) => Some(bytes),

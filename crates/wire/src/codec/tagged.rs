@@ -3,7 +3,7 @@
 use super::{DecodeError, EncodeError, Reader, Writer};
 use bytes::Bytes;
 
-/// A tagged field that this program does not know; it is kept and written again.
+/// An unrecognized tagged field, which is preserved when the message is re-encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawTaggedField {
     /// The tag.
@@ -16,20 +16,20 @@ pub struct RawTaggedField {
 pub struct KnownTaggedField<'a> {
     /// The tag.
     pub tag: u32,
-    /// True when it holds something else than its default.
+    /// Whether the field has a non-default value.
     pub present: bool,
     /// Writes the content.
     pub encode: &'a dyn Fn(&mut Writer) -> Result<(), EncodeError>,
 }
 
-/// Reads the content of a known tag; `Ok(false)` says that the tag is unknown.
+/// Reads the content of a known tag. Returns `Ok(false)` if the tag is unknown.
 type ReadKnown<'f, 'a> = dyn FnMut(u32, &mut Reader<'a>) -> Result<bool, DecodeError> + 'f;
 
-/// The least that a tagged field takes: a tag and a size.
+/// Minimum encoded size of a tagged field: a tag and a size.
 const TAGGED_FIELD_BYTES_MIN: usize = 2;
 
 impl<'a> Reader<'a> {
-    /// Reads a section of tagged fields and returns those that `read_known` does not know.
+    /// Reads a tagged field section and returns the fields that `read_known` does not recognize.
     pub fn tagged_fields(
         &mut self,
         read_known: &mut ReadKnown<'_, 'a>,
@@ -62,19 +62,20 @@ impl<'a> Reader<'a> {
         Ok(unknown)
     }
 
-    /// Reads a section of tagged fields of a structure that has none of its own.
+    /// Reads the tagged field section of a struct whose schema defines no tagged fields.
     pub fn unknown_tagged_fields(&mut self) -> Result<Vec<RawTaggedField>, DecodeError> {
         self.tagged_fields(&mut |_, _| Ok(false))
     }
 
-    /// The error for a known tag in a version that does not have it.
+    /// Returns the error for a known tag that is not valid in `version`.
     pub fn tag_not_valid(&self, tag: u32, version: i16) -> DecodeError {
         DecodeError::TagNotValid { offset: self.offset(), tag, version }
     }
 }
 
 impl Writer {
-    /// Writes a section of tagged fields: `known` in ascending order of tag, `unknown` between.
+    /// Writes a tagged field section, merging `known` and `unknown`. Fails unless both are sorted
+    /// by tag and all tags are distinct.
     pub fn tagged_fields(
         &mut self,
         unknown: &[RawTaggedField],
@@ -90,7 +91,8 @@ impl Writer {
             }
             ascend(&mut previous, field.tag)?;
             self.unsigned_varint(field.tag);
-            // Counted first, so that content of any size is written in place and never moved.
+            // Compute the size first, so that the content can be written in place without being
+            // moved.
             let mut counter = Writer::counting();
             (field.encode)(&mut counter)?;
             self.unsigned_varint(counter.len() as u32);
@@ -102,7 +104,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Refuses unknown tagged fields in a version without tagged fields.
+    /// Rejects unknown tagged fields in a version that does not support tagged fields.
     pub fn no_tagged_fields(
         &self,
         unknown: &[RawTaggedField],

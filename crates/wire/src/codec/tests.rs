@@ -30,7 +30,7 @@ fn unsigned_varints() {
         assert_eq!(read(bytes, Reader::unsigned_varint), Ok(value));
         assert_eq!(written(|writer| writer.unsigned_varint(value)), bytes);
     }
-    // More bytes than needed are fine as long as they are not more than five.
+    // Overlong encodings are accepted, up to five bytes.
     assert_eq!(read(&[0x80, 0], Reader::unsigned_varint), Ok(0));
     for too_long in [&[0xff, 0xff, 0xff, 0xff, 0x1f][..], &[0x80, 0x80, 0x80, 0x80, 0x80, 0]] {
         let refused = Err(DecodeError::VarintTooLong { offset: 0 });
@@ -65,7 +65,7 @@ fn invalid_strings_are_refused() {
     assert_eq!(string(&[3, b'o', b'k'], true), Ok(Some("ok".to_owned())));
     assert_eq!(string(&[0xff, 0xff], false), Ok(None));
     assert_eq!(string(&[0], true), Ok(None));
-    // As Java reads them: any negative length is null, and what is not UTF-8 is replaced.
+    // As in Java, any negative length is null, and invalid UTF-8 is replaced.
     assert_eq!(string(&[0xff, 0xfe], false), Ok(None));
     assert_eq!(string(&[3, b'a', 0xff], true), Ok(Some("a\u{fffd}".to_owned())));
     for (bytes, flexible, refused) in [
@@ -167,7 +167,7 @@ fn elements_of_all_arrays_together_are_bounded() {
     assert_eq!(read(24 + tagged).map(|fields| fields.len()), Ok(2));
     assert_eq!(read(23), Err(DecodeError::TooMuchMemory { offset: 6, count: 1 }));
     assert_eq!(read(24 + tagged - 1), Err(DecodeError::TooMuchMemory { offset: 15, count: 1 }));
-    // What a tagged field reads counts as well.
+    // Arrays inside tagged fields count against the budget too.
     let bytes = Bytes::from_static(&[1, 0, 6, 0, 0, 0, 2, 1, 2]);
     let mut reader = Reader::bounded(&bytes, 16);
     reader.tagged_fields(&mut |_, reader| words(reader).map(|_| true)).unwrap();

@@ -17,11 +17,11 @@ pub enum Tree {
     Float(f64),
     /// A string.
     Text(String),
-    /// A byte field, or records that are here.
+    /// A byte field, or in-memory records.
     Bytes(Bytes),
-    /// Records that are kept elsewhere, by their length.
+    /// A record slot, with its length in bytes.
     Elsewhere(usize),
-    /// An id.
+    /// A UUID.
     Uuid(Uuid),
     /// An array.
     List(Vec<Tree>),
@@ -30,9 +30,10 @@ pub enum Tree {
 }
 
 impl Tree {
-    /// An array of elements.
+    /// Builds a list by converting each element.
     pub fn list<T>(elements: &[T], mut element: impl FnMut(&T) -> Tree) -> Tree {
-        // A loop compiles several times faster than an iterator, and there is one for each array of the schemas.
+        // A loop compiles several times faster than an iterator chain, and this is instantiated for
+        // every array in the schemas.
         let mut list = Vec::with_capacity(elements.len());
         for value in elements {
             list.push(element(value));
@@ -40,12 +41,12 @@ impl Tree {
         Tree::List(list)
     }
 
-    /// A value that may be null.
+    /// Converts an optional value, mapping `None` to `Tree::Null`.
     pub fn nullable<T>(value: Option<&T>, tree: impl FnOnce(&T) -> Tree) -> Tree {
         value.map_or(Tree::Null, tree)
     }
 
-    /// Every value that has no parts, with its path: `topics[0].name`.
+    /// Returns every leaf value with its path, such as `topics[0].name`.
     pub fn leaves(&self) -> Vec<(String, &Tree)> {
         let mut leaves = Vec::new();
         self.collect_leaves(String::new(), &mut leaves);

@@ -1,19 +1,20 @@
-//! The output of messages: one buffer for small values, and chunks of their own for large ones.
+//! Message output, with one buffer for small values and separate chunks for large values.
 //!
-//! Byte fields of 4 KiB and more are never copied, record slots are gaps. The buffer stays in
-//! one piece until the end, so the length of a frame can be set after its content.
+//! Byte fields of 4 KiB or more are never copied, and record slots become placeholders. The buffer
+//! is not split until the end, so a frame's length can be filled in after its content has been
+//! written.
 
 use super::{EncodeError, Records};
 use crate::Uuid;
 use bytes::Bytes;
 
-/// From this length on, a byte field is a chunk of its own.
+/// Byte fields of at least this length become separate chunks.
 const CHUNK_BYTES_MIN: usize = 4096;
 
-/// Room that a chunked writer starts with: enough for most responses without records.
+/// Initial capacity of a chunked writer, which is enough for most responses without records.
 const CHUNKED_BYTES: usize = 256;
 
-/// The longest string of the protocol, in bytes.
+/// Maximum length of a protocol string in bytes.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A piece of the output.
@@ -21,11 +22,11 @@ const STRING_BYTES_MAX: usize = i16::MAX as usize;
 pub enum Chunk {
     /// Bytes to send.
     Bytes(Bytes),
-    /// A gap that the sender fills with records kept elsewhere.
+    /// A placeholder that the sender fills with records stored elsewhere.
     Slot {
-        /// Index of the piece, as the sender counts them.
+        /// An index, defined by the sender, that identifies the data.
         index: u32,
-        /// Its length in bytes.
+        /// The length of the data in bytes.
         len: u32,
     },
 }
@@ -45,15 +46,15 @@ enum Mode {
     Chunked,
 }
 
-/// The output of messages.
+/// The destination for encoded messages.
 #[derive(Debug)]
 pub struct Writer {
     mode: Mode,
-    /// Small values are written into it without a call, unlike into `BytesMut`.
+    /// A `Vec` rather than a `BytesMut`, because small writes to a `Vec` are inlined.
     buffer: Vec<u8>,
-    /// Chunks between the bytes of `buffer`, by position in it.
+    /// Separate chunks, each with the position in `buffer` at which it is inserted.
     cuts: Vec<(usize, Chunk)>,
-    /// Bytes that were counted or stand in `cuts`.
+    /// Number of bytes that are not in `buffer`, because they were only counted or are in `cuts`.
     outside: usize,
 }
 
@@ -67,17 +68,17 @@ macro_rules! fixed_width {
 }
 
 impl Writer {
-    /// A writer whose output is sent in chunks.
+    /// Creates a writer that produces a list of chunks.
     pub fn chunked() -> Self {
         Writer::new(Mode::Chunked, Vec::with_capacity(CHUNKED_BYTES))
     }
 
-    /// A writer whose output is one piece of memory, at first `capacity` bytes of it.
+    /// Creates a writer that produces one contiguous buffer, with an initial capacity in bytes.
     pub fn contiguous(capacity: usize) -> Self {
         Writer::new(Mode::Contiguous, Vec::with_capacity(capacity))
     }
 
-    /// A writer that only counts.
+    /// Creates a writer that only counts bytes.
     pub fn counting() -> Self {
         Writer::new(Mode::Counting, Vec::new())
     }
@@ -86,17 +87,17 @@ impl Writer {
         Writer { mode, buffer, cuts: Vec::new(), outside: 0 }
     }
 
-    /// The number of bytes, gaps included.
+    /// Returns the number of bytes written, including slots.
     pub fn len(&self) -> usize {
         self.buffer.len() + self.outside
     }
 
-    /// True before the first byte.
+    /// Returns true if nothing has been written.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The output, in order.
+    /// Returns the output chunks in order.
     pub fn into_chunks(self) -> Vec<Chunk> {
         let mut chunks = Vec::with_capacity(self.cuts.len() * 2 + 1);
         let mut buffer = Bytes::from(self.buffer);
@@ -114,16 +115,16 @@ impl Writer {
         chunks
     }
 
-    /// The output of a contiguous writer.
+    /// Returns the output of a contiguous writer.
     ///
     /// # Panics
-    /// On another kind of writer, whose output is not one piece.
+    /// Panics if the writer is chunked or counting.
     pub fn into_bytes(self) -> Bytes {
         assert_eq!(self.mode, Mode::Contiguous, "only a contiguous writer has one piece");
         Bytes::from(self.buffer)
     }
 
-    /// Starts a frame: leaves room for its 32-bit length.
+    /// Starts a frame by reserving space for its 32-bit length.
     pub fn start_frame(&mut self) -> Frame {
         let position = self.buffer.len();
         self.i32(0);
@@ -140,14 +141,14 @@ impl Writer {
         Ok(())
     }
 
-    /// Takes back everything since `frame` was started, its length included.
+    /// Discards everything written since `frame` was started, including its length prefix.
     pub fn abandon_frame(&mut self, frame: Frame) {
         if self.mode == Mode::Counting {
             self.outside = frame.len_before - 4;
             return;
         }
         self.buffer.truncate(frame.position);
-        // A cut at the position itself stands before the frame, whose length follows it.
+        // A cut at exactly this position precedes the frame's length prefix, so keep it.
         self.cuts.retain(|(position, _)| *position <= frame.position);
         self.outside = frame.len_before - 4 - frame.position;
     }
@@ -159,7 +160,7 @@ impl Writer {
         self.i8(i8::from(value));
     }
 
-    /// Writes sixteen bytes.
+    /// Writes a 16-byte UUID.
     pub fn uuid(&mut self, value: Uuid) {
         self.raw(value.as_bytes());
     }
@@ -179,7 +180,8 @@ impl Writer {
         self.base_128((value << 1 ^ value >> 63) as u64);
     }
 
-    /// Writes a string: compact length if `flexible`, else a 16-bit one.
+    /// Writes a string with a compact length if `flexible`, and a 16-bit length otherwise. Fails if
+    /// it exceeds 32767 bytes.
     pub fn string(&mut self, flexible: bool, value: &str) -> Result<(), EncodeError> {
         let length = value.len();
         if length > STRING_BYTES_MAX {
@@ -290,7 +292,7 @@ impl Writer {
         }
     }
 
-    /// Writes a nullable structure, with a byte before it that is -1 for null.
+    /// Writes a nullable struct, preceded by a marker byte that is -1 for null.
     pub fn nullable_struct<T>(
         &mut self,
         value: Option<&T>,
@@ -304,7 +306,7 @@ impl Writer {
         write(self, value)
     }
 
-    /// Writes a structure in a tagged field that may be null: the marker before it is 0 for null.
+    /// Writes a nullable struct in a tagged field, where the marker is 0 for null.
     pub fn nullable_tagged_struct<T>(
         &mut self,
         value: Option<&T>,
@@ -318,7 +320,7 @@ impl Writer {
         write(self, value)
     }
 
-    /// The value of a field that `version` does not allow to be null.
+    /// Returns the value of a field that is not nullable in `version`. Fails if it is `None`.
     pub fn required<T>(
         value: Option<T>,
         field: &'static str,
@@ -327,7 +329,7 @@ impl Writer {
         value.ok_or(EncodeError::Null { field, version })
     }
 
-    /// Appends bytes as they are.
+    /// Appends raw bytes.
     pub fn raw(&mut self, bytes: &[u8]) {
         match self.mode {
             Mode::Counting => self.outside += bytes.len(),
@@ -335,7 +337,7 @@ impl Writer {
         }
     }
 
-    /// Appends bytes as they are, without a copy if they are many.
+    /// Appends raw bytes. A chunked writer does not copy large values.
     pub fn raw_bytes(&mut self, bytes: &Bytes) {
         if self.mode == Mode::Chunked && bytes.len() >= CHUNK_BYTES_MIN {
             self.cuts.push((self.buffer.len(), Chunk::Bytes(bytes.clone())));

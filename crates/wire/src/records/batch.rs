@@ -1,4 +1,4 @@
-//! Pure. One record batch, in place.
+//! Zero-copy access to a record batch.
 use std::ops::{ControlFlow, Deref};
 
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use super::header::{ATTRIBUTES_AT, HEADER_BYTES};
 use super::walk::walk_batch;
 use super::{BatchError, BatchHeader, CompressionType, RecordReader, compression};
 
-/// A whole batch in borrowed bytes. Derefs to its [`BatchHeader`].
+/// A borrowed, complete batch. Derefs to its [`BatchHeader`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchView<'a> {
     header: BatchHeader,
@@ -16,11 +16,11 @@ pub struct BatchView<'a> {
 }
 
 impl<'a> BatchView<'a> {
-    /// The batch at the start of `bytes`; more may follow.
+    /// Parses the batch at the start of `bytes`, ignoring anything after it.
     ///
     /// # Errors
-    /// The same as [`BatchHeader::read`], and `Truncated` when the batch is not complete. The checksum is not
-    /// compared: see [`BatchView::check_crc`].
+    /// The same as [`BatchHeader::read`], and `Truncated` if the batch is incomplete. The checksum
+    /// is not verified; see [`BatchView::check_crc`].
     pub fn first(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let needed = BatchHeader::batch_bytes(bytes)?.unwrap_or(HEADER_BYTES);
         let Some(bytes) = bytes.get(..needed) else {
@@ -30,36 +30,36 @@ impl<'a> BatchView<'a> {
         Ok(BatchView { header, bytes })
     }
 
-    /// The decoded header.
+    /// Returns the decoded header.
     pub fn header(&self) -> &BatchHeader {
         &self.header
     }
 
-    /// The whole batch.
+    /// Returns the bytes of the whole batch.
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// The bytes after the header: records, or a compressed stream of them.
+    /// Returns the bytes after the header, which hold the possibly compressed records.
     pub fn body(&self) -> &'a [u8] {
         &self.bytes[HEADER_BYTES..]
     }
 
-    /// CRC32C of the bytes the checksum covers.
+    /// Computes the CRC32C of the bytes that the checksum covers.
     pub fn compute_crc(&self) -> u32 {
         crc32c(&self.bytes[ATTRIBUTES_AT..])
     }
 
-    /// Compares the checksum in the header with the bytes.
+    /// Verifies the checksum.
     ///
     /// # Errors
-    /// `Crc`.
+    /// Returns `Crc` on a mismatch.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let (stored, computed) = (self.header.crc, self.compute_crc());
         if stored == computed { Ok(()) } else { Err(BatchError::Crc { stored, computed }) }
     }
 
-    /// The records of an uncompressed batch, borrowed. `None` when the batch is compressed.
+    /// Borrows the records of an uncompressed batch. Returns `None` if the batch is compressed.
     ///
     /// # Errors
     /// `UnknownCompression`, `Count`.
@@ -70,7 +70,8 @@ impl<'a> BatchView<'a> {
         RecordViews::new(&self.header, self.body()).map(Some)
     }
 
-    /// The records, decompressed first where needed. `bytes_max` bounds the size of the decompressed records.
+    /// Returns the records, decompressing them if necessary. `bytes_max` limits their decompressed
+    /// size.
     ///
     /// # Errors
     /// `UnknownCompression`, `Count`, `Compression`.
@@ -86,8 +87,9 @@ impl<'a> BatchView<'a> {
         RecordReader::new(&self.header, Bytes::copy_from_slice(self.body()))
     }
 
-    /// Offset and timestamp of the first record for which `is_wanted` holds. Nothing is held in memory: a compressed
-    /// batch is read as far as that record, and fails at one of more than `record_bytes_max` bytes before it.
+    /// Returns the offset and timestamp of the first record that satisfies `is_wanted`, if any. A
+    /// compressed batch is streamed only as far as that record, and the search fails if it reaches
+    /// a record larger than `record_bytes_max` bytes.
     ///
     /// # Errors
     /// `UnknownCompression`, `Count`, `Compression`, `Record`, `BytesAfterLastRecord`.
@@ -115,7 +117,7 @@ impl<'a> BatchView<'a> {
         })
     }
 
-    /// The sequence of a record of this batch, or [`super::NO_SEQUENCE`].
+    /// Returns the sequence number of the record at `offset_delta`, or [`super::NO_SEQUENCE`].
     pub fn sequence_of(&self, offset_delta: i32) -> i32 {
         if self.header.base_sequence == super::NO_SEQUENCE {
             return super::NO_SEQUENCE;
@@ -140,7 +142,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// The batch at the start of `bytes`; more may follow. Nothing is copied.
+    /// Parses the batch at the start of `bytes` without copying, ignoring anything after it.
     ///
     /// # Errors
     /// The same as [`BatchView::first`].
@@ -149,20 +151,20 @@ impl Batch {
         Ok(Batch { header: view.header, bytes: bytes.slice(..view.bytes.len()) })
     }
 
-    /// The batch, borrowed.
+    /// Returns a borrowed view of the batch.
     pub fn view(&self) -> BatchView<'_> {
         BatchView { header: self.header, bytes: &self.bytes }
     }
 
-    /// The whole batch.
+    /// Returns the bytes of the whole batch.
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// Compares the checksum in the header with the bytes.
+    /// Verifies the checksum.
     ///
     /// # Errors
-    /// `Crc`.
+    /// Returns `Crc` on a mismatch.
     pub fn check_crc(&self) -> Result<(), BatchError> {
         self.view().check_crc()
     }
@@ -175,7 +177,8 @@ impl Batch {
         RecordReader::new(&self.header, self.bytes.slice(HEADER_BYTES..))
     }
 
-    /// The records: slices of this batch, or of one decompressed buffer of at most `bytes_max` bytes.
+    /// Returns the records as slices of this batch, or of one decompressed buffer of at most
+    /// `bytes_max` bytes.
     ///
     /// # Errors
     /// `UnknownCompression`, `Count`, `Compression`.
@@ -195,8 +198,9 @@ impl Deref for Batch {
     }
 }
 
-/// True when `bytes` begin with a whole message of format 0 or 1. The message's own checksum decides: bytes with
-/// an old format's number may be half a batch, the rest of which a crash left as zeros.
+/// Returns whether `bytes` starts with a complete message in format 0 or 1. Verifies the message's
+/// checksum, because an old magic byte could also come from a partially written batch that a crash
+/// left padded with zeros.
 pub fn is_old_message(bytes: &[u8]) -> bool {
     const SIZE_AT: usize = 8;
     const CRC_AT: usize = 12;
@@ -211,7 +215,7 @@ pub fn is_old_message(bytes: &[u8]) -> bool {
         && u32::from_be_bytes(*crc) == crc_fast::crc32_iso_hdlc(rest)
 }
 
-/// CRC32C (Castagnoli), the checksum of batches.
+/// Computes CRC32C (Castagnoli), the batch checksum.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
@@ -220,7 +224,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    /// Neither key nor value, format 1, at time 0.
+    /// Builds a format 1 message with a null key, a null value and timestamp 0.
     fn old_message() -> Vec<u8> {
         let mut message = vec![0; 8];
         message.extend(22i32.to_be_bytes());

@@ -1,11 +1,13 @@
-//! Pure. Batches one after another, as fetch responses and segments hold them.
+//! Iterators over consecutive batches, as found in fetch responses and log segments.
 //!
-//! The last batch may be cut off: a fetch ends where its byte limit says, a segment where a crash stopped it.
+//! The last batch may be incomplete, because a fetch stops at its byte limit and a crash can
+//! interrupt a segment write.
 use bytes::Bytes;
 
 use super::{Batch, BatchError, BatchView};
 
-/// Iterates over the batches in a slice. Ends before a cut-off tail; ends after the first error.
+/// An iterator over the batches in a slice. It stops before an incomplete batch or after the first
+/// error.
 #[derive(Clone, Debug)]
 pub struct BatchViews<'a> {
     rest: &'a [u8],
@@ -18,8 +20,8 @@ impl<'a> BatchViews<'a> {
         BatchViews { rest: bytes, failed: false }
     }
 
-    /// The bytes that are left. After the iterator has ended without an error: the cut-off tail, empty when there
-    /// is none.
+    /// Returns the unread bytes. If the iterator ended without an error, these are the incomplete
+    /// trailing batch, if any.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -59,7 +61,7 @@ impl Batches {
         Batches { rest: bytes, failed: false }
     }
 
-    /// The bytes that are left; see [`BatchViews::rest`].
+    /// Returns the unread bytes. See [`BatchViews::rest`].
     pub fn rest(&self) -> &Bytes {
         &self.rest
     }

@@ -1,6 +1,6 @@
-//! Pure. Writes record batches: the producer's, the log's own, and control batches.
+//! Builds record batches for producers, for the log itself and for control records.
 //!
-//! Records are encoded as they come; compression happens once, in [`BatchBuilder::build`].
+//! Records are encoded as they are appended. They are compressed once, in [`BatchBuilder::build`].
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::batch::crc32c;
@@ -13,7 +13,7 @@ use super::{
     TimestampType, compression,
 };
 
-/// Bytes a record takes beyond key, value and headers, at most.
+/// Maximum size of a record in addition to its key, value and headers.
 const RECORD_OVERHEAD_MAX: usize = 21;
 
 /// The header of a new batch.
@@ -27,7 +27,7 @@ pub struct BatchOptions {
     pub compression: Compression,
     /// Timestamp of every record of a batch with LogAppendTime; `None` for CreateTime.
     pub log_append_time: Option<i64>,
-    /// Idempotent producer, or [`NO_PRODUCER_ID`].
+    /// The producer ID, or [`NO_PRODUCER_ID`].
     pub producer_id: i64,
     /// Epoch of the producer, or [`NO_PRODUCER_EPOCH`].
     pub producer_epoch: i16,
@@ -37,7 +37,8 @@ pub struct BatchOptions {
     pub is_transactional: bool,
     /// True for control records.
     pub is_control: bool,
-    /// Time from which tombstones and markers of the batch may be removed (KIP-534).
+    /// The time after which the batch's tombstones and markers may be removed (KIP-534), in
+    /// milliseconds since the Unix epoch, if set.
     pub delete_horizon_ms: Option<i64>,
 }
 
@@ -58,7 +59,7 @@ impl Default for BatchOptions {
     }
 }
 
-/// An error of a batch that can't be written.
+/// An error from building a batch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BuildError {
@@ -68,12 +69,12 @@ pub enum BuildError {
         /// The timestamp.
         timestamp: i64,
     },
-    /// An offset that is not above the one before it.
+    /// An offset is not greater than the previous offset.
     #[error("illegal offset {offset} following previous offset {last_offset}")]
     OffsetOrder {
         /// The offset.
         offset: i64,
-        /// The record before it, or one before the base offset.
+        /// The previous record's offset, or the base offset minus one.
         last_offset: i64,
     },
     /// An offset too far from the base offset.
@@ -84,7 +85,7 @@ pub enum BuildError {
         /// The batch's base offset.
         base_offset: i64,
     },
-    /// A record or batch of more bytes than a length field can say.
+    /// A record or batch is too large for its length field.
     #[error("a record or batch of {size} bytes is too large for the format")]
     TooLarge {
         /// The size it would have.
@@ -108,7 +109,7 @@ pub enum BuildError {
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     options: BatchOptions,
-    /// Room for the header, then the records.
+    /// Space for the header, followed by the records.
     bytes: Vec<u8>,
     base_timestamp: Option<i64>,
     max_timestamp: i64,
@@ -117,12 +118,12 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// An empty batch.
+    /// Creates an empty batch.
     pub fn new(options: BatchOptions) -> Self {
         Self::with_capacity(options, 1024)
     }
 
-    /// An empty batch with room for so many bytes.
+    /// Creates an empty batch with `capacity` bytes preallocated.
     pub fn with_capacity(options: BatchOptions, capacity: usize) -> Self {
         let mut bytes = Vec::with_capacity(capacity.max(HEADER_BYTES));
         bytes.resize(HEADER_BYTES, 0);
@@ -136,10 +137,10 @@ impl BatchBuilder {
         }
     }
 
-    /// Adds a record with the next offset.
+    /// Appends a record at the next offset.
     ///
     /// # Errors
-    /// `Timestamp`, `OffsetDelta`, `TooLarge`; the batch is then as before.
+    /// `Timestamp`, `OffsetDelta`, `TooLarge`. The batch is unchanged after an error.
     pub fn append(
         &mut self,
         timestamp: i64,
@@ -150,10 +151,11 @@ impl BatchBuilder {
         self.append_at(self.last_offset.wrapping_add(1), timestamp, key, value, headers)
     }
 
-    /// Adds a record with this offset, which must be above the last one: compaction leaves gaps.
+    /// Appends a record at `offset`, which must be greater than the last offset. Gaps are allowed,
+    /// because compaction creates them.
     ///
     /// # Errors
-    /// As [`BatchBuilder::append`], and `OffsetOrder`.
+    /// The same as [`BatchBuilder::append`], and `OffsetOrder`.
     pub fn append_at(
         &mut self,
         offset: i64,
@@ -191,33 +193,33 @@ impl BatchBuilder {
         Ok(())
     }
 
-    /// Records so far.
+    /// Returns the number of records.
     pub fn count(&self) -> i32 {
         self.count
     }
 
-    /// True while there are no records.
+    /// Returns true if there are no records.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Offset of the last record, or one before the base offset.
+    /// Returns the last record's offset, or the base offset minus one if the batch is empty.
     pub fn last_offset(&self) -> i64 {
         self.last_offset
     }
 
-    /// Largest timestamp so far, or [`NO_TIMESTAMP`].
+    /// Returns the largest timestamp so far, or [`NO_TIMESTAMP`].
     pub fn max_timestamp(&self) -> i64 {
         self.max_timestamp
     }
 
-    /// Size of the batch if it were not compressed.
+    /// Returns the uncompressed size of the batch in bytes.
     pub fn uncompressed_bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The expected size of the batch, when records shrink to `ratio` of their size, with Kafka's safety margin of 5 %
-    /// for compressed ones.
+    /// Estimates the batch size in bytes, assuming that records compress to `ratio` of their size.
+    /// Adds Kafka's 5% safety margin if compression is enabled.
     pub fn estimated_bytes(&self, ratio: f32) -> usize {
         if self.options.compression.kind() == CompressionType::None {
             return self.bytes.len();
@@ -226,7 +228,7 @@ impl BatchBuilder {
         HEADER_BYTES + (records * f64::from(ratio) * 1.05) as usize
     }
 
-    /// Size the next record will have, uncompressed.
+    /// Returns the uncompressed size in bytes that this record would have if it were appended next.
     pub fn next_record_bytes(
         &self,
         timestamp: i64,
@@ -247,13 +249,14 @@ impl BatchBuilder {
         self.options.base_sequence = base_sequence;
     }
 
-    /// Makes the batch end at a later offset than its last record: a compacted batch keeps the range it had.
+    /// Extends the batch's offset range beyond its last record, so that a compacted batch keeps its
+    /// original range.
     pub fn set_last_offset(&mut self, offset: i64) {
         self.last_offset = self.last_offset.max(offset);
     }
 
-    /// Writes the batch. The bytes may still be patched, see [`super::BatchMut`]. A batch without records is a
-    /// bare header, as compaction leaves one behind to remember a producer.
+    /// Encodes the batch, which can still be patched with [`super::BatchMut`]. An empty batch is
+    /// just a header, like the ones that compaction retains to preserve producer state.
     ///
     /// # Errors
     /// `Compression`, `TooLarge`, `OffsetDelta` (after [`BatchBuilder::set_last_offset`]).
@@ -331,7 +334,7 @@ impl BatchBuilder {
     }
 }
 
-/// Size of a record, with its length field.
+/// Returns the encoded size of a record in bytes, including its length field.
 pub fn record_bytes(
     offset_delta: i32,
     timestamp_delta: i64,
@@ -343,7 +346,8 @@ pub fn record_bytes(
     varint_bytes(clamp(body)) + body
 }
 
-/// Size of a batch that holds this record alone, at most: what a producer compares with `max.request.size`.
+/// Returns an upper bound on the size in bytes of a batch that holds only this record. Producers
+/// compare it with `max.request.size`.
 pub fn record_bytes_max(
     key: Option<&[u8]>,
     value: Option<&[u8]>,
@@ -380,7 +384,7 @@ fn nullable_bytes(field: Option<&[u8]>) -> usize {
     }
 }
 
-/// Sizes that do not fit are refused before anything is written; here they only must not wrap.
+/// Saturates instead of wrapping. Oversized values are rejected before anything is written.
 fn clamp(size: usize) -> i32 {
     i32::try_from(size).unwrap_or(i32::MAX)
 }

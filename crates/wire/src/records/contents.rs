@@ -1,10 +1,11 @@
-//! Pure. The records of one batch, uncompressed.
+//! Access to the uncompressed records of a batch.
 use bytes::Bytes;
 
 use super::walk::{SliceSource, Source, walk};
 use super::{BatchError, BatchHeader, Record, RecordView};
 
-/// Most bytes that the records of a batch may have when uncompressed: as many as an array of Java holds.
+/// Maximum uncompressed size of a batch's records in bytes. This is the maximum length of a Java
+/// array.
 pub const RECORDS_BYTES_MAX: usize = 2_147_483_639;
 
 /// Iterates over records in a slice. Ends after the first error. After the last record it reports bytes that are
@@ -70,7 +71,7 @@ impl Records {
         Ok(Records { header: *header, buffer })
     }
 
-    /// The records, borrowed.
+    /// Returns an iterator over borrowed records.
     pub fn views(&self) -> RecordViews<'_> {
         RecordViews {
             header: self.header,
@@ -80,12 +81,12 @@ impl Records {
         }
     }
 
-    /// The records as slices of the buffer.
+    /// Returns an iterator over records that share the buffer.
     pub fn iter(&self) -> impl Iterator<Item = Result<Record, BatchError>> + '_ {
         self.views().map(|view| view.map(|view| Record::slice(&self.buffer, &view)))
     }
 
-    /// Size of the uncompressed records.
+    /// Returns the uncompressed size of the records in bytes.
     pub fn size(&self) -> usize {
         self.buffer.len()
     }

@@ -1,7 +1,7 @@
-//! Pure. Control records: markers among the records that consumers do not see.
+//! Control records, which are markers in the log that are hidden from applications.
 //!
-//! A control record's key is a version and a type. The values have schemas of their own, except the end of a
-//! transaction, which is small enough to be read here.
+//! A control record's key holds a version and a type. The values have their own schemas, except for
+//! the end transaction marker, which is simple enough to be parsed here.
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{BatchBuilder, BatchOptions, BuildError};
@@ -32,7 +32,7 @@ pub enum ControlType {
 }
 
 impl ControlType {
-    /// The value for a type from a key; `None` for types of later versions, which readers pass over.
+    /// Returns the type for an ID, or `None` for types from newer versions, which readers skip.
     pub const fn from_id(id: i16) -> Option<Self> {
         Some(match id {
             0 => ControlType::Abort,
@@ -46,22 +46,22 @@ impl ControlType {
         })
     }
 
-    /// The type in the key.
+    /// Returns the type ID stored in the key.
     pub const fn id(self) -> i16 {
         self as i16
     }
 
-    /// The key of a control record of this type.
+    /// Returns the key of a control record of this type.
     pub fn key(self) -> [u8; 4] {
         let [version_high, version_low] = KEY_VERSION.to_be_bytes();
         let [id_high, id_low] = self.id().to_be_bytes();
         [version_high, version_low, id_high, id_low]
     }
 
-    /// Reads the key of a control record. `Ok(None)` for a type this version does not know.
+    /// Parses a control record's key. Returns `Ok(None)` for an unrecognized type.
     ///
     /// # Errors
-    /// The key's length or version when it is no key of a control record.
+    /// Fails if the key is too short or its version is negative.
     pub fn from_key(key: Option<&[u8]>) -> Result<Option<Self>, ControlError> {
         let key = key.unwrap_or_default();
         let Some(&[version_high, version_low, id_high, id_low]) = key.first_chunk() else {
@@ -79,13 +79,13 @@ impl ControlType {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ControlError {
-    /// The key has no room for version and type.
+    /// The key is too short to hold a version and a type.
     #[error("a control record key must have at least 4 bytes, found {length}")]
     ShortKey {
         /// Bytes found.
         length: usize,
     },
-    /// The value has no room for its fields.
+    /// The value is too short to hold its fields.
     #[error("an end transaction marker must have at least 6 bytes, found {length}")]
     ShortValue {
         /// Bytes found.
@@ -97,12 +97,12 @@ pub enum ControlError {
         /// The version found.
         version: i16,
     },
-    /// A marker whose key says it is none.
-    #[error("a control record of another type than COMMIT or ABORT is no end transaction marker")]
+    /// The control record is not a commit or abort marker.
+    #[error("an end transaction marker must be a control record of type COMMIT or ABORT")]
     NotAMarker,
 }
 
-/// The end of a transaction.
+/// The commit or abort marker that ends a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndTransactionMarker {
     /// True for a committed transaction, false for an aborted one.
@@ -112,12 +112,12 @@ pub struct EndTransactionMarker {
 }
 
 impl EndTransactionMarker {
-    /// The type in the key.
+    /// Returns the control record type.
     pub const fn control_type(&self) -> ControlType {
         if self.is_commit { ControlType::Commit } else { ControlType::Abort }
     }
 
-    /// The value of the control record.
+    /// Encodes the control record's value.
     pub fn value(&self) -> Bytes {
         let mut value = BytesMut::with_capacity(6);
         value.put_i16(END_TRANSACTION_VERSION);
@@ -125,10 +125,11 @@ impl EndTransactionMarker {
         value.freeze()
     }
 
-    /// Reads key and value of a control record.
+    /// Parses a marker from a control record's key and value. As in Kafka, newer versions are read
+    /// as the latest known version.
     ///
     /// # Errors
-    /// See [`ControlError`]. Versions above the known one are read as the known one, as Kafka does.
+    /// See [`ControlError`].
     pub fn read(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Self, ControlError> {
         let is_commit = match ControlType::from_key(key)? {
             Some(ControlType::Commit) => true,
@@ -149,7 +150,7 @@ impl EndTransactionMarker {
         })
     }
 
-    /// A batch with this marker alone, as the coordinator's `WriteTxnMarkers` has it written.
+    /// Builds a batch that holds only this marker, as written for a `WriteTxnMarkers` request.
     ///
     /// # Errors
     /// `Timestamp` for a timestamp below -1.
@@ -172,7 +173,7 @@ impl EndTransactionMarker {
     }
 }
 
-/// A control batch with these records. `options` gives its other properties.
+/// Builds a control batch from `records`. `options` supplies the other header fields.
 ///
 /// # Errors
 /// The same as [`BatchBuilder::append`].

@@ -1,4 +1,4 @@
-//! Pure. Why a batch or a record is refused, with the facts, and the error code Kafka answers with.
+//! Errors for invalid batches and records, and the Kafka error codes that they map to.
 use super::compression::CompressionError;
 use crate::ErrorCode;
 
@@ -6,12 +6,12 @@ use crate::ErrorCode;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BatchError {
-    /// The bytes end before the batch does.
-    #[error("the batch needs {needed} bytes, only {available} are there")]
+    /// The input ends in the middle of the batch.
+    #[error("the batch needs {needed} bytes, only {available} are available")]
     Truncated {
-        /// Bytes the batch needs, as far as is known.
+        /// The minimum number of bytes known to be needed.
         needed: usize,
-        /// Bytes that are there.
+        /// The number of bytes available.
         available: usize,
     },
     /// The length field is too small for any batch.
@@ -19,22 +19,22 @@ pub enum BatchError {
     Length {
         /// The length field's value.
         length: i32,
-        /// The smallest value that would do.
+        /// The smallest valid length.
         minimum: i32,
     },
-    /// The length field says more than a batch with its first twelve bytes can have.
+    /// The length field plus the 12-byte prefix exceeds the maximum batch size.
     #[error("record size {length} exceeds the largest allowable message size")]
     LengthOverflow {
         /// The length field's value.
         length: i32,
     },
-    /// The magic byte is none that Kafka ever used.
+    /// The magic byte does not match any Kafka message format.
     #[error("invalid magic found in record: {magic}")]
     Magic {
         /// The magic byte.
         magic: i8,
     },
-    /// A message set of the formats before record batches, which Kafka 4 no longer takes.
+    /// A legacy message set, which Kafka 4 no longer accepts.
     #[error("message format {magic} is no longer supported")]
     OldMagic {
         /// 0 or 1.
@@ -60,7 +60,7 @@ pub enum BatchError {
         /// The base offset found.
         base_offset: i64,
     },
-    /// The last offset lies before the base offset.
+    /// The last offset is less than the base offset.
     #[error("batch has an invalid offset range: [{base_offset}, {last_offset}]")]
     OffsetRange {
         /// Base offset.
@@ -99,13 +99,13 @@ pub enum BatchError {
         /// Producer id found.
         producer_id: i64,
     },
-    /// A timestamp below -1 in a batch that has to be written again.
+    /// A timestamp is below -1 in a batch that must be rebuilt.
     #[error("invalid negative timestamp {timestamp}")]
     Timestamp {
         /// The timestamp found.
         timestamp: i64,
     },
-    /// The batch is larger than the topic takes.
+    /// The batch exceeds the topic's size limit.
     #[error(
         "the record batch is {size} bytes, which exceeds the maximum configured value of {maximum}"
     )]
@@ -121,7 +121,7 @@ pub enum BatchError {
         /// The three low bits of the attributes.
         id: u8,
     },
-    /// zstd in a request version that may not carry it.
+    /// The batch uses zstd, but the request version does not support it.
     #[error("produce requests with version {version} are not allowed to use ZStandard compression")]
     ZstdNotAllowed {
         /// Version of the produce request.
@@ -139,7 +139,7 @@ pub enum BatchError {
         /// Records that were read.
         count: i32,
     },
-    /// Records that decode well but break the topic's rules, one entry for each.
+    /// Some records are well-formed but violate the topic's rules. There is one entry per record.
     #[error("one or more records have been rejected ({} in total)", .0.len())]
     Records(Vec<super::validate::RecordFault>),
     /// The records of a compressed batch are too large in total.
@@ -151,7 +151,7 @@ pub enum BatchError {
 }
 
 impl BatchError {
-    /// The code a broker answers a produce request with.
+    /// Returns the error code for a Produce response.
     pub fn error_code(&self) -> ErrorCode {
         match self {
             BatchError::Truncated { .. }
@@ -173,7 +173,7 @@ impl BatchError {
                 ErrorCode::MessageTooLarge
             }
             BatchError::ZstdNotAllowed { .. } => ErrorCode::UnsupportedCompressionType,
-            // Kafka lets these escape as unexpected exceptions, and answers so.
+            // Kafka treats these as unexpected exceptions and responds accordingly.
             BatchError::UnknownCompression { .. }
             | BatchError::LengthOverflow { .. }
             | BatchError::Compression(_)
@@ -193,7 +193,7 @@ pub enum RecordError {
     /// A variable-length number has too many bytes.
     #[error("found invalid record structure: a variable-length number is too long")]
     Varint,
-    /// The record's length is negative or more than what is left.
+    /// The record's length is negative or exceeds the remaining bytes.
     #[error("invalid record size {size}, {remaining} bytes are left")]
     Size {
         /// The length found.
@@ -209,7 +209,7 @@ pub enum RecordError {
         /// The caller's limit.
         maximum: usize,
     },
-    /// A field reaches over the end of its record.
+    /// A field extends past the end of its record.
     #[error("found invalid record structure: a field of {length} bytes where {remaining} are left")]
     Field {
         /// The field's length.
@@ -224,7 +224,7 @@ pub enum RecordError {
     Unread {
         /// The record's length.
         expected: usize,
-        /// Bytes its fields take.
+        /// The total size of the record's fields.
         read: usize,
     },
     /// The number of headers is negative or more than could fit.

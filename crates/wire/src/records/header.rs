@@ -1,29 +1,29 @@
-//! Pure. The 61 bytes before the records of a batch.
+//! The 61-byte record batch header.
 //!
-//! Base offset and partition leader epoch lie outside the checksum, so that a leader can set them for free;
-//! everything from the attributes on is inside.
+//! The checksum does not cover the base offset or the partition leader epoch, so a leader can set
+//! them without recomputing it. It covers everything from the attributes onward.
 use super::BatchError;
 use super::batch::crc32c;
 use super::compression::CompressionType;
 
-/// Bytes of a batch before its first record.
+/// The size of the batch header in bytes.
 pub const HEADER_BYTES: usize = 61;
 /// Bytes that the length field does not count: base offset and the field itself.
 pub const LENGTH_OVERHEAD_BYTES: usize = 12;
 /// The format this module reads and writes.
 pub const MAGIC: i8 = 2;
-/// A record without a timestamp.
+/// The timestamp of a record that has none.
 pub const NO_TIMESTAMP: i64 = -1;
-/// A batch of no idempotent producer.
+/// The producer ID in a batch from a non-idempotent producer.
 pub const NO_PRODUCER_ID: i64 = -1;
 /// The epoch that goes with [`NO_PRODUCER_ID`].
 pub const NO_PRODUCER_EPOCH: i16 = -1;
 /// The sequence that goes with [`NO_PRODUCER_ID`].
 pub const NO_SEQUENCE: i32 = -1;
-/// A batch that no leader has appended yet.
+/// The leader epoch of a batch that no leader has appended yet.
 pub const NO_PARTITION_LEADER_EPOCH: i32 = -1;
 
-/// The least valid length: the smallest message of format 0.
+/// The minimum valid length, which is that of the smallest format 0 message.
 const LENGTH_MIN: i32 = 14;
 
 pub(super) const LENGTH_AT: usize = 8;
@@ -39,18 +39,18 @@ pub(super) const PRODUCER_EPOCH_AT: usize = 51;
 pub(super) const BASE_SEQUENCE_AT: usize = 53;
 pub(super) const COUNT_AT: usize = 57;
 
-/// The clock of a batch's timestamps.
+/// The source of a batch's timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimestampType {
     /// The producer's clock.
     #[default]
     CreateTime,
-    /// The broker's clock when it appended: every record has the batch's maximum timestamp.
+    /// The broker's clock at append time. Every record has the batch's maximum timestamp.
     LogAppendTime,
 }
 
 impl TimestampType {
-    /// Kafka's name, as the configuration `message.timestamp.type` spells it.
+    /// Returns the name used in `message.timestamp.type`.
     pub const fn name(self) -> &'static str {
         match self {
             TimestampType::CreateTime => "CreateTime",
@@ -58,7 +58,7 @@ impl TimestampType {
         }
     }
 
-    /// The value for a name of `message.timestamp.type`.
+    /// Parses a `message.timestamp.type` value. Returns `None` if it is unknown.
     pub fn from_name(name: &str) -> Option<Self> {
         [TimestampType::CreateTime, TimestampType::LogAppendTime]
             .into_iter()
@@ -77,13 +77,13 @@ impl Attributes {
     const CONTROL: i16 = 0x20;
     const DELETE_HORIZON: i16 = 0x40;
 
-    /// The codec of the records.
+    /// Returns the compression codec. Fails if its ID is unknown.
     pub fn compression(self) -> Result<CompressionType, BatchError> {
         let id = (self.0 & Self::COMPRESSION) as u8;
         CompressionType::from_id(id).ok_or(BatchError::UnknownCompression { id })
     }
 
-    /// The clock of the timestamps.
+    /// Returns the timestamp type.
     pub const fn timestamp_type(self) -> TimestampType {
         if self.0 & Self::LOG_APPEND_TIME != 0 {
             TimestampType::LogAppendTime
@@ -92,46 +92,46 @@ impl Attributes {
         }
     }
 
-    /// True when the batch belongs to a transaction.
+    /// Returns whether the batch belongs to a transaction.
     pub const fn is_transactional(self) -> bool {
         self.0 & Self::TRANSACTIONAL != 0
     }
 
-    /// True when the batch holds control records.
+    /// Returns whether the batch holds control records.
     pub const fn is_control(self) -> bool {
         self.0 & Self::CONTROL != 0
     }
 
-    /// True when the base timestamp field holds a delete horizon (KIP-534).
+    /// Returns whether the base timestamp field holds a delete horizon (KIP-534).
     pub const fn has_delete_horizon(self) -> bool {
         self.0 & Self::DELETE_HORIZON != 0
     }
 
-    /// These bits with another codec.
+    /// Returns a copy with the given codec.
     #[must_use]
     pub const fn with_compression(self, kind: CompressionType) -> Self {
         Attributes((self.0 & !Self::COMPRESSION) | kind.id() as i16)
     }
 
-    /// These bits with another timestamp type.
+    /// Returns a copy with the given timestamp type.
     #[must_use]
     pub const fn with_timestamp_type(self, kind: TimestampType) -> Self {
         self.with(Self::LOG_APPEND_TIME, matches!(kind, TimestampType::LogAppendTime))
     }
 
-    /// These bits with the transactional bit set or cleared.
+    /// Returns a copy with the transactional bit set or cleared.
     #[must_use]
     pub const fn with_transactional(self, set: bool) -> Self {
         self.with(Self::TRANSACTIONAL, set)
     }
 
-    /// These bits with the control bit set or cleared.
+    /// Returns a copy with the control bit set or cleared.
     #[must_use]
     pub const fn with_control(self, set: bool) -> Self {
         self.with(Self::CONTROL, set)
     }
 
-    /// These bits with the delete horizon bit set or cleared.
+    /// Returns a copy with the delete horizon bit set or cleared.
     #[must_use]
     pub const fn with_delete_horizon(self, set: bool) -> Self {
         self.with(Self::DELETE_HORIZON, set)
@@ -142,7 +142,7 @@ impl Attributes {
     }
 }
 
-/// The header of a batch, decoded.
+/// A decoded batch header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// Offset of the first record, whether or not compaction has removed it.
@@ -161,22 +161,23 @@ pub struct BatchHeader {
     pub base_timestamp: i64,
     /// Largest timestamp of the records, or the append time.
     pub max_timestamp: i64,
-    /// Idempotent producer, or [`NO_PRODUCER_ID`].
+    /// The producer ID, or [`NO_PRODUCER_ID`].
     pub producer_id: i64,
     /// Epoch of the producer.
     pub producer_epoch: i16,
     /// Sequence of the first record.
     pub base_sequence: i32,
-    /// Records in the batch.
+    /// The number of records.
     pub count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the header at the start of `bytes`. The records need not be there, so that a log can be scanned
-    /// header by header.
+    /// Parses the header at the start of `bytes`. The records do not have to be present, so a log
+    /// can be scanned by reading only headers.
     ///
     /// # Errors
-    /// `Truncated`, `Length`, `Magic` or `OldMagic`. The checksum and the rest of the fields are not judged here.
+    /// `Truncated`, `Length`, `Magic` or `OldMagic`. The checksum and the other fields are not
+    /// validated.
     pub fn read(bytes: &[u8]) -> Result<Self, BatchError> {
         let size = Self::batch_bytes(bytes)?
             .ok_or(BatchError::Truncated { needed: HEADER_BYTES, available: bytes.len() })?;
@@ -196,14 +197,14 @@ impl BatchHeader {
         Ok(Self::decode(header))
     }
 
-    /// The size of the batch (or old message) at the start of `bytes`: the length field and what it does not
-    /// count. `None` when fewer than 17 bytes are there.
+    /// Returns the total size in bytes of the batch or legacy message at the start of `bytes`, or
+    /// `None` if fewer than 17 bytes are available.
     ///
     /// # Errors
-    /// `Length` when it is too small for any format, `LengthOverflow` when it is too large for any batch, `Magic`
-    /// when the format is none.
+    /// `Length` if the length is too small for any format, `LengthOverflow` if it is too large for
+    /// any batch, and `Magic` if the format is unknown.
     pub fn batch_bytes(bytes: &[u8]) -> Result<Option<usize>, BatchError> {
-        // Kafka judges the length before it looks for the magic byte, and so reports it first.
+        // Kafka validates the length before the magic byte, so report errors in the same order.
         let Some(length) = bytes.get(LENGTH_AT..).and_then(|rest| rest.first_chunk()) else {
             return Ok(None);
         };
@@ -224,7 +225,7 @@ impl BatchHeader {
         Ok(Some(LENGTH_OVERHEAD_BYTES + length as usize))
     }
 
-    /// Decodes a header without judging it.
+    /// Decodes a header without validating it.
     pub fn decode(bytes: &[u8; HEADER_BYTES]) -> Self {
         BatchHeader {
             base_offset: i64::from_be_bytes(field(bytes, 0)),
@@ -242,7 +243,7 @@ impl BatchHeader {
         }
     }
 
-    /// The header's bytes, with the fields as they are.
+    /// Encodes the header without recomputing any field.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         let mut put = |at: usize, value: &[u8]| bytes[at..at + value.len()].copy_from_slice(value);
@@ -262,8 +263,8 @@ impl BatchHeader {
         bytes
     }
 
-    /// The batch without its records: what compaction leaves behind where a producer's last sequence or a range of
-    /// offsets must be remembered.
+    /// Returns this batch with all records removed. Compaction retains such a batch to preserve a
+    /// producer's last sequence number or an offset range.
     pub fn emptied(&self) -> [u8; HEADER_BYTES] {
         let mut header = BatchHeader {
             length: (HEADER_BYTES - LENGTH_OVERHEAD_BYTES) as i32,
@@ -279,22 +280,22 @@ impl BatchHeader {
         header.encode()
     }
 
-    /// Bytes of the whole batch.
+    /// Returns the size of the whole batch in bytes.
     pub const fn size(&self) -> usize {
         LENGTH_OVERHEAD_BYTES + self.length as usize
     }
 
-    /// Offset of the last record.
+    /// Returns the offset of the last record.
     pub const fn last_offset(&self) -> i64 {
         self.base_offset.wrapping_add(self.last_offset_delta as i64)
     }
 
-    /// Offset after the last record.
+    /// Returns the offset after the last record.
     pub const fn next_offset(&self) -> i64 {
         self.last_offset().wrapping_add(1)
     }
 
-    /// Sequence of the last record, or [`NO_SEQUENCE`].
+    /// Returns the sequence number of the last record, or [`NO_SEQUENCE`].
     pub const fn last_sequence(&self) -> i32 {
         if self.base_sequence == NO_SEQUENCE {
             return NO_SEQUENCE;
@@ -302,32 +303,33 @@ impl BatchHeader {
         increment_sequence(self.base_sequence, self.last_offset_delta)
     }
 
-    /// True when an idempotent producer wrote the batch.
+    /// Returns whether an idempotent producer wrote the batch.
     pub const fn has_producer_id(&self) -> bool {
         self.producer_id > NO_PRODUCER_ID
     }
 
-    /// Time from which tombstones and markers of this batch may be removed (KIP-534).
+    /// Returns the time after which the batch's tombstones and markers may be removed (KIP-534), in
+    /// milliseconds since the Unix epoch, if set.
     pub const fn delete_horizon_ms(&self) -> Option<i64> {
         if self.attributes.has_delete_horizon() { Some(self.base_timestamp) } else { None }
     }
 
-    /// True when the batch belongs to a transaction.
+    /// Returns whether the batch belongs to a transaction.
     pub const fn is_transactional(&self) -> bool {
         self.attributes.is_transactional()
     }
 
-    /// True when the batch holds control records.
+    /// Returns whether the batch holds control records.
     pub const fn is_control(&self) -> bool {
         self.attributes.is_control()
     }
 
-    /// The clock of the timestamps.
+    /// Returns the timestamp type.
     pub const fn timestamp_type(&self) -> TimestampType {
         self.attributes.timestamp_type()
     }
 
-    /// The timestamp of a record of this batch. A sum beyond the range wraps, as it does in Kafka.
+    /// Returns the timestamp of a record with `timestamp_delta`. Wraps on overflow, as in Kafka.
     pub const fn timestamp_of(&self, timestamp_delta: i64) -> i64 {
         match self.timestamp_type() {
             TimestampType::CreateTime => self.base_timestamp.wrapping_add(timestamp_delta),
@@ -336,7 +338,7 @@ impl BatchHeader {
     }
 }
 
-/// A sequence moved forward by `increment`; sequences wrap from `i32::MAX` to 0.
+/// Adds `increment` to a sequence number, wrapping from `i32::MAX` to 0.
 pub const fn increment_sequence(sequence: i32, increment: i32) -> i32 {
     if sequence > i32::MAX.wrapping_sub(increment) {
         return increment.wrapping_sub(i32::MAX.wrapping_sub(sequence)).wrapping_sub(1);
@@ -344,7 +346,7 @@ pub const fn increment_sequence(sequence: i32, increment: i32) -> i32 {
     sequence.wrapping_add(increment)
 }
 
-/// A sequence moved back by `decrement`; sequences wrap from 0 to `i32::MAX`.
+/// Subtracts `decrement` from a sequence number, wrapping from 0 to `i32::MAX`.
 pub const fn decrement_sequence(sequence: i32, decrement: i32) -> i32 {
     if sequence < decrement {
         return i32::MAX.wrapping_sub(decrement.wrapping_sub(sequence)).wrapping_add(1);

@@ -1,17 +1,19 @@
-//! Pure. Record batches, magic 2: read in place, checked, patched, built and compressed.
+//! Reading, validating, patching, building and compressing record batches (magic 2). Performs no
+//! I/O.
 //!
-//! Records are never copied: a [`BatchView`] borrows its bytes, a [`Batch`] owns a slice of the received buffer.
-//! Every length and count in the bytes is checked before it is used.
+//! Records are not copied: a [`BatchView`] borrows its bytes, and a [`Batch`] owns a slice of the
+//! received buffer. Every length and count in the input is checked before it is used.
 //!
 //! # Layout
-//! - `header`: the 61 bytes before the records, and the attribute bits
-//! - `batch`: one batch in place; `batches`: one after another, with a cut-off tail
-//! - `record`: one record; `contents`: the records of a batch; `reader`: the same in bounded memory;
-//!   `walk`: the one parser below all of them
-//! - `validate`: checks before an append; `patch`: changes in place
-//! - `builder`: writes batches; `rebuild`: writes one again; `control`: control records
-//! - `transaction`: producers and the ends of their transactions
-//! - `compression`: gzip, snappy, lz4, zstd
+//! - `header`: the 61-byte batch header and its attribute bits
+//! - `batch`, `batches`: a single batch; consecutive batches, the last of which may be incomplete
+//! - `record`, `contents`, `reader`: a single record; all records of a batch; streaming reads in
+//!   bounded memory
+//! - `walk`: the record parser that all readers share
+//! - `validate`, `patch`: validation before an append; in-place changes
+//! - `builder`, `rebuild`, `control`: building batches; rewriting batches; control records
+//! - `transaction`: producer identities and transaction outcomes
+//! - `compression`: gzip, snappy, lz4 and zstd
 mod batch;
 mod batches;
 mod builder;

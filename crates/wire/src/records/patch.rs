@@ -1,21 +1,21 @@
-//! Pure. Changes that a leader makes to a received batch, in place.
+//! In-place changes that a leader makes to a received batch.
 //!
-//! Offsets and leader epoch lie outside the checksum. Timestamps lie inside, so the checksum is computed again,
-//! but only when they change.
+//! The checksum does not cover the base offset or the leader epoch. It does cover the timestamps,
+//! so it is recomputed when they change.
 use super::batch::crc32c;
 use super::header::{
     ATTRIBUTES_AT, CRC_AT, HEADER_BYTES, LEADER_EPOCH_AT, MAX_TIMESTAMP_AT, TimestampType,
 };
 use super::{BatchError, BatchHeader, BatchView};
 
-/// A whole batch in bytes that may be changed.
+/// A mutable view of a complete batch.
 #[derive(Debug)]
 pub struct BatchMut<'a> {
     bytes: &'a mut [u8],
 }
 
 impl<'a> BatchMut<'a> {
-    /// The batch at the start of `bytes`; more may follow.
+    /// Parses the batch at the start of `bytes`, ignoring anything after it.
     ///
     /// # Errors
     /// The same as [`BatchView::first`].
@@ -24,7 +24,7 @@ impl<'a> BatchMut<'a> {
         Ok(BatchMut { bytes: &mut bytes[..size] })
     }
 
-    /// The header as it is now.
+    /// Returns the current header.
     pub fn header(&self) -> BatchHeader {
         BatchHeader::decode(
             self.bytes
@@ -33,23 +33,24 @@ impl<'a> BatchMut<'a> {
         )
     }
 
-    /// Moves the batch, so that its first record has this offset.
+    /// Sets the base offset, which shifts the offsets of all records.
     pub fn set_base_offset(&mut self, offset: i64) {
         self.put(0, &offset.to_be_bytes());
     }
 
-    /// Moves the batch, so that its last record has this offset.
+    /// Sets the base offset so that the last record has `offset`.
     pub fn set_last_offset(&mut self, offset: i64) {
         let delta = i64::from(self.header().last_offset_delta);
         self.set_base_offset(offset.wrapping_sub(delta));
     }
 
-    /// Sets the epoch of the leader that appends.
+    /// Sets the partition leader epoch.
     pub fn set_partition_leader_epoch(&mut self, epoch: i32) {
         self.put(LEADER_EPOCH_AT, &epoch.to_be_bytes());
     }
 
-    /// Sets timestamp type and maximum timestamp; computes the checksum again when that changes anything.
+    /// Sets the timestamp type and maximum timestamp, and recomputes the checksum if either
+    /// changed.
     pub fn set_max_timestamp(&mut self, kind: TimestampType, timestamp: i64) {
         let header = self.header();
         if header.timestamp_type() == kind && header.max_timestamp == timestamp {

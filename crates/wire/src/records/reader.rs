@@ -1,7 +1,8 @@
-//! Pure. Reads the records of a batch one by one, in memory that does not grow with the batch.
+//! Reads a batch's records one at a time, with memory use that is independent of the batch size.
 //!
-//! A few kilobytes of compressed data can hold gigabytes of records. The reader therefore decompresses one chunk at a
-//! time: [`CHUNK_BYTES`], or one record if that is larger. Records are slices of their chunk.
+//! A few kilobytes of compressed data can hold gigabytes of records. The reader therefore
+//! decompresses one chunk at a time: [`CHUNK_BYTES`], or one record if that is larger. Records are
+//! slices of their chunk.
 use std::io::{self, Read as _};
 
 use bytes::Bytes;
@@ -144,7 +145,8 @@ impl RecordReader {
             self.position = source.position();
         }
         self.records_left -= 1;
-        // The check precedes the last record, because a caller that has all records may not ask again.
+        // Check before returning the last record, because a caller that has all records may not
+        // call again.
         if self.records_left == 0 {
             self.check_end()?;
         }
@@ -197,7 +199,7 @@ impl RecordReader {
         self.count_decompressed(read)
     }
 
-    /// Moves `length` bytes ahead without holding them.
+    /// Skips `length` bytes without buffering them.
     fn discard(&mut self, length: usize) -> Result<(), BatchError> {
         let buffered = length.min(self.chunk.len() - self.position);
         self.position += buffered;

@@ -1,6 +1,7 @@
-//! Pure. Writes a batch again: with another codec, with offsets that count up, or with fewer records.
+//! Rewrites a batch to change its codec, make its offsets consecutive or remove records.
 //!
-//! Records stream from the decompressor into the compressor, so memory grows only with the compressed output.
+//! Records stream from the decompressor into the compressor, so memory grows only with the
+//! compressed output.
 use bytes::BytesMut;
 
 #[cfg(doc)]
@@ -14,12 +15,15 @@ use super::{
 /// Uncompressed bytes that are buffered. A smaller batch is compressed in one step.
 const BUFFER_BYTES: usize = 4 << 20;
 
-/// Decodes the records of `batch` and writes them again, numbered from the batch's base offset without gaps, with
-/// this codec. Producer, flags, leader epoch and timestamps stay. For a broker whose `compression.type` is not the
-/// producer's, and for producers whose offsets don't count up by one. `bytes_max` bounds the decompressed records.
+/// Rewrites `batch` with the given codec and with consecutive offsets starting at its base offset.
+/// Preserves the producer fields, flags, leader epoch and timestamps. `bytes_max` limits the
+/// decompressed size.
+///
+/// Brokers use this when `compression.type` differs from the producer's codec, or when a producer
+/// sends non-consecutive offsets.
 ///
 /// # Errors
-/// Errors of [`BatchView::records`], of its iterator and of [`BatchBuilder`], as a `BatchError`.
+/// Any error from [`BatchView::records`], its iterator or [`BatchBuilder`], as a `BatchError`.
 pub fn rebuild(
     batch: &BatchView<'_>,
     compression: Compression,
@@ -28,8 +32,9 @@ pub fn rebuild(
     renumber(batch, batch.reader()?.with_batch_limit(bytes_max), compression, usize::MAX)
 }
 
-/// Does the same as [`rebuild`] for records of any total size, and gives up early when the new batch grows beyond
-/// `output_bytes_max`. The limit is checked every few megabytes, so the caller must still check the result's size.
+/// Like [`rebuild`], but with no limit on the decompressed size. Instead, it fails early if the new
+/// batch exceeds `output_bytes_max`. That limit is checked only every few megabytes, so the caller
+/// must still check the result's size.
 ///
 /// # Errors
 /// The same as [`rebuild`], and `TooLarge`.
@@ -55,8 +60,8 @@ fn renumber(
     writer.finish()
 }
 
-/// Writes the batch again with the records for which `is_kept` holds, as [`with_records`] does. `None` when no record is
-/// kept: see [`BatchHeader::emptied`].
+/// Like [`with_records`], but keeps the records that satisfy `is_kept`. Returns `None` if no record
+/// is kept; see [`BatchHeader::emptied`].
 ///
 /// # Errors
 /// The same as [`rebuild`].
@@ -81,12 +86,13 @@ pub fn retain(
     writer.finish().map(Some)
 }
 
-/// Writes the batch again with these of its records, for a log cleaner. Offsets stay, and so does the range of the
-/// batch, so that followers and producers see no other numbers. A delete horizon, where one is given, takes the place
-/// of the base timestamp (KIP-534). For a batch without records see [`BatchHeader::emptied`].
+/// Rewrites the batch with a subset of its records, for the log cleaner. Preserves the records'
+/// offsets and the batch's offset range, so that followers and producers see the same offsets and
+/// sequence numbers. If a delete horizon is given, it replaces the base timestamp (KIP-534). To
+/// remove all records, use [`BatchHeader::emptied`].
 ///
 /// # Errors
-/// Errors of [`BatchBuilder`], as a `BatchError`.
+/// Any error from [`BatchBuilder`], as a `BatchError`.
 pub fn with_records(
     batch: &BatchView<'_>,
     records: &[RecordView<'_>],
@@ -144,7 +150,7 @@ impl Writer {
     }
 }
 
-/// The options of `batch`, without its codec.
+/// Returns builder options that match `batch`, except for its codec.
 fn options_of(batch: &BatchView<'_>) -> BatchOptions {
     let header = batch.header();
     BatchOptions {

@@ -1,11 +1,11 @@
-//! Pure. One record, borrowed or as slices of a shared buffer.
+//! A single record, either borrowed or held as slices of a shared buffer.
 use std::borrow::Cow;
 
 use bytes::Bytes;
 
 use super::walk::{Shape, SliceSource, Source, Span, read_span, read_varint};
 
-/// A record that lies in someone else's bytes.
+/// A borrowed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordView<'a> {
     /// Offset in the partition.
@@ -34,13 +34,13 @@ impl<'a> RecordView<'a> {
         }
     }
 
-    /// The headers, in order; keys may repeat.
+    /// Returns the headers in order. Keys may repeat.
     pub fn headers(&self) -> Headers<'a> {
         self.headers
     }
 }
 
-/// A header of a record, borrowed.
+/// A borrowed record header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeaderView<'a> {
     /// The key's bytes, UTF-8 by convention.
@@ -64,7 +64,7 @@ impl<'a> Iterator for Headers<'a> {
             return None;
         }
         self.left -= 1;
-        // The record was walked before it was handed out, so these reads succeed.
+        // The record has already been validated, so these reads cannot fail.
         let mut source = SliceSource::new(self.bytes, 0);
         let key_length = read_varint(&mut source).ok()?;
         let key_start = source.position();
@@ -111,12 +111,12 @@ pub struct RecordHeader {
 }
 
 impl RecordHeader {
-    /// The key as text, with what is not UTF-8 replaced.
+    /// Returns the key as a string, replacing invalid UTF-8.
     pub fn key_text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.key)
     }
 
-    /// The header, borrowed.
+    /// Returns a borrowed view of the header.
     pub fn view(&self) -> HeaderView<'_> {
         HeaderView { key: &self.key, value: self.value.as_deref() }
     }

@@ -1,4 +1,4 @@
-//! Pure. Producers and the ends of their transactions, as batches name them.
+//! Producer identities and transaction outcomes, as recorded in batches.
 use super::EndTransactionMarker;
 
 /// A producer id with one of its epochs.
@@ -11,11 +11,11 @@ pub struct ProducerEpoch {
 }
 
 impl ProducerEpoch {
-    /// No producer, as responses encode it.
+    /// The value that responses use for "no producer".
     pub const NONE: Self = Self { producer_id: -1, producer_epoch: -1 };
 }
 
-/// End of a producer's transaction, as in its marker.
+/// A completed transaction, as described by its marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct EndedTransaction {
     /// Producer of the transaction.
@@ -24,12 +24,13 @@ pub struct EndedTransaction {
     pub is_commit: bool,
     /// Epoch of the transaction coordinator.
     pub coordinator_epoch: i32,
-    /// `transaction.version` with which the transaction has ended; the log checks the producer's epoch by it.
+    /// The `transaction.version` with which the transaction ended. It determines how the log
+    /// validates the producer epoch.
     pub transaction_version: i16,
 }
 
 impl EndedTransaction {
-    /// Control record of this end.
+    /// Returns the transaction's commit or abort marker.
     #[must_use]
     pub fn marker(&self) -> EndTransactionMarker {
         let Self { is_commit, coordinator_epoch, .. } = *self;

@@ -1,8 +1,9 @@
-//! Pure. Validation of a batch before a leader appends it.
+//! Validates a batch before a leader appends it.
 //!
-//! In Kafka's order: the shape of the request, the batch against the topic's limits, the batch's own promises, then
-//! every record. An uncompressed batch is walked once in place; a compressed one streams through one small buffer,
-//! so that memory stays bounded however much comes out. Nothing is allocated unless a record is refused.
+//! The checks run in Kafka's order: the structure of the request, the topic's limits, the
+//! consistency of the batch header, and finally each record. An uncompressed batch is scanned once
+//! in place. A compressed batch is streamed through a small buffer, so memory stays bounded
+//! regardless of its decompressed size. Nothing else is allocated unless a record is rejected.
 use std::ops::ControlFlow;
 
 use super::compression::has_snappy_block_above;
@@ -23,18 +24,19 @@ pub struct BatchLimits {
 /// Limits on the contents of a compressed batch.
 #[derive(Clone, Copy, Debug)]
 pub struct DecompressionLimits {
-    /// The decompressed size of one record.
+    /// The maximum decompressed size of one record in bytes.
     pub record_bytes_max: usize,
-    /// The decompressed size of all records.
+    /// The maximum decompressed size of all records in bytes.
     pub batch_bytes_max: usize,
-    /// The number of headers of one record. An empty header takes two bytes in a batch, and 64 in a consumer.
+    /// The maximum number of headers per record. An empty header takes 2 bytes in a batch but 64
+    /// bytes in a consumer's memory.
     pub headers_max: usize,
 }
 
 /// Rules for the records of a topic.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordRules {
-    /// The broker's clock.
+    /// The broker's current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
     /// The topic's `message.timestamp.type`.
     pub timestamp_type: TimestampType,
@@ -46,21 +48,21 @@ pub struct RecordRules {
     pub needs_key: bool,
 }
 
-/// Facts about the records of a valid batch.
+/// A summary of the records in a valid batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// Records, as counted.
+    /// The actual number of records.
     pub count: i32,
-    /// Codec the batch came with.
+    /// The codec of the received batch.
     pub compression: CompressionType,
     /// Largest timestamp of the records, or [`NO_TIMESTAMP`].
     pub max_timestamp: i64,
     /// Index of the first record with that timestamp; -1 when there is none.
     pub max_timestamp_index: i32,
-    /// True when the records' offsets count up from the base offset without gaps. When they do not, the batch has
-    /// to be rebuilt before it is appended.
+    /// Whether the offsets are consecutive, starting at the base offset. If not, the batch must be
+    /// rebuilt before it is appended.
     pub has_consecutive_offsets: bool,
-    /// Bytes of the records, uncompressed.
+    /// The uncompressed size of the records in bytes.
     pub records_bytes: usize,
 }
 
@@ -69,11 +71,11 @@ pub struct Summary {
 pub struct RecordFault {
     /// Index of the record in its batch.
     pub index: i32,
-    /// The fault.
+    /// The rule that the record violates.
     pub kind: RecordFaultKind,
 }
 
-/// The kind of a fault.
+/// The reason why a record is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordFaultKind {
     /// No key, and the topic is compacted.
@@ -82,22 +84,22 @@ pub enum RecordFaultKind {
     Timestamp {
         /// Offset of the record, as sent.
         offset: i64,
-        /// Its timestamp.
+        /// The record's timestamp.
         timestamp: i64,
-        /// The earliest allowed.
+        /// The earliest allowed timestamp.
         earliest: i64,
-        /// The latest allowed.
+        /// The latest allowed timestamp.
         latest: i64,
     },
-    /// The producer claimed the broker's timestamp type.
+    /// The producer set the timestamp type to `LogAppendTime`.
     TimestampType {
         /// Offset of the record, as sent.
         offset: i64,
-        /// Its timestamp.
+        /// The record's timestamp.
         timestamp: i64,
-        /// Bytes of its key, if it has one.
+        /// The key size in bytes, or `None` for a null key.
         key_bytes: Option<usize>,
-        /// Bytes of its value, if it has one.
+        /// The value size in bytes, or `None` for a null value.
         value_bytes: Option<usize>,
         /// True when the batch is compressed.
         is_compressed: bool,
@@ -105,7 +107,7 @@ pub enum RecordFaultKind {
 }
 
 impl RecordFaultKind {
-    /// Kafka's message for this fault; `partition` as `topic-0`.
+    /// Returns Kafka's message for this error. `partition` has the form `topic-0`.
     pub fn message(&self, partition: &str) -> String {
         match *self {
             RecordFaultKind::NoKey => format!(
@@ -122,7 +124,8 @@ impl RecordFaultKind {
                 value_bytes,
                 is_compressed,
             } => {
-                // Kafka names the Java class, and shows the size of a null only for compressed records.
+                // Kafka prints the Java class name, and shows a null's size as -1 only for
+                // compressed records.
                 let class = if is_compressed { "PartialDefaultRecord" } else { "DefaultRecord" };
                 let null = if is_compressed { -1 } else { 0 };
                 let shown = |bytes: Option<usize>| bytes.map_or(null, |bytes| bytes as i64);
@@ -137,11 +140,12 @@ impl RecordFaultKind {
     }
 }
 
-/// Faults that are remembered of one batch. A compressed batch can hold more bad records than memory could.
+/// Maximum number of errors to collect per batch. A compressed batch can hold more invalid records
+/// than would fit in memory.
 const FAULTS_MAX: usize = 1 << 16;
 
 impl RecordFault {
-    /// The code of a whole batch with these faults.
+    /// Returns the error code for a batch with these record errors.
     pub fn error_code(faults: &[RecordFault]) -> ErrorCode {
         if faults.iter().any(RecordFault::is_about_time) {
             ErrorCode::InvalidTimestamp
@@ -150,7 +154,8 @@ impl RecordFault {
         }
     }
 
-    /// Kafka's message for a whole batch with these faults; `partition` as `topic-0`.
+    /// Returns Kafka's message for a batch with these record errors. `partition` has the form
+    /// `topic-0`.
     pub fn summary(faults: &[RecordFault], partition: &str) -> String {
         if faults.iter().any(RecordFault::is_about_time) {
             return "One or more records have been rejected due to invalid timestamp".to_string();
@@ -171,7 +176,7 @@ impl RecordFault {
         )
     }
 
-    /// Kafka's message for this fault; `partition` as `topic-0`.
+    /// Returns Kafka's message for this error. `partition` has the form `topic-0`.
     pub fn message(&self, partition: &str) -> String {
         self.kind.message(partition)
     }
@@ -181,11 +186,12 @@ impl RecordFault {
     }
 }
 
-/// Checks that a produce request has one batch of this format for a partition. An incomplete batch after it is
-/// ignored.
+/// Checks that a partition's data in a Produce request is exactly one batch with magic 2. An
+/// incomplete trailing batch is ignored.
 ///
 /// # Errors
-/// `NoBatch`, `MoreThanOneBatch`, `OldMagic`, `ZstdNotAllowed`, and what cannot be read as a batch at all.
+/// `NoBatch`, `MoreThanOneBatch`, `OldMagic`, `ZstdNotAllowed`, or any error from parsing a batch
+/// header.
 pub fn check_produce_shape(bytes: &[u8], version: i16) -> Result<BatchView<'_>, BatchError> {
     let mut batches = BatchViews::new(bytes);
     let batch = batches.next().ok_or(BatchError::NoBatch)??;
@@ -199,10 +205,11 @@ pub fn check_produce_shape(bytes: &[u8], version: i16) -> Result<BatchView<'_>, 
     }
 }
 
-/// Checks a batch from a client, records aside.
+/// Validates the header, size and checksum of a batch from a client, but not its records.
 ///
 /// # Errors
-/// `BaseOffset`, `TooLarge`, `Crc`, `OffsetRange`, `Count`, `CountMismatch`, `ControlBatch`, `Sequence`.
+/// `BaseOffset`, `TooLarge`, `Crc`, `OffsetRange`, `Count`, `CountMismatch`, `ControlBatch`,
+/// `Sequence`.
 pub fn check_batch(batch: &BatchView<'_>, limits: &BatchLimits) -> Result<(), BatchError> {
     let BatchHeader { base_offset, count, .. } = *batch.header();
     if base_offset != 0 {
@@ -235,7 +242,7 @@ pub fn check_batch(batch: &BatchView<'_>, limits: &BatchLimits) -> Result<(), Ba
     Ok(())
 }
 
-/// Walks every record of a batch.
+/// Validates every record in a batch.
 ///
 /// # Errors
 /// `UnknownCompression`, `Compression`, `Record`, `BytesAfterLastRecord`, `Records`.
@@ -243,12 +250,12 @@ pub fn check_records(batch: &BatchView<'_>, rules: &RecordRules) -> Result<Summa
     check_records_within(batch, rules, usize::MAX)
 }
 
-/// Does the same as [`check_records`], and refuses a compressed batch with a record of more than
-/// `record_bytes_max` bytes: the topic's `max.decompressed.message.bytes`. Uncompressed batches have
-/// [`BatchLimits::bytes_max`] instead, as in Kafka.
+/// Like [`check_records`], but also rejects a compressed batch with a record larger than
+/// `record_bytes_max` bytes (the topic's `max.decompressed.message.bytes`). As in Kafka,
+/// uncompressed batches are limited by [`BatchLimits::bytes_max`] instead.
 ///
 /// # Errors
-/// As [`check_records`].
+/// The same as [`check_records`].
 pub fn check_records_within(
     batch: &BatchView<'_>,
     rules: &RecordRules,
@@ -262,10 +269,10 @@ pub fn check_records_within(
     check_new_records(batch, rules, &limits)
 }
 
-/// Does the same as [`check_records`], and stops as soon as a compressed batch exceeds one of the `limits`.
+/// Like [`check_records`], but fails as soon as a compressed batch exceeds any of the `limits`.
 ///
 /// # Errors
-/// As [`check_records`], and `DecompressedTooLarge`.
+/// The same as [`check_records`], and `DecompressedTooLarge`.
 pub fn check_new_records(
     batch: &BatchView<'_>,
     rules: &RecordRules,
@@ -293,10 +300,10 @@ pub fn check_new_records(
     Ok(Summary { records_bytes, ..check.summary })
 }
 
-/// All checks of a batch from a client, in Kafka's order.
+/// Runs all checks on a batch from a client, in Kafka's order.
 ///
 /// # Errors
-/// As [`check_produce_shape`], [`check_batch`] and [`check_records`].
+/// The same as [`check_produce_shape`], [`check_batch`] and [`check_records`].
 pub fn validate_produce<'a>(
     bytes: &'a [u8],
     version: i16,
@@ -317,7 +324,7 @@ impl DecompressionLimits {
             let error = RecordError::TooManyHeaders { count, maximum: self.headers_max };
             return ControlFlow::Break(error.into());
         }
-        // The headers are the end of a record.
+        // The headers are the last field of a record.
         if shape.headers.start + shape.headers.length > self.batch_bytes_max {
             return ControlFlow::Break(BatchError::DecompressedTooLarge {
                 maximum: self.batch_bytes_max,
@@ -376,9 +383,9 @@ impl<'a> Check<'a> {
         }
         let offset = self.header.base_offset.wrapping_add(i64::from(shape.offset_delta));
         let rules = self.rules;
-        // Kafka looks at the claimed timestamp type only where it does not look at the timestamp.
+        // Kafka checks the batch's timestamp type only when it does not check the timestamp itself.
         if rules.timestamp_type == TimestampType::CreateTime && timestamp != NO_TIMESTAMP {
-            // The sums wrap as Java's do: the limits are i64::MAX by default.
+            // Wrap on overflow as Java does, because the limits default to i64::MAX.
             let age = rules.now_ms.wrapping_sub(timestamp);
             let is_off = age > rules.before_max_ms || age.wrapping_neg() > rules.after_max_ms;
             return is_off.then_some(RecordFaultKind::Timestamp {

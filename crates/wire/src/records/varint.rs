@@ -1,4 +1,4 @@
-//! Pure. Zig-zag variable-length numbers as records use them.
+//! The zigzag variable-length integers used in records.
 use bytes::BufMut;
 
 pub(super) const fn zigzag32(value: i32) -> u32 {
@@ -33,18 +33,18 @@ fn put_unsigned(out: &mut impl BufMut, mut value: u64) {
     out.put_u8(value as u8);
 }
 
-/// Bytes that `put_varint` writes.
+/// Returns the number of bytes that `put_varint` writes.
 pub(super) const fn varint_bytes(value: i32) -> usize {
     unsigned_bytes(zigzag32(value) as u64)
 }
 
-/// Bytes that `put_varlong` writes.
+/// Returns the number of bytes that `put_varlong` writes.
 pub(super) const fn varlong_bytes(value: i64) -> usize {
     unsigned_bytes(zigzag64(value))
 }
 
 const fn unsigned_bytes(value: u64) -> usize {
-    // One byte for each started group of seven bits, and one for zero.
+    // One byte per seven bits, rounded up. Zero also takes one byte.
     (70 - (value | 1).leading_zeros() as usize) / 7
 }
 

@@ -1,35 +1,35 @@
-//! Pure. The one parser of records, over a slice or over a decompressing stream.
+//! The record parser, which works on either a slice or a decompressing stream.
 //!
-//! It finds where the fields lie and checks every length; it copies nothing. Over a stream it holds no more than
-//! one buffer, however large the records claim to be.
+//! It locates the fields and checks every length without copying anything. On a stream it uses a
+//! single fixed buffer, regardless of the sizes that the records declare.
 use std::io::Read;
 use std::ops::ControlFlow;
 
 use super::varint::{unzigzag32, unzigzag64};
 use super::{BatchError, BatchView, CompressionError, CompressionType, RecordError, compression};
 
-/// The bytes of records.
+/// A source of record bytes.
 pub(super) trait Source {
-    /// The next byte.
+    /// Reads the next byte.
     fn byte(&mut self) -> Result<u8, RecordError>;
-    /// Passes over `count` bytes.
+    /// Skips `count` bytes.
     fn skip(&mut self, count: usize) -> Result<(), RecordError>;
-    /// Bytes passed so far.
+    /// Returns the number of bytes consumed so far.
     fn position(&self) -> usize;
-    /// Bytes that are left, where that is known.
+    /// Returns the number of remaining bytes, if known.
     fn remaining(&self) -> Option<usize>;
-    /// True when no bytes are left.
+    /// Returns true if no bytes remain.
     fn is_at_end(&mut self) -> Result<bool, RecordError>;
 }
 
-/// Position and length of a field, as the source counts.
+/// The position and length of a field within its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Span {
     pub start: usize,
     pub length: usize,
 }
 
-/// The parts of a record.
+/// The layout of a parsed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape {
     pub attributes: i8,
@@ -41,8 +41,9 @@ pub(super) struct Shape {
     pub headers: Span,
 }
 
-/// Passes over the records of a batch until `look` breaks; otherwise returns how many bytes they have. A compressed
-/// batch streams through one small buffer, and fails at a record of more than `record_bytes_max` bytes.
+/// Calls `look` for each record until it breaks. If it never does, returns the total size of the
+/// records. A compressed batch is streamed through a small buffer and fails on a record larger than
+/// `record_bytes_max` bytes.
 pub(super) fn walk_batch<T>(
     batch: &BatchView<'_>,
     record_bytes_max: usize,
@@ -83,7 +84,7 @@ fn walk_all<S: Source, T>(
     Ok(ControlFlow::Continue(source.position()))
 }
 
-/// Passes over one record of at most `bytes_max` bytes and returns its parts.
+/// Parses one record of at most `bytes_max` bytes and returns its layout.
 #[inline]
 pub(super) fn walk<S: Source>(source: &mut S, bytes_max: usize) -> Result<Shape, RecordError> {
     let size = read_varint(source)?;
@@ -132,7 +133,7 @@ pub(super) fn walk<S: Source>(source: &mut S, bytes_max: usize) -> Result<Shape,
     })
 }
 
-/// A length and that many bytes; a negative length is null.
+/// Skips a length-prefixed field and returns its span. A negative length means null.
 #[inline]
 pub(super) fn read_span<S: Source>(
     source: &mut S,
@@ -190,7 +191,7 @@ pub(super) fn read_varlong<S: Source>(source: &mut S) -> Result<i64, RecordError
     Err(RecordError::Varint)
 }
 
-/// Records that lie in memory.
+/// A source that reads from a slice.
 #[derive(Clone, Debug)]
 pub(super) struct SliceSource<'a> {
     bytes: &'a [u8],
@@ -235,10 +236,10 @@ impl Source for SliceSource<'_> {
     }
 }
 
-/// Bytes of the one buffer a [`StreamSource`] holds.
+/// The buffer size of a [`StreamSource`].
 const STREAM_BUFFER_BYTES: usize = 16 * 1024;
 
-/// Records that come out of a decompressor.
+/// A source that reads from a decompressor.
 pub(super) struct StreamSource<R> {
     reader: R,
     buffer: Box<[u8]>,
@@ -260,7 +261,7 @@ impl<R: Read> StreamSource<R> {
         }
     }
 
-    /// The decompressor's error, after `RecordError::Stream`.
+    /// Returns the decompressor's error after a `RecordError::Stream`.
     pub(super) fn into_failure(self) -> Option<CompressionError> {
         self.failure.map(CompressionError::from_io)
     }

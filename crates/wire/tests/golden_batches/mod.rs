@@ -1,4 +1,5 @@
-//! The files of `tests/golden/records`, and how `Generate.java` describes batches.
+//! Reads the files in `tests/golden/records` and describes batches in the format of
+//! `Generate.java`.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -6,19 +7,19 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use ottla_wire::records::Batches;
 
-/// The most that one batch may hold when it is decompressed.
+/// Maximum decompressed size of a batch.
 pub const BYTES_MAX: usize = 1 << 20;
 
 fn golden(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/records").join(name)
 }
 
-/// A golden file.
+/// Reads a golden file.
 pub fn read(name: &str) -> Bytes {
     std::fs::read(golden(name)).unwrap_or_else(|error| panic!("{name}: {error}")).into()
 }
 
-/// A golden text.
+/// Reads a golden file as a string.
 pub fn read_text(name: &str) -> String {
     String::from_utf8(read(name).to_vec()).expect("golden texts are UTF-8")
 }
@@ -36,7 +37,7 @@ fn shown(bytes: Option<&[u8]>) -> String {
     }
 }
 
-/// The output of `Generate.java` for a file of batches.
+/// Describes a file of batches in the format of `Generate.java`.
 pub fn described(name: &str, bytes: Bytes) -> String {
     let mut text = format!("file {name}\n");
     for batch in Batches::new(bytes) {

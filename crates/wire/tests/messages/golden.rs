@@ -1,4 +1,4 @@
-//! Against what Apache Kafka's own classes read and wrote (`tests/golden/wire`).
+//! Compares the codec with the output of Apache Kafka's own classes (`tests/golden/wire`).
 
 use crate::schema::SCHEMAS;
 use crate::table::probe;

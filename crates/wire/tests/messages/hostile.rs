@@ -1,4 +1,4 @@
-//! Malformed bytes: an error, never a panic, and no more memory than they justify.
+//! Checks that malformed input returns an error, without panicking or allocating excessive memory.
 
 use crate::random::{self, Random};
 use crate::schema::SCHEMAS;
@@ -88,7 +88,7 @@ fn short_and_unknown_headers_are_errors() {
         decode_request_header(&mut reader).expect("any version of ApiVersions has a header");
     assert_eq!((start.header.correlation_id, start.header.client_id), (7, None));
     assert_eq!(reader.remaining(), 1);
-    // Java takes any negative length for null.
+    // Java treats any negative length as null.
     let negative = Bytes::from_static(&[0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xfe]);
     let start =
         decode_request_header(&mut Reader::new(&negative)).expect("a header without a name");

@@ -1,5 +1,5 @@
-//! Every message in every version, against a second reading of Kafka's definitions, against the
-//! `kafka-protocol` crate, against bytes that Kafka's Java code wrote, and against hostile bytes.
+//! Tests every version of every message against an independent interpretation of Kafka's schemas,
+//! the `kafka-protocol` crate, bytes written by Kafka's Java code, and malformed input.
 
 mod golden;
 mod hostile;

@@ -1,4 +1,4 @@
-//! Against the `kafka-protocol` crate: what it reads from our bytes it has to write as the same.
+//! Checks that the `kafka-protocol` crate decodes our output and re-encodes it to the same bytes.
 
 use crate::random::{self, Random};
 use crate::schema::{SCHEMAS, Schema};
@@ -8,11 +8,12 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
 use std::collections::BTreeSet;
 
-/// Versions that the crate lists and then refuses to read.
+/// Versions that the crate lists as supported but fails to decode.
 const REFUSED_BY_PEER: [(&str, i16); 3] =
     [("InitProducerIdRequest", 6), ("OffsetCommitRequest", 10), ("OffsetFetchRequest", 10)];
 
-/// The crate knows fewer APIs, and some in fewer versions.
+/// Returns the crate's API key if it supports this API and version. It supports fewer than Ottla
+/// does.
 fn peer_key(schema: &Schema, version: i16) -> Option<ApiKey> {
     let key = ApiKey::try_from(schema.api_key?).ok()?;
     let versions = key.valid_versions();
@@ -22,7 +23,7 @@ fn peer_key(schema: &Schema, version: i16) -> Option<ApiKey> {
     (versions.min <= version && version <= versions.max).then_some(key)
 }
 
-/// The crate's reading of the bytes, with `true` when some are left.
+/// Decodes and re-encodes the bytes with the crate.
 fn through_peer(
     schema: &Schema,
     key: ApiKey,

@@ -1,4 +1,4 @@
-//! A message without its type: what can be done with any of them.
+//! Type-erased operations on messages.
 
 use bytes::{Bytes, BytesMut};
 use ottla_wire::codec::Tree;
@@ -13,11 +13,11 @@ pub struct Probe {
     pub encode_default: fn(i16) -> Result<Bytes, EncodeError>,
 }
 
-/// A message that was read.
+/// A decoded message.
 pub struct Decoded {
     pub tree: Tree,
     pub remaining: usize,
-    /// Writes it again, in a version of choice.
+    /// Re-encodes the message in the given version.
     pub encode: Box<dyn Fn(i16) -> Result<Bytes, EncodeError>>,
 }
 

@@ -5,7 +5,7 @@ use crate::value::{Structure, Value, default};
 
 const DEFAULT_SEED: u64 = 1;
 
-/// The seed of this run: `OTTLA_TEST_SEED`, or a fixed default. Failures print it.
+/// Returns `OTTLA_TEST_SEED`, or a fixed default. Failures print the seed.
 pub fn seed() -> u64 {
     match std::env::var("OTTLA_TEST_SEED") {
         Ok(seed) => seed.parse().expect("OTTLA_TEST_SEED is a number"),
@@ -33,7 +33,7 @@ impl Random {
     }
 }
 
-/// A message with all that `version` can carry; what it can't is at its default.
+/// Generates a random message for `version`. Fields that the version lacks keep their defaults.
 pub fn message(schema: &Schema, version: i16, random: &mut Random) -> Value {
     structure(schema, &schema.fields, version, random)
 }
@@ -104,7 +104,7 @@ fn text(random: &mut Random) -> String {
 }
 
 fn bytes(random: &mut Random) -> Vec<u8> {
-    // Some are long enough to be chunks of their own.
+    // Some values are long enough to become separate chunks.
     let length = if random.one_in(30) { 4096 + random.below(100) } else { random.below(8) };
     (0..length).map(|_| random.next() as u8).collect()
 }

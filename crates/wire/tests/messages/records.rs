@@ -1,4 +1,4 @@
-//! The records of internal topics, with what stands before them.
+//! Tests for the records of internal topics, including their type and version prefixes.
 
 use crate::random::{self, Random};
 use crate::schema::{SCHEMAS, Schema};
@@ -12,7 +12,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{Reader, Writer};
 
-/// One random body of every version of every schema of a kind in an artifact.
+/// Generates one random body for every version of every schema with the given artifact and kind.
 fn bodies(artifact: &str, kind: &str) -> Vec<(&'static Schema, i16, Vec<u8>)> {
     let seed = random::seed();
     println!("OTTLA_TEST_SEED={seed}");

@@ -1,4 +1,4 @@
-//! Random messages: what the definitions say has to be what the code does.
+//! Uses random messages to check that the generated code matches the schema definitions.
 
 use crate::random::{self, Random};
 use crate::schema::{SCHEMAS, Schema};

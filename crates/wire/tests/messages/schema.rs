@@ -1,4 +1,5 @@
-//! The definitions, read again: not with the generator's code, so that the two can disagree.
+//! Parses the schema definitions independently of the code generator, so that the tests can catch
+//! the generator's bugs.
 
 use serde_json::Value as Json;
 use std::collections::HashMap;
@@ -43,7 +44,7 @@ pub struct Field {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Kind {
     Bool,
-    /// Bytes, signed.
+    /// The width in bytes, and whether the integer is signed.
     Integer(u32, bool),
     Float,
     Uuid,

@@ -1,4 +1,4 @@
-//! Messages as plain values, and how Kafka writes them.
+//! A dynamic representation of messages, with a reference encoder that follows Kafka's rules.
 
 use crate::schema::{Field, Kind, Schema};
 use bytes::Bytes;
@@ -19,14 +19,14 @@ pub enum Value {
     Structure(Structure),
 }
 
-/// Values in the order of the schema's fields, and tagged fields that it does not have.
+/// The field values in schema order, plus any unknown tagged fields.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Structure {
     pub values: Vec<Value>,
     pub unknown: Vec<(u32, Vec<u8>)>,
 }
 
-/// Kafka's reason for not writing a value.
+/// The reason why Kafka would fail to encode a value.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Refusal {
     UnsupportedField,
@@ -34,7 +34,7 @@ pub enum Refusal {
     TaggedFields,
 }
 
-/// Kafka's default of a field.
+/// Returns Kafka's default value for a field.
 pub fn default(schema: &Schema, field: &Field) -> Value {
     if field.default.as_deref() == Some("null") || field.kind == Kind::Records {
         return Value::Null;
@@ -63,7 +63,7 @@ pub fn default_structure(schema: &Schema, fields: &[Field]) -> Value {
     Value::Structure(Structure { values, unknown: Vec::new() })
 }
 
-/// The bytes of a message.
+/// Encodes a message.
 pub fn encode(schema: &Schema, value: &Value, version: i16) -> Result<Vec<u8>, Refusal> {
     let mut bytes = Vec::new();
     structure(schema, &schema.fields, value, version, &mut bytes)?;
@@ -186,7 +186,7 @@ fn varint(mut value: u64, out: &mut Vec<u8>) {
     out.push(value as u8);
 }
 
-/// The fields of a message in `version`.
+/// Returns the fields of a message that are present in `version`.
 pub fn tree(schema: &Schema, value: &Value, version: i16) -> Tree {
     structure_tree(schema, &schema.fields, value, version)
 }

@@ -1,7 +1,9 @@
-//! The task that asks for a subscription and pushes its metrics, over a connection that the client has anyway.
+//! The task that fetches a telemetry subscription and pushes the requested metrics over an existing
+//! connection.
 //!
-//! It keeps to one broker while it can, because that one adds the pushes up. A client that is asked for nothing asks again
-//! after the interval, and opens no connection for that.
+//! The task sticks to one broker where possible, because that broker aggregates the pushes. If no
+//! metrics are requested, the task checks again after the push interval, but never opens a
+//! connection just for that.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,28 +25,28 @@ use crate::error::Error;
 use crate::metrics::otlp::{Period, metrics_data};
 use crate::metrics::{Point, Totals};
 
-/// The interval until a broker names one, as in Kafka.
+/// The push interval until a broker specifies one, as in Kafka.
 const INTERVAL_DEFAULT: Duration = Duration::from_mins(5);
 
 /// The shortest interval that a subscription can have.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
-/// Longest pause after a request that got no response.
+/// Maximum backoff after a request that got no response.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
 pub(super) struct Pusher {
     telemetry: Arc<Telemetry>,
     owner: Arc<Owner>,
-    /// The broker that was asked last.
+    /// The address of the most recently used broker.
     address: Option<String>,
     interval: Duration,
-    /// Set while it has metrics to push.
+    /// The current subscription, or `None` if no metrics are requested.
     subscription: Option<GetTelemetrySubscriptionsResponse>,
     began_ms: i64,
     pushed: Pushed,
 }
 
-/// The counts that brokers may have been told.
+/// The counter totals that may already have reached a broker.
 #[derive(Clone)]
 struct Pushed {
     totals: Totals,
@@ -53,7 +55,7 @@ struct Pushed {
 }
 
 impl Pusher {
-    /// `None` if the cluster is gone.
+    /// Returns `None` if the cluster has been dropped.
     pub(super) fn new(telemetry: Arc<Telemetry>, owner: Arc<Owner>) -> Option<Self> {
         let began_ms = owner.cluster.upgrade()?.clock.now_ms();
         let pushed = Pushed { totals: Totals::new(), at: Instant::now(), at_ms: began_ms };
@@ -61,24 +63,24 @@ impl Pusher {
         Some(Self { telemetry, owner, address, interval, subscription, began_ms, pushed })
     }
 
-    /// Pushes until the client closes, or a broker refuses its metrics for good.
+    /// Pushes metrics until the client closes or a broker rejects them with a fatal error.
     pub(super) async fn run(mut self) {
         let telemetry = Arc::clone(&self.telemetry);
         tokio::select! {
             biased;
             () = telemetry.closing.notified() => {
                 if let Err(error) = self.terminate().await {
-                    tracing::debug!(%error, "the last push of metrics failed");
+                    tracing::debug!(%error, "the final metrics push failed");
                 }
             }
             code = self.repeat() => {
-                tracing::warn!(error = code.name(), "a broker refuses this client's metrics: no more are pushed");
+                tracing::warn!(error = code.name(), "a broker rejected this client's metrics; metrics push is now disabled");
             }
         }
         telemetry.recorder.switch(false);
     }
 
-    /// Returns the error that ends the pushes.
+    /// Pushes metrics in a loop, and returns the fatal error that ends it.
     async fn repeat(&mut self) -> ErrorCode {
         use ErrorCode::*;
         loop {
@@ -101,7 +103,7 @@ impl Pusher {
         }
     }
 
-    /// Sends the request that is due; returns the pause before the next one.
+    /// Sends the next request and returns how long to wait afterward.
     async fn step(&mut self) -> Result<Duration, Error> {
         let connection = self.connection().await?;
         self.address = Some(connection.address().to_owned());
@@ -143,12 +145,13 @@ impl Pusher {
         if self.subscription.is_none() {
             return Ok(self.interval);
         }
-        // Clients that start together push at different times.
+        // Add jitter so that clients that start together push at different times.
         let percent = 50 + self.cluster()?.random().below(101) as u32;
         Ok(self.interval * percent / 100)
     }
 
-    /// Sends the last push. It does not wait behind a long poll, but takes the other connection to that broker.
+    /// Sends the final push. Uses the coordination connection if the data connection is busy, to
+    /// avoid waiting for a long poll.
     async fn terminate(&mut self) -> Result<(), Error> {
         let cluster = self.cluster()?;
         let open = cluster.inner.pool.taking_metrics(self.address.as_deref());
@@ -176,11 +179,12 @@ impl Pusher {
             ..PushTelemetryRequest::default()
         };
         let response = self.call(connection, &request).await?;
-        // The counts of a push that is refused go into the next. One without a response may have arrived.
+        // If the push is rejected, carry its counts over to the next push. Do not do so if there
+        // was no response, because the push may have arrived.
         check(response.error_code).inspect_err(|_| self.pushed = before)
     }
 
-    /// Reads the meters that a subscription asks for, and takes their counts as pushed.
+    /// Reads the metrics that the subscription requests and marks the counts as pushed.
     fn read(&mut self, subscription: &GetTelemetrySubscriptionsResponse) -> Result<Bytes, Error> {
         let cluster = self.cluster()?;
         let (image, end_ms, is_delta) =
@@ -219,7 +223,7 @@ fn check(error_code: i16) -> Result<(), Error> {
     Ok(crate::ApiError::check(error_code, None)?)
 }
 
-/// Compresses by the first codec of `accepted` that this client has, if any.
+/// Compresses `data` with the first codec in `accepted` that this client supports, if any.
 fn compressed(data: Bytes, accepted: &[i8]) -> (CompressionType, Bytes) {
     let mut out = Vec::new();
     let mut codecs = accepted.iter().filter_map(|id| CompressionType::from_id(id.cast_unsigned()));

@@ -1,4 +1,4 @@
-//! Pushes to a broker in memory, on a paused clock.
+//! Tests metrics push against an in-memory broker, with a paused clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const INSTANCE: Uuid = Uuid::from_halves(3, 4);
 const INTERVAL: Duration = Duration::from_secs(10);
 const SENT: &str = "org.apache.kafka.producer.record.send.total";
 
-/// A request, and the way for the body of its response.
+/// A request and the channel for its response body.
 type Asked = (RequestBody, oneshot::Sender<Answer>);
 
 enum Answer {
@@ -36,7 +36,7 @@ enum Answer {
     Push(ErrorCode),
 }
 
-/// A broker that answers ApiVersions, and leaves all else to the test.
+/// A broker that handles ApiVersions and forwards all other requests to the test.
 #[derive(Clone)]
 struct Broker {
     takes_metrics: bool,
@@ -101,7 +101,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// A client that has connected.
+    /// Creates a connected client.
     async fn new(kind: ClientKind, pushes: Option<&str>, takes_metrics: bool) -> Self {
         let pushes = pushes.map(|value| ("enable.metrics.push", value));
         let pairs = [("bootstrap.servers", "broker:1")].into_iter().chain(pushes);
@@ -123,7 +123,7 @@ impl Scene {
         Self { cluster, asked }
     }
 
-    /// A producer whose broker asks for the number of its records.
+    /// Creates a producer whose broker subscribes to its record count.
     async fn subscribed() -> Self {
         let mut scene = Self::new(ClientKind::Producer, None, true).await;
         assert_eq!(scene.subscribe(1, &[SENT]).await, Uuid::ZERO);
@@ -131,12 +131,12 @@ impl Scene {
         scene
     }
 
-    /// The next request, if there is one within an hour.
+    /// Returns the next request, or `None` if none arrives within an hour.
     async fn next(&mut self) -> Option<Asked> {
         timeout(Duration::from_hours(1), self.asked.recv()).await.ok().flatten()
     }
 
-    /// Answers the request for a subscription; returns the instance id that it has.
+    /// Responds to a subscription request and returns the request's instance ID.
     async fn subscribe(&mut self, subscription_id: i32, prefixes: &[&str]) -> Uuid {
         let Some((RequestBody::GetTelemetrySubscriptions(request), answer)) = self.next().await
         else {
@@ -154,7 +154,8 @@ impl Scene {
         request.client_instance_id
     }
 
-    /// Answers a push that has to have this many records; returns its subscription id, and whether it is the last.
+    /// Responds to a push, which must report `records` records. Returns its subscription ID and
+    /// whether it is the final push.
     async fn take_push(&mut self, records: f64, code: ErrorCode) -> (i32, bool) {
         let Some((RequestBody::PushTelemetry(request), answer)) = self.next().await else {
             panic!("the client does not push");

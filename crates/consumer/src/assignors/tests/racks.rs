@@ -1,5 +1,5 @@
-//! Assignments with racks: expected partitions of the range assignor, and mismatches of the sticky ones, are those of
-//! Kafka's assignors for the same topics.
+//! Tests for rack-aware assignment. The expected range assignments and sticky rack mismatch counts
+//! come from Kafka's assignors.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use ottla_client_core::TopicPartition;
 use super::{Assignor, Member, key, member};
 use crate::assignors::{Assignment, Racks, Topics};
 
-/// Topics `t1:6 t2:7`. Replicas go round the brokers, from partition to partition and on to the next topic.
+/// Builds topics from a string such as `t1:6 t2:7`. Replicas are placed round-robin across all
+/// partitions and topics.
 fn topics(counts: &str, replicas: usize, broker_racks: &[&str]) -> Topics {
     let mut next = 0;
     let mut topics = Topics::new();
@@ -25,7 +26,7 @@ fn topics(counts: &str, replicas: usize, broker_racks: &[&str]) -> Topics {
     topics
 }
 
-/// Members `m0`, `m1` …, each with its rack and topics.
+/// Builds members `m0`, `m1` and so on, with the given racks and subscriptions.
 fn members(racks: &[&str], subscriptions: &[&str], owned: &[&str]) -> Vec<Member> {
     let members = racks.iter().zip(subscriptions).enumerate().map(|(index, (rack, topics))| {
         let owned = owned.get(index).copied().unwrap_or_default();
@@ -43,7 +44,7 @@ fn shown(assignment: &Assignment) -> Vec<String> {
     assignment.values().map(text).collect()
 }
 
-/// Partitions without a replica in the rack of their member.
+/// Counts the partitions that have no replica in their member's rack.
 fn mismatches(members: &[Member], topics: &Topics, assignment: &Assignment) -> usize {
     let count = |member: &Member| {
         let is_off = |key: &&TopicPartition| {

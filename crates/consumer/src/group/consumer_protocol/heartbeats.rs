@@ -1,6 +1,8 @@
-//! The heartbeat task of the consumer protocol: joins, acknowledges assignments, leaves.
+//! The heartbeat task for the consumer protocol. It joins the group, acknowledges assignments and
+//! leaves.
 //!
-//! The task ends with the membership. The next poll sees the reason and joins again, or fails.
+//! The task exits when the membership ends. The next poll checks the reason and either rejoins or
+//! fails.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,22 +43,22 @@ impl MemberHandle {
         Self { state: Mutex::new((Member::new(topics), None)), changed: Notify::new() }
     }
 
-    /// Changes the subscription; a change is sent at once.
+    /// Changes the subscription. A change triggers an immediate heartbeat.
     pub(crate) fn subscribe(&self, topics: TopicSelection) {
         self.change(|member| member.subscribe(topics));
     }
 
-    /// Sets the partitions that are read; a change is sent at once.
+    /// Sets the owned partitions. A change triggers an immediate heartbeat.
     pub(crate) fn set_owned(&self, owned: Partitions) {
         self.change(|member| member.set_owned(owned));
     }
 
-    /// Target assignment, while it differs from the owned partitions.
+    /// Returns the target assignment, or `None` once it has been reconciled.
     pub(crate) fn target(&self) -> Option<Partitions> {
         self.state.lock().0.target().cloned()
     }
 
-    /// Reason why the membership ended, if it has.
+    /// Returns why the membership ended, or `None` if it is still active.
     pub(crate) fn ended(&self) -> Option<MembershipEnd> {
         self.state.lock().1.clone()
     }
@@ -91,7 +93,7 @@ impl HeartbeatTask {
         };
         let ended = heartbeats.run(&self).await;
         self.member.state.lock().1 = Some(ended);
-        // Wakes a poll that waits for records. If the queue is full, its other events do.
+        // Wake a waiting poll. If the queue is full, the events already in it will do so.
         let _ = self.events.try_send(Event::GroupChanged);
     }
 }
@@ -129,7 +131,7 @@ impl HeartbeatProtocol for HeartbeatTask {
         self.membership.joined(metadata.member_id, response.member_epoch);
         state.0.heartbeat_succeeded(response.member_epoch, assignment(&response));
         if state.0.target().is_some() {
-            // Wakes a poll that waits for records. If the queue is full, its other events do.
+            // Wake a waiting poll. If the queue is full, the events already in it will do so.
             let _ = self.events.try_send(Event::GroupChanged);
         }
         Ok(Duration::from_millis(u64::try_from(response.heartbeat_interval_ms).unwrap_or(0)))
@@ -157,7 +159,8 @@ fn assignment(response: &ConsumerGroupHeartbeatResponse) -> Option<Partitions> {
     Some(assigned)
 }
 
-/// Sends the last heartbeat: a dynamic member leaves for good, a static one temporarily.
+/// Sends the leave heartbeat. A dynamic member leaves permanently, and a static member leaves
+/// temporarily.
 pub(crate) async fn leave(cluster: &Cluster, metadata: &GroupMetadata) {
     let member_epoch = leaving_epoch(metadata);
     let build = |_| ConsumerGroupHeartbeatRequest {

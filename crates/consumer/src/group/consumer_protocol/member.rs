@@ -1,10 +1,11 @@
-//! Member state of the consumer protocol, and the heartbeats that report it. Pure.
+//! Member state for the consumer protocol, and the heartbeats that report it. Performs no I/O.
 //!
-//! Heartbeats carry only what changed. After a lost response the next one carries everything, since the coordinator
-//! may or may not have seen the last change.
+//! A heartbeat carries only the fields that changed. After a lost response, the next heartbeat
+//! carries the full state, because the coordinator may or may not have seen the last change.
 //!
-//! The owned partitions are also reported after each reconciliation that has not changed them. The coordinator may have
-//! assigned and revoked a partition between two polls, and waits until the member reports that it does not own it.
+//! The owned partitions are reported after every reconciliation, even if they did not change. The
+//! coordinator may have assigned and then revoked a partition between two polls, in which case it
+//! waits for the member to confirm that it does not own the partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +37,7 @@ pub(super) struct Member {
     must_report_owned: bool,
     /// State that the coordinator has acknowledged.
     acknowledged: Option<ReportedState>,
-    /// State in the heartbeat in flight.
+    /// The state sent in the in-flight heartbeat.
     in_flight: Option<ReportedState>,
 }
 
@@ -64,12 +65,13 @@ impl Member {
         self.state.topics = topics;
     }
 
-    /// Whether the state differs from what the coordinator has acknowledged.
+    /// Returns whether the state differs from what the coordinator has acknowledged.
     pub(super) fn has_unreported_changes(&self) -> bool {
         self.must_report_owned || self.acknowledged.as_ref() != Some(&self.state)
     }
 
-    /// The next heartbeat, and whether it must carry the constant fields too (time-out, assignor, rack).
+    /// Returns the next heartbeat and whether it must also include the constant fields (rebalance
+    /// timeout, assignor and rack).
     pub(super) fn next_heartbeat(&mut self) -> (ConsumerGroupHeartbeatRequest, bool) {
         let acknowledged = self.acknowledged.as_ref();
         let mut request = ConsumerGroupHeartbeatRequest {
@@ -101,7 +103,7 @@ impl Member {
         (request, is_full)
     }
 
-    /// Takes over a response: the member epoch, and the target assignment if it changed.
+    /// Applies a response's member epoch and, if it changed, the target assignment.
     pub(super) fn heartbeat_succeeded(&mut self, epoch: i32, assignment: Option<Partitions>) {
         self.acknowledged = self.in_flight.take();
         self.epoch = epoch;
@@ -110,13 +112,13 @@ impl Member {
         }
     }
 
-    /// The heartbeat failed, or its response was lost.
+    /// Records that the heartbeat failed or its response was lost.
     pub(super) fn heartbeat_failed(&mut self) {
         self.acknowledged = None;
         self.in_flight = None;
     }
 
-    /// Target assignment, while it differs from the owned partitions.
+    /// Returns the target assignment, or `None` once it has been reconciled.
     pub(super) fn target(&self) -> Option<&Partitions> {
         self.target.as_ref()
     }
@@ -144,7 +146,8 @@ mod tests {
         [(id, indexes.iter().copied().collect())].into()
     }
 
-    /// Epoch, topic names and owned partitions of the next heartbeat; `-` for absent fields.
+    /// Formats the next heartbeat's epoch, topic names and owned partitions, with `-` for absent
+    /// fields.
     fn next(member: &mut Member) -> String {
         let (request, is_full) = member.next_heartbeat();
         let names = request.subscribed_topic_names.map_or("-".to_owned(), |names| names.join(","));

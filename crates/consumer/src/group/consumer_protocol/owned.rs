@@ -1,7 +1,7 @@
-//! Owned partitions by topic id, and how a target assignment changes them. Pure.
+//! Tracks owned partitions by topic ID and compares them with a target assignment. Performs no I/O.
 //!
-//! A topic that was deleted and created again has a new id, so its partitions are revoked and added though their
-//! names stay.
+//! A topic that is deleted and recreated gets a new ID, so its partitions are revoked and added
+//! again even though their names are unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use super::member::Partitions;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Owned(BTreeMap<Uuid, (Arc<str>, BTreeSet<i32>)>);
 
-/// Changes that a target assignment asks for.
+/// The changes needed to reach a target assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reconciliation {
-    /// Owned partitions afterwards.
+    /// The owned partitions after the reconciliation.
     pub(crate) owned: Owned,
     /// Partitions to stop reading.
     pub(crate) revoked: Vec<TopicPartition>,
@@ -29,12 +29,12 @@ pub(crate) struct Reconciliation {
 }
 
 impl Owned {
-    /// The partitions by topic id, as heartbeats carry them.
+    /// Returns the partitions by topic ID, for use in heartbeats.
     pub(crate) fn partitions(&self) -> Partitions {
         self.0.iter().map(|(id, (_, partitions))| (*id, partitions.clone())).collect()
     }
 
-    /// Compares with `target`, as far as topic names are known.
+    /// Computes the changes needed to reach `target`, deferring topics whose names are unknown.
     pub(crate) fn reconcile_with(
         &self,
         target: &Partitions,
@@ -55,7 +55,7 @@ impl Owned {
         change
     }
 
-    /// Partitions that `other` does not have, sorted by name.
+    /// Returns the partitions that are not in `other`, sorted by name.
     fn difference(&self, other: &Self) -> Vec<TopicPartition> {
         let mut lacking = Vec::new();
         for (id, (name, partitions)) in &self.0 {
@@ -92,7 +92,7 @@ mod tests {
         format!("-[{}] +[{}] ?{unresolved}", list(&change.revoked), list(&change.added))
     }
 
-    /// Topics 1 and 3 are both named `a`, one after the other; 2 is `b`, others are unknown.
+    /// Topic 1 is `a`, topic 2 is `b`, and topic 3 is a recreated `a`. All others are unknown.
     fn name_of(topic: &Uuid) -> Option<Arc<str>> {
         let names = [(1, "a"), (2, "b"), (3, "a")];
         names.iter().find(|(known, _)| id(*known) == *topic).map(|(_, name)| Arc::from(*name))

@@ -18,31 +18,35 @@ use crate::group::heartbeat_loop::{
     HeartbeatLoop, HeartbeatProtocol, MembershipEnd, leaving_epoch,
 };
 
-const PROTOCOL_UNSUPPORTED: &str = "The cluster does not support the STREAMS group protocol. It needs brokers with \
-     the feature streams.version=1 and with streams in group.coordinator.rebalance.protocols; until then set \
-     group.protocol=classic.";
+const PROTOCOL_UNSUPPORTED: &str = "The cluster does not support the STREAMS group protocol. Brokers need the feature \
+     streams.version=1 and must list streams in group.coordinator.rebalance.protocols. Until then, \
+     set group.protocol=classic.";
 
-/// Change of the membership in a streams group.
+/// A change in streams group membership.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum StreamsEvent {
-    /// The coordinator has answered a heartbeat. Commit and close the tasks that the view lacks, then call
-    /// [`StreamsMember::set_held`].
+    /// The coordinator responded to a heartbeat. Commit and close any tasks that are not in the
+    /// view, then call [`StreamsMember::set_held`].
     Heartbeat(Box<StreamsGroupView>),
-    /// The member was removed: its tasks may be another member's already. Close them without a commit, then join again.
+    /// The member was removed, and its tasks may already belong to another member. Close them
+    /// without committing, then rejoin.
     Lost,
 }
 
-/// Membership of a consumer in a streams group (KIP-1071): the group's part of a stream thread.
+/// A consumer's membership in a streams group (KIP-1071). Handles the group protocol for one stream
+/// thread.
 ///
-/// The coordinator assigns tasks, not partitions. The caller [assigns](Consumer::assign) their partitions to the consumer,
-/// which commits as this member. Heartbeats run in the background while [`poll`](Self::poll) is called at least every
-/// `max.poll.interval.ms`. Dropped without [`leave`](Self::leave) the member stays until its session times out.
+/// The coordinator assigns tasks, not partitions. The caller [assigns](Consumer::assign) the tasks'
+/// partitions to the consumer, which commits as this member. Heartbeats run in the background as
+/// long as [`poll`](Self::poll) is called at least every `max.poll.interval.ms`. If the member is
+/// dropped without calling [`leave`](Self::leave), it stays in the group until its session times
+/// out.
 pub struct StreamsMember {
     sender: Sender,
     /// The current membership, and its heartbeat task.
     joined: Option<(Arc<Shared>, AbortOnDrop)>,
-    /// True from the first join on, after which the coordinator may know the member.
+    /// Whether a join has been attempted, in which case the coordinator may know the member.
     has_joined: bool,
 }
 
@@ -51,14 +55,14 @@ struct Shared {
     state: Mutex<MemberState>,
     /// Notified when the member has changes to report.
     changed: Notify,
-    /// Latest event that no poll has returned. It replaces an earlier one.
+    /// The latest event not yet returned by a poll. A new event overwrites it.
     event: Mutex<Option<Result<StreamsEvent, Error>>>,
     has_event: Notify,
 }
 
 impl StreamsMember {
-    /// A member that has not joined yet. The consumer needs a `group.id` and `group.protocol=consumer`, with which it
-    /// chooses its member id, and must not subscribe.
+    /// Creates a member that has not joined yet. Fails unless the consumer has a `group.id`, uses
+    /// `group.protocol=consumer` (so that it generates its member ID) and has no subscription.
     pub fn of(consumer: &Consumer) -> Result<Self, Error> {
         let membership = consumer.membership.clone();
         let membership = membership.filter(|own| own.protocol == GroupProtocol::Consumer);
@@ -72,8 +76,8 @@ impl StreamsMember {
         Ok(Self { sender: Sender { cluster, config, membership }, joined: None, has_joined: false })
     }
 
-    /// Begins to join, without tasks; [`poll`](Self::poll) returns the outcome. A static member that has joined before
-    /// must [`suspend`](Self::suspend) first.
+    /// Starts joining the group with no tasks. [`poll`](Self::poll) returns the result. A static
+    /// member that has joined before must call [`suspend`](Self::suspend) first.
     pub fn join(&mut self, config: StreamsMemberConfig, offsets: TaskOffsets) {
         self.stop_heartbeats();
         self.sender.membership.polled();
@@ -88,7 +92,8 @@ impl StreamsMember {
         self.has_joined = true;
     }
 
-    /// Waits for the next event. Fails if the coordinator refuses the member, or if the member has not joined.
+    /// Waits for the next event. Fails if the coordinator rejects the member, or if the member has
+    /// not joined.
     ///
     /// Cancel-safe.
     pub async fn poll(&mut self) -> Result<StreamsEvent, Error> {
@@ -108,8 +113,8 @@ impl StreamsMember {
         event
     }
 
-    /// Says that the caller has closed all tasks but these, those of the last view. Other members get the closed ones
-    /// only after this.
+    /// Reports that the caller has closed all tasks except `tasks`, which come from the latest
+    /// view. The closed tasks are not reassigned to other members until this is called.
     pub fn set_held(&self, tasks: &StreamsTasks) {
         let Some((shared, _)) = &self.joined else { return };
         let mut state = shared.state.lock();
@@ -126,8 +131,8 @@ impl StreamsMember {
         }
     }
 
-    /// Ends the heartbeats, and has the group keep the member's tasks until its session times out: for its own next join,
-    /// or for the next member with its `group.instance.id`.
+    /// Stops the heartbeats. Until the session times out, the group reserves the tasks for this
+    /// member's next join, or for the next member with the same `group.instance.id`.
     pub async fn suspend(&mut self) {
         match self.sender.config.group_instance_id {
             Some(_) => self.leave().await,
@@ -135,8 +140,8 @@ impl StreamsMember {
         }
     }
 
-    /// Leaves the group, whose other members take the tasks over at once. A static member is only
-    /// [suspended](Self::suspend).
+    /// Leaves the group, so that other members take over the tasks immediately. A static member is
+    /// only [suspended](Self::suspend).
     pub async fn leave(&mut self) {
         self.stop_heartbeats();
         if self.has_joined {
@@ -150,7 +155,7 @@ impl StreamsMember {
     }
 }
 
-/// The way of a member to its coordinator.
+/// Sends a member's requests to its coordinator.
 #[derive(Clone)]
 struct Sender {
     cluster: Cluster,

@@ -1,9 +1,11 @@
-//! Membership in a streams group (KIP-1071), where the group coordinator assigns the tasks of Kafka Streams.
+//! Membership in a streams group (KIP-1071), in which the group coordinator assigns Kafka Streams
+//! tasks.
 //!
-//! The member knows tasks by name only: their partitions, their state and their order of closing are the caller's.
+//! The member knows only task IDs. The caller manages the tasks' partitions and state, and the
+//! order in which tasks are closed.
 //!
 //! # Layout
-//! - `member`: the public type, and its heartbeat task
+//! - `member`: the public API and the heartbeat task
 //! - `state`: member state and the heartbeats that report it
 //! - `view`: tasks, statuses and endpoints
 

@@ -1,7 +1,8 @@
-//! Member state of a streams group, and the heartbeats that report it. Pure.
+//! Member state for a streams group, and the heartbeats that report it. Performs no I/O.
 //!
-//! A task counts as owned from the response that assigns it, not from the moment at which the caller has created it. The
-//! coordinator gives a task that is not reported to another member at once, while this one may be starting it.
+//! A task is reported as owned as soon as a response assigns it, even before the caller has created
+//! it. Otherwise the coordinator could immediately give the unreported task to another member while
+//! this member is still starting it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,27 +19,28 @@ use super::view::{StreamsGroupView, StreamsStatus, StreamsTask, StreamsTasks, Ta
 use crate::config::ConsumerConfig;
 use crate::group::GroupMetadata;
 
-/// Epoch of the endpoints for a member that has none of them.
+/// The endpoint information epoch of a member that has no valid endpoint information.
 const NO_ENDPOINTS: i32 = -1;
 
-/// Description of a member, with which it joins.
+/// The information that a member sends when it joins.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct StreamsMemberConfig {
-    /// Topology of the application. The coordinator refuses a member whose topology differs from the group's.
+    /// The application's topology. The coordinator rejects a member whose topology differs from the
+    /// group's.
     pub topology: Topology,
-    /// Id that the members of one process share, as they share its state on disk.
+    /// The ID shared by all members in one process, which also share the process's on-disk state.
     pub process_id: String,
     /// Host and port of `application.server`.
     pub endpoint: Option<(String, u16)>,
-    /// Settings `client.tag.…`, without their prefix.
+    /// The `client.tag.*` settings, without their prefix.
     pub client_tags: BTreeMap<String, String>,
-    /// Asks all members to end.
+    /// Whether to ask all members to shut down.
     pub shutdown_application: bool,
 }
 
 impl StreamsMemberConfig {
-    /// A member without endpoint and tags.
+    /// Creates a configuration with no endpoint and no client tags.
     pub fn new(topology: Topology, process_id: impl Into<String>) -> Self {
         Self {
             topology,
@@ -61,7 +63,7 @@ pub(super) struct MemberState {
     state: ReportedState,
     /// State that the coordinator has acknowledged.
     acknowledged: Option<ReportedState>,
-    /// State in the heartbeat in flight.
+    /// The state sent in the in-flight heartbeat.
     in_flight: Option<ReportedState>,
     endpoints: Vec<EndpointToPartitions>,
     endpoint_epoch: i32,
@@ -69,7 +71,7 @@ pub(super) struct MemberState {
 
 #[derive(Clone, Debug)]
 struct ReportedState {
-    /// Assigned tasks, and those that the caller has not given up yet.
+    /// The assigned tasks, plus revoked tasks that the caller has not released yet.
     owned: StreamsTasks,
     offsets: TaskOffsets,
 }
@@ -106,7 +108,8 @@ impl MemberState {
         }
     }
 
-    /// Sets the tasks that the caller still has: others are given up, unless they are assigned.
+    /// Sets the tasks that the caller still holds. All other tasks are released unless they are
+    /// assigned.
     pub(super) fn set_held(&mut self, held: &StreamsTasks) {
         self.state.owned = held.union(&self.assigned);
     }
@@ -116,12 +119,14 @@ impl MemberState {
         self.state.offsets = offsets;
     }
 
-    /// Whether the owned tasks differ from those that the coordinator has acknowledged. Offsets can wait.
+    /// Returns whether the owned tasks differ from what the coordinator has acknowledged. Offset
+    /// changes can wait for the next regular heartbeat.
     pub(super) fn has_unreported_changes(&self) -> bool {
         self.acknowledged.as_ref().is_none_or(|known| known.owned != self.state.owned)
     }
 
-    /// The next heartbeat: with what has changed, or with everything after one that failed.
+    /// Builds the next heartbeat. It contains only the changes, or the full state after a failed
+    /// heartbeat.
     pub(super) fn next_heartbeat(
         &mut self,
         metadata: &GroupMetadata,
@@ -150,7 +155,7 @@ impl MemberState {
         request
     }
 
-    /// Takes over a response. Tasks and endpoints that it lacks have not changed.
+    /// Applies a response. If it omits the tasks or endpoints, they are unchanged.
     pub(super) fn heartbeat_succeeded(
         &mut self,
         metadata: GroupMetadata,
@@ -183,11 +188,12 @@ impl MemberState {
         }
     }
 
-    /// The heartbeat failed, or its response was lost.
+    /// Records that the heartbeat failed or its response was lost.
     pub(super) fn heartbeat_failed(&mut self) {
         self.acknowledged = None;
         self.in_flight = None;
-        // Another coordinator counts anew, and may come to the same number with other endpoints.
+        // A new coordinator restarts this epoch and could reach the same value with different
+        // endpoints.
         self.endpoint_epoch = NO_ENDPOINTS;
     }
 }
@@ -232,7 +238,7 @@ mod tests {
         MemberState::new(config, &ConsumerConfig::new("a:1", Some("app")), TaskOffsets::default())
     }
 
-    /// Epoch, active and standby partitions of the next heartbeat, and the optional parts that it has.
+    /// Formats the next heartbeat's epoch, active and standby partitions, and optional fields.
     fn next(member: &mut MemberState) -> String {
         let request = member.next_heartbeat(&GroupMetadata::new("app"));
         let shown = |tasks: Option<Vec<TaskIds>>| {
@@ -246,7 +252,7 @@ mod tests {
         format!("{} {active} {standby}{topology}{offsets}", request.member_epoch)
     }
 
-    /// Answers with an epoch, and perhaps with the partitions of active and of standby tasks.
+    /// Responds with an epoch and, optionally, the partitions of the active and standby tasks.
     fn answer(member: &mut MemberState, epoch: i32, tasks: Option<[&[i32]; 2]>) -> StreamsTasks {
         let ids = |partitions: &[i32]| {
             let (subtopology_id, partitions) = ("0".to_owned(), partitions.to_vec());
@@ -287,7 +293,7 @@ mod tests {
         next(&mut member);
         let first = answer(&mut member, 1, Some([&[0, 1], &[]]));
         next(&mut member);
-        // The caller still creates the first tasks when one of them is to become a standby.
+        // The caller is still creating the first tasks when one of them is reassigned as a standby.
         let second = answer(&mut member, 1, Some([&[0], &[1]]));
         member.set_held(&first);
         assert!(!member.has_unreported_changes());

@@ -1,4 +1,4 @@
-//! Tasks, statuses and endpoints of a streams group. Pure.
+//! The tasks, statuses and endpoints of a streams group. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,12 +18,13 @@ pub struct StreamsTasks {
     pub active: BTreeSet<StreamsTask>,
     /// Tasks that keep a copy of the state.
     pub standby: BTreeSet<StreamsTask>,
-    /// Tasks that catch up with the state, to become active.
+    /// Tasks that are restoring their state in order to become active.
     pub warmup: BTreeSet<StreamsTask>,
 }
 
 impl StreamsTasks {
-    /// Tasks of both, each in one role: active before standby before warm-up.
+    /// Returns the union of both sets. A task with several roles keeps the first of active, standby
+    /// and warm-up.
     pub(super) fn union(&self, other: &Self) -> Self {
         let active = &self.active | &other.active;
         let standby = &(&self.standby | &other.standby) - &active;
@@ -32,17 +33,18 @@ impl StreamsTasks {
     }
 }
 
-/// State that a member has for tasks which it does not run, so that the coordinator can prefer it.
+/// The progress of a member's local state for tasks that it is not running, which lets the
+/// coordinator prefer that member for those tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TaskOffsets {
     /// Sum of the positions in each task's changelogs.
     pub positions: BTreeMap<StreamsTask, i64>,
-    /// Sum of the ends of each task's changelogs, where the member reads them.
+    /// The sum of the end offsets of each task's changelogs, if the member reads them.
     pub ends: BTreeMap<StreamsTask, i64>,
 }
 
-/// Condition of the group that the coordinator tells a member.
+/// A group status that the coordinator reports to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamsStatus {
@@ -50,17 +52,17 @@ pub enum StreamsStatus {
     StaleTopology,
     /// Topics that the application reads do not exist.
     MissingSourceTopics,
-    /// Topics have other numbers of partitions than the topology needs.
+    /// Some topics do not have the partition counts that the topology requires.
     IncorrectlyPartitionedTopics,
     /// The brokers have not created all internal topics yet.
     MissingInternalTopics,
-    /// A member has asked all to end.
+    /// A member has asked the whole application to shut down.
     ShutdownApplication,
-    /// The next assignment waits for more members, or for its interval.
+    /// The next assignment is delayed until more members join or the assignment interval elapses.
     AssignmentDelayed,
-    /// The member lacks client tags that the group asks for.
+    /// The member lacks client tags that the group requires.
     MissingClientTags,
-    /// A code of a later version of Kafka.
+    /// A status code from a newer version of Kafka.
     Unknown(i8),
 }
 
@@ -85,20 +87,21 @@ impl StreamsStatus {
 pub struct StreamsGroupView {
     /// The member's identity, with an epoch that is valid for commits of these tasks.
     pub metadata: GroupMetadata,
-    /// Tasks that the member is to have.
+    /// The tasks assigned to the member.
     pub tasks: StreamsTasks,
-    /// Conditions of the group, each with the coordinator's words.
+    /// The group's statuses, each with the coordinator's detail message.
     pub statuses: Vec<(StreamsStatus, String)>,
     /// Partitions of the members that have an endpoint; one entry for each member.
     pub endpoints: Vec<EndpointToPartitions>,
     /// Time until the next heartbeat.
     pub heartbeat_interval: Duration,
-    /// Time after which the coordinator wants new [`TaskOffsets`].
+    /// The interval at which the coordinator expects updated [`TaskOffsets`].
     pub task_offset_interval: Duration,
 }
 
 impl StreamsGroupView {
-    /// The coordinator's words for a status, if the group has it.
+    /// Returns the coordinator's detail message for a status, or `None` if the group does not have
+    /// that status.
     pub fn status(&self, wanted: StreamsStatus) -> Option<&str> {
         let found = self.statuses.iter().find(|(status, _)| *status == wanted);
         found.map(|(_, detail)| detail.as_str())

@@ -12,7 +12,7 @@ fn sessions(acquire_mode: AcquireMode) -> Sessions {
     Sessions::new(&ShareConsumerConfig { acquire_mode, ..ShareConsumerConfig::new("a:1", "g") })
 }
 
-/// Partitions by broker, from pairs of the two.
+/// Builds the leader map from pairs of broker ID and partition index.
 fn leaders(pairs: &[(i32, i32)]) -> BTreeMap<i32, Partitions> {
     let mut leaders: BTreeMap<i32, Partitions> = BTreeMap::new();
     for &(node, index) in pairs {
@@ -21,7 +21,7 @@ fn leaders(pairs: &[(i32, i32)]) -> BTreeMap<i32, Partitions> {
     leaders
 }
 
-/// A decision on one offset that the first session with broker 1 has acquired.
+/// Builds an acknowledgement for one offset acquired in the first session with broker 1.
 fn decided(index: i32, offset: i64, kind: AcknowledgeType, cause: Cause) -> Acknowledgements {
     let partition = TopicPartition::new("t", index);
     let origin = Origin { partition, topic_id: TOPIC_ID, node: 1, session: 0 };
@@ -29,7 +29,7 @@ fn decided(index: i32, offset: i64, kind: AcknowledgeType, cause: Cause) -> Ackn
     Acknowledgements { origin, decisions, renewed: None, cause }
 }
 
-/// Answers the requests of a poll with success, and describes them.
+/// Responds successfully to a poll's requests and returns a description of them.
 fn poll(sessions: &mut Sessions, pairs: &[(i32, i32)], now: Instant) -> String {
     let mut requests = sessions.fetches(leaders(pairs), now);
     requests.extend(sessions.acknowledgements());
@@ -113,7 +113,7 @@ fn close_sends_what_is_queued_and_then_the_final_epoch() {
 
 const LOCK: Duration = Duration::from_secs(30);
 
-/// A response that acquires the offsets up to `last_offset` of one partition.
+/// Builds a response that acquires one partition's offsets up to `last_offset`.
 fn response(index: i32, bytes: Vec<u8>, last_offset: i64) -> Response {
     let partition = TopicPartition::new("t", index);
     let range =
@@ -123,7 +123,8 @@ fn response(index: i32, bytes: Vec<u8>, last_offset: i64) -> Response {
     Response { lock_timeout: Some(LOCK), fetched, ..Response::default() }
 }
 
-/// Sessions with brokers 1 and 2, each of which has delivered one record of the partition with its own number.
+/// Creates sessions with brokers 1 and 2, which have delivered one record from partitions 1 and 2
+/// respectively.
 fn with_two_responses(now: Instant) -> Sessions {
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     for Request { node, epoch, .. } in sessions.fetches(leaders(&[(1, 1), (2, 2)]), now) {
@@ -132,7 +133,7 @@ fn with_two_responses(now: Instant) -> Sessions {
     sessions
 }
 
-/// The broker of the records that a poll gets.
+/// Takes the next records for a poll and returns the broker that they came from.
 fn take(sessions: &mut Sessions, now: Instant) -> Option<i32> {
     sessions.refresh_waiting(now);
     sessions.take_acquired().map(|acquired| acquired.origin.node)

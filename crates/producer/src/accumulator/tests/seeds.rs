@@ -1,4 +1,5 @@
-//! Batches of one partition against brokers that hang, fail and take each other's place, from a seed.
+//! A seeded simulation of one partition's batches against brokers that hang, fail and change
+//! leadership.
 
 use std::collections::VecDeque;
 
@@ -16,7 +17,7 @@ const SEEDS: std::ops::Range<u64> = 0..2_000;
 const STEPS: u32 = 400;
 const NODES: i32 = 2;
 const REQUESTS_MAX: usize = 5;
-/// Steps in which everything has to be settled, once nothing fails any more.
+/// Number of steps within which all batches must complete after the faults stop.
 const PATIENCE: u32 = 2_000;
 
 /// A batch in the log.
@@ -27,11 +28,11 @@ struct Written {
     values: Vec<u32>,
 }
 
-/// The log that all replicas have in common, with the checks of a broker.
+/// The log shared by all replicas, with a broker's sequence checks.
 #[derive(Default)]
 struct Log {
     batches: Vec<Written>,
-    /// Number of batches that were acknowledged to the producer. The next leader may lack others.
+    /// Number of batches acknowledged to the producer. The next leader may lack any later batches.
     committed: usize,
 }
 
@@ -68,7 +69,7 @@ impl Log {
     }
 }
 
-/// A request in flight, and its answer once the broker has given one.
+/// An in-flight request, and its response once the broker has handled it.
 struct Flight {
     batch: SealedBatch,
     answer: Option<ErrorCode>,
@@ -85,7 +86,7 @@ struct Run {
     known_leader: i32,
     /// Requests to each node, in order.
     flights: [VecDeque<Flight>; NODES as usize],
-    /// Requests of connections that have ended, which their broker may still read.
+    /// Requests from closed connections that their broker may still read.
     late: Vec<(i32, Bytes)>,
     outcomes: Vec<PendingDelivery>,
 }
@@ -114,7 +115,7 @@ impl Run {
         }
     }
 
-    /// The node reads its next request.
+    /// Makes the node handle its next request.
     fn serve(&mut self, node: i32) {
         let (is_leader, is_moved) = (node == self.leader, self.chance(10));
         let unread = self.flights[node as usize].iter_mut().find(|flight| flight.answer.is_none());
@@ -122,7 +123,8 @@ impl Run {
         flight.answer = Some(match is_leader {
             false => ErrorCode::NotLeaderOrFollower,
             true => match self.log.append(&flight.batch.bytes) {
-                // It is written, and the leadership goes before the replicas have it, or they are slow.
+                // The batch is written, but leadership moves before it is replicated, or
+                // replication is slow.
                 ErrorCode::None if is_moved && self.now.is_multiple_of(2) => {
                     ErrorCode::NotLeaderOrFollower
                 }
@@ -136,7 +138,7 @@ impl Run {
         });
     }
 
-    /// The producer hears the node's next answer.
+    /// Delivers the node's next response to the producer.
     fn hear(&mut self, node: i32) {
         let flights = &mut self.flights[node as usize];
         let Some(Flight { mut batch, answer: Some(code) }) =
@@ -177,7 +179,7 @@ impl Run {
         }
     }
 
-    /// The connection to a node ends. The node may read on what it has received.
+    /// Closes the connection to a node, which may still handle the requests it has received.
     fn disconnect(&mut self, node: i32) {
         for Flight { mut batch, answer } in std::mem::take(&mut self.flights[node as usize]) {
             if answer.is_none() && self.chance(50) {
@@ -188,7 +190,7 @@ impl Run {
         }
     }
 
-    /// Another node leads. It has all that was acknowledged, and some of the rest.
+    /// Elects the other node. It has all acknowledged batches and some of the rest.
     fn elect(&mut self) {
         self.leader = NODES - 1 - self.leader;
         let uncertain = self.log.batches.len() - self.log.committed;
@@ -235,7 +237,7 @@ impl Run {
         }
     }
 
-    /// Lets everything be settled, with nothing in the way.
+    /// Runs without faults until all batches have completed.
     fn finish(&mut self) {
         self.known_leader = self.leader;
         for _ in 0..PATIENCE {

@@ -1,4 +1,4 @@
-//! Effects of the answers of coordinators. Pure.
+//! Applies coordinator responses to the transaction state machine. Performs no I/O.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use crate::transactions::consequence::{self, Consequence};
 use crate::transactions::request::{Answer, Answered, OffsetsOfGroup, Request};
 use crate::transactions::state::State;
 
-/// Longest pause before the first partition of a transaction is added again: the coordinator only has to finish the
-/// transaction before it.
+/// Maximum backoff before retrying a transaction's first AddPartitionsToTxn. It is short because
+/// the coordinator only needs to finish the previous transaction.
 const FIRST_PARTITION_PAUSE: Duration = Duration::from_millis(20);
 
 impl TransactionManager {
-    /// The request in flight has ended.
+    /// Handles the result of the in-flight request.
     pub(crate) fn answered(&mut self, answered: Answered) {
         let Answered { request, call, outcome, versions } = answered;
         self.is_in_flight = false;
@@ -75,7 +75,7 @@ impl TransactionManager {
         let partitions: Vec<TopicPartition> = results.iter().map(|(key, _)| key.clone()).collect();
         let request = Request::AddPartitions { partitions };
         let refused = || results.iter().filter(|(_, code)| code.is_error());
-        // Some errors concern the transaction and not a partition; they come first.
+        // Errors that concern the whole transaction take precedence over per-partition errors.
         let decisive = refused().find(|(_, code)| {
             consequence::of_code(&request, *code) != Consequence::Abortable
                 || *code == ErrorCode::TransactionAbortable
@@ -138,7 +138,8 @@ impl TransactionManager {
 
     pub(super) fn transaction_ended(&mut self, call: Arc<Call>) {
         let is_implicit = self.uses_implicit();
-        // Under the old epoch a partition of the last transaction could count as added to the next one.
+        // Bump the epoch when upgrading to version 2. With the old epoch, a partition from the
+        // previous transaction could appear to have been added to the next.
         self.needs_new_epoch |= is_implicit && !self.is_implicit;
         self.is_implicit = is_implicit;
         self.has_begun = false;
@@ -170,7 +171,7 @@ impl TransactionManager {
             Consequence::Fatal => {
                 let name = request.name();
                 if !matches!(error, Error::Closed) {
-                    tracing::warn!(transactional_id = %self.transactional_id, request = name, %error, "a request of the transaction was refused");
+                    tracing::warn!(transactional_id = %self.transactional_id, request = name, %error, "a transactional request failed with a fatal error");
                 }
                 self.fail(error.clone());
             }

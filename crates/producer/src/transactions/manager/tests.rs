@@ -1,4 +1,4 @@
-//! Decisions of the state machine, by table.
+//! Table-driven tests of the transaction state machine.
 
 mod seeds;
 
@@ -28,7 +28,7 @@ struct Bench {
 }
 
 impl Bench {
-    /// A manager that has got its producer id.
+    /// Creates a manager that already has a producer ID.
     fn ready(transaction_version: i16) -> Bench {
         let mut bench = Bench::new(transaction_version);
         let call = bench.manager.init().expect("possible");
@@ -42,7 +42,7 @@ impl Bench {
         Bench { manager, versions: versions(transaction_version) }
     }
 
-    /// With an open transaction that has a record in partition 0.
+    /// Creates a manager with an open transaction that has a record in partition 0.
     fn writing(transaction_version: i16) -> Bench {
         let mut bench = Bench::ready(transaction_version);
         bench.manager.begin().expect("possible");
@@ -51,7 +51,7 @@ impl Bench {
         bench
     }
 
-    /// Answers the next request, and returns it.
+    /// Responds to the next request and returns that request.
     fn answer(&mut self, outcome: Result<Answer, Error>) -> Request {
         let next = self.manager.next_request(false).expect("a request");
         let Outgoing { request, call, .. } = next;
@@ -172,7 +172,7 @@ fn error_codes_are_retried_abort_or_end_the_producer() {
     let offsets = Request::CommitOffsets { commit };
     let (end, abort) = (Request::End { committed: true }, Request::End { committed: false });
     let every = [&identify, &add, &add_offsets, &offsets, &end, &abort];
-    // requests, codes, state afterwards; nothing if the request is sent again
+    // requests, error codes, resulting state (`None` if the request is retried)
     let cases: [(&[&Request], &[ErrorCode], Option<State>); 13] = [
         (
             &every,
@@ -227,7 +227,7 @@ fn error_codes_are_retried_abort_or_end_the_producer() {
             bench.manager.has_begun = true;
             let call = Arc::new(Call::default());
             bench.manager.enqueue((*request).clone(), Arc::clone(&call), Option::None);
-            // Responses with results by partition carry the code there.
+            // Responses with per-partition results carry the error code in those results.
             let outcome = match request {
                 Request::AddPartitions { .. } | Request::CommitOffsets { .. } => {
                     Ok(Answer::Partitions(vec![(key(0), *code)]))

@@ -1,14 +1,14 @@
-//! Pure. Compression and decompression by any of the codecs.
+//! Dispatches compression and decompression to the codecs.
 use std::io::{self, Read};
 
 use bytes::Buf;
 
 use super::{Compression, CompressionError, CompressionType, gzip, lz4, snappy, zstd};
 
-/// Appends `input`, compressed, to `out`.
+/// Compresses `input` and appends the result to `out`.
 ///
 /// # Errors
-/// `Write`.
+/// Returns `Write` if the codec fails.
 pub fn compress(
     compression: Compression,
     input: &[u8],
@@ -26,16 +26,18 @@ pub fn compress(
     }
 }
 
-/// The decompressed `input`, of at most `bytes_max` bytes.
+/// Decompresses `input`.
 ///
 /// # Errors
-/// `Corrupt`, `TooLarge`.
+/// Returns `Corrupt` if the input is invalid, and `TooLarge` if the output exceeds `bytes_max`
+/// bytes.
 pub fn decompress(
     kind: CompressionType,
     input: &[u8],
     bytes_max: usize,
 ) -> Result<Vec<u8>, CompressionError> {
-    // Records mostly shrink to a quarter or less. The size that a stream claims to have is not trusted.
+    // Records usually compress to a quarter of their size or less. Do not trust the size that the
+    // stream declares.
     let mut out = Vec::with_capacity(input.len().saturating_mul(4).min(bytes_max));
     let limit = (bytes_max as u64).saturating_add(1);
     decoder(kind, input)?.take(limit).read_to_end(&mut out).map_err(CompressionError::from_io)?;
@@ -45,15 +47,15 @@ pub fn decompress(
     Ok(out)
 }
 
-/// A stream that decompresses `input`.
+/// Returns a reader that decompresses `input`.
 ///
 /// # Errors
-/// `Corrupt` when the start of the stream says so already.
+/// Returns `Corrupt` if the decoder cannot be initialized.
 pub fn decoder(kind: CompressionType, input: &[u8]) -> Result<Decoder<'_>, CompressionError> {
     Codec::new(kind, input).map(Decoder)
 }
 
-/// Decompresses as it is read.
+/// A streaming decompressor.
 pub struct Decoder<'a>(Codec<&'a [u8]>);
 
 impl Read for Decoder<'_> {

@@ -1,4 +1,4 @@
-//! Pure. Compression of input that arrives in pieces. The result is one stream, because not every client reads
+//! Incremental compression. The output is a single stream, because not every client can read
 //! concatenated frames.
 use std::io::Write as _;
 
@@ -51,7 +51,7 @@ impl Encoder {
         }
     }
 
-    /// The size of the buffer so far. The codec may hold back more.
+    /// Returns the size of the output so far. The codec may have more data buffered.
     pub fn size(&self) -> usize {
         match self {
             Self::None(out) | Self::Snappy(out) | Self::Lz4 { out, .. } => out.len(),

@@ -1,4 +1,4 @@
-//! Pure. Errors of compression and decompression.
+//! Compression and decompression errors.
 use std::{fmt, io};
 
 pub(super) const ZSTD_DISABLED: &str =
@@ -6,23 +6,23 @@ pub(super) const ZSTD_DISABLED: &str =
 pub(super) const LZ4_HC_DISABLED: &str =
     "this build supports only the default LZ4 level, 9; hint: enable the Cargo feature `lz4-hc`";
 
-/// An error of compression or decompression.
+/// A compression or decompression error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CompressionError {
-    /// The stream is not what the codec writes.
+    /// The compressed data is invalid.
     #[error("cannot decompress: {detail}")]
     Corrupt {
         /// The codec's message.
         detail: String,
     },
-    /// More came out than the caller allows.
-    #[error("more than {bytes_max} bytes come out of the compressed stream")]
+    /// The decompressed data exceeds the caller's limit.
+    #[error("the stream decompresses to more than {bytes_max} bytes")]
     TooLarge {
         /// The caller's limit.
         bytes_max: usize,
     },
-    /// The codec failed to write.
+    /// The codec failed to compress the data.
     #[error("cannot compress: {detail}")]
     Write {
         /// The codec's message.
@@ -40,7 +40,7 @@ impl CompressionError {
     }
 }
 
-/// An error of the codecs in this crate, for a stream that they can't read.
+/// Creates the I/O error that this crate's codecs return for invalid input.
 pub(super) fn corrupt(detail: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, detail.into())
 }

@@ -1,4 +1,4 @@
-//! gzip through zlib-rs. Members may follow one another.
+//! gzip, using zlib-rs. The decoder accepts concatenated members.
 use std::io::Write;
 
 use bytes::Buf;
@@ -15,7 +15,7 @@ pub(super) fn decoder<I: Buf>(input: I) -> Decoder<I> {
 }
 
 pub(super) fn encoder<W: Write>(out: W, level: i32) -> GzEncoder<W> {
-    // -1 is zlib's name for its own default.
+    // In zlib, -1 selects the default level.
     let level = u32::try_from(level).map(flate2::Compression::new).unwrap_or_default();
     GzEncoder::new(out, level)
 }

@@ -1,4 +1,4 @@
-//! Pure. Which codecs there are, and their levels.
+//! The compression codecs and their levels.
 use std::fmt;
 use std::ops::RangeInclusive;
 
@@ -9,12 +9,12 @@ use super::lz4::FAST_LEVEL;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum CompressionType {
-    /// Records as they are.
+    /// No compression.
     #[default]
     None = 0,
     /// gzip members (RFC 1952).
     Gzip = 1,
-    /// Snappy blocks in the framing of xerial's snappy-java; read without framing, too.
+    /// Snappy blocks with xerial snappy-java framing. Unframed input can also be read.
     Snappy = 2,
     /// LZ4 frames with independent blocks.
     Lz4 = 3,
@@ -23,7 +23,7 @@ pub enum CompressionType {
 }
 
 impl CompressionType {
-    /// Every codec, by id.
+    /// All codecs, indexed by ID.
     pub const ALL: [CompressionType; 5] = [
         CompressionType::None,
         CompressionType::Gzip,
@@ -32,17 +32,17 @@ impl CompressionType {
         CompressionType::Zstd,
     ];
 
-    /// The codec of three attribute bits.
+    /// Returns the codec for an ID from the batch attributes, or `None` if the ID is unknown.
     pub fn from_id(id: u8) -> Option<Self> {
         Self::ALL.get(usize::from(id)).copied()
     }
 
-    /// The three attribute bits.
+    /// Returns the three-bit ID used in the batch attributes.
     pub const fn id(self) -> u8 {
         self as u8
     }
 
-    /// The name in configurations.
+    /// Returns the name used in `compression.type`.
     pub const fn name(self) -> &'static str {
         match self {
             CompressionType::None => "none",
@@ -53,12 +53,13 @@ impl CompressionType {
         }
     }
 
-    /// The codec of a name in configurations.
+    /// Returns the codec for a `compression.type` value, or `None` if the name is unknown.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// The levels that Kafka's configurations allow, and the default. `None` for codecs without levels.
+    /// Returns the levels that Kafka allows and the default level, or `None` if the codec has no
+    /// levels.
     pub const fn levels(self) -> Option<Levels> {
         match self {
             CompressionType::None | CompressionType::Snappy => None,
@@ -80,18 +81,18 @@ impl fmt::Display for CompressionType {
 pub struct Levels {
     /// The levels that may be configured, besides the default.
     pub range: RangeInclusive<i32>,
-    /// The level without configuration. gzip's is -1, the library's own.
+    /// The default level. For gzip it is -1, which selects the library's default.
     pub default: i32,
 }
 
 impl Levels {
-    /// True when the level may be configured.
+    /// Returns whether `level` is valid.
     pub fn contains(&self, level: i32) -> bool {
         level == self.default || self.range.contains(&level)
     }
 }
 
-/// A codec with the level to write with.
+/// A codec and a compression level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compression {
     kind: CompressionType,
@@ -102,7 +103,7 @@ impl Compression {
     /// No compression.
     pub const NONE: Compression = Compression { kind: CompressionType::None, level: 0 };
 
-    /// The codec at its default level.
+    /// Selects a codec at its default level.
     pub const fn of(kind: CompressionType) -> Self {
         let level = match kind.levels() {
             Some(levels) => levels.default,
@@ -111,13 +112,13 @@ impl Compression {
         Compression { kind, level }
     }
 
-    /// The codec at this level; `None` when it has no such level.
+    /// Selects a codec and level. Returns `None` if the level is not valid for the codec.
     pub fn with_level(kind: CompressionType, level: i32) -> Option<Self> {
         kind.levels()?.contains(level).then_some(Compression { kind, level })
     }
 
-    /// The reason why this build cannot write the codec at this level, or `None` if it can. The reason names the
-    /// Cargo feature that is disabled.
+    /// Returns why this build cannot write the codec at this level, or `None` if it can. The reason
+    /// names the disabled Cargo feature.
     pub const fn unsupported_reason(self) -> Option<&'static str> {
         match self.kind {
             CompressionType::Zstd if !cfg!(feature = "zstd") => Some(ZSTD_DISABLED),
@@ -128,12 +129,12 @@ impl Compression {
         }
     }
 
-    /// The codec.
+    /// Returns the codec.
     pub const fn kind(self) -> CompressionType {
         self.kind
     }
 
-    /// The level, 0 for codecs without levels.
+    /// Returns the level, or 0 if the codec has no levels.
     pub const fn level(self) -> i32 {
         self.level
     }

@@ -1,7 +1,8 @@
-//! LZ4 frames as Kafka's clients write them: independent blocks of 64 KiB, no checksums but the header's.
+//! LZ4 frames as Kafka's clients write them: independent 64 KiB blocks, with only a header
+//! checksum.
 //!
-//! Frames may follow one another when read. Dependent blocks, dictionaries and frames of other versions are refused:
-//! Kafka's own clients cannot read them, so a log must not hold them.
+//! The decoder accepts concatenated frames. It rejects dependent blocks, dictionaries and other
+//! frame versions, because Kafka's own clients cannot read them, so they must never reach a log.
 use std::io::{self, Read};
 
 use bytes::Buf;
@@ -54,7 +55,7 @@ pub(super) fn compress_blocks(
         let mut length = blocks.compress(block, &mut out[block_at..])?;
         let mut mark = 0;
         if length >= block.len() {
-            // A block that does not shrink is stored as it is, and marked.
+            // Store an incompressible block uncompressed, and flag it.
             (length, mark) = (block.len(), UNCOMPRESSED);
             out[block_at..block_at + length].copy_from_slice(block);
         }
@@ -121,8 +122,8 @@ impl<I: Buf + Clone> Read for Decoder<I> {
     }
 }
 
-/// The length of the first frame. The library takes a frame without an end for one that ends there, so the
-/// end is looked for here.
+/// Returns the length of the first frame. This looks for the end mark itself, because the library
+/// treats a truncated frame as complete.
 fn frame_length(input: &[u8]) -> io::Result<usize> {
     let cut_off = || corrupt("stream ended prematurely");
     let Some((magic, [flags, ..])) = input.split_first_chunk::<4>() else {
@@ -149,7 +150,7 @@ fn frame_length(input: &[u8]) -> io::Result<usize> {
     loop {
         let (length, _) =
             input.get(at..).and_then(|rest| rest.split_first_chunk()).ok_or_else(cut_off)?;
-        // The highest bit marks a block that is stored as it is.
+        // The highest bit flags an uncompressed block.
         let length = (u32::from_le_bytes(*length) & !UNCOMPRESSED) as usize;
         at += 4;
         if length == 0 {

@@ -1,4 +1,4 @@
-//! LZ4's high-compression mode, through the reference library.
+//! LZ4's high-compression mode, using the reference library.
 use lz4::block::{CompressionMode, compress_to_buffer};
 
 use super::CompressionError;

@@ -1,14 +1,15 @@
-//! Pure. The codecs of record batches, as Kafka's clients write and read them.
+//! Record batch compression codecs, compatible with Kafka's clients.
 //!
-//! The claimed size of a stream allocates nothing; the caller bounds the output. A [`Decoder`] streams and
-//! holds one block or window at a time.
+//! Allocation is never based on the size that a stream declares; the caller limits the output
+//! instead. A [`Decoder`] streams its input and holds only one block or window at a time.
 //!
 //! # Layout
-//! - `kind`: which codecs there are, and their levels
-//! - `coding`: bytes through a codec; `encoder`: compression in pieces
-//! - `gzip`, `lz4`, `snappy`, `zstd`: one codec each; `lz4_hc`: the LZ4 levels that need the C library
-//! - `zstd_disabled`, `lz4_hc_disabled`: the errors of a build without the Cargo feature
-//! - `error`: what can go wrong
+//! - `kind`: the codecs and their levels
+//! - `coding`, `encoder`: dispatch to the codecs; incremental compression
+//! - `gzip`, `lz4`, `snappy`, `zstd`: one codec each
+//! - `lz4_hc`: the LZ4 levels that need the C library
+//! - `zstd_disabled`, `lz4_hc_disabled`: stubs for builds without the corresponding Cargo feature
+//! - `error`: the error type
 mod coding;
 mod encoder;
 mod error;

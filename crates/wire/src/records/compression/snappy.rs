@@ -1,5 +1,6 @@
-//! Snappy in the framing of snappy-java, which Kafka's clients use: a 16-byte header, then blocks with their
-//! compressed length in front. Other clients write one bare block; both are read.
+//! Snappy with the snappy-java framing that Kafka's clients use: a 16-byte header, followed by
+//! blocks that are prefixed with their compressed length. Some other clients write a single
+//! unframed block. The decoder accepts both forms.
 use std::io::{self, Read};
 
 use bytes::Buf;
@@ -10,9 +11,10 @@ const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 /// Magic, then version and lowest compatible version as 32-bit numbers, both 1.
 pub(super) const STREAM_HEADER: [u8; 16] =
     [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
-/// Uncompressed bytes of a block, as snappy-java cuts them.
+/// The uncompressed block size that snappy-java uses.
 const BLOCK_BYTES: usize = 32 * 1024;
-/// Largest ratio of decompressed to compressed bytes: three bytes copy 64. A block that claims more is corrupt.
+/// Maximum ratio of decompressed to compressed size, since a three-byte copy yields at most 64
+/// bytes. A block that declares more is corrupt.
 const EXPANSION_MAX: usize = 22;
 
 pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), CompressionError> {
@@ -60,7 +62,7 @@ pub(in crate::records) fn has_block_above(mut input: &[u8], bytes_max: usize) ->
     }
 }
 
-/// Reads either form.
+/// A decoder for framed or unframed input.
 pub(super) struct Decoder<I> {
     rest: I,
     is_framed: bool,
@@ -76,7 +78,7 @@ impl<I: Buf> Decoder<I> {
 
     /// Decompresses the next block; false at the end.
     fn next_block(&mut self) -> io::Result<bool> {
-        // Streams may follow one another, each with its header.
+        // Streams may be concatenated, each with its own header.
         while self.is_framed && self.rest.chunk().starts_with(&MAGIC) {
             if self.rest.remaining() < STREAM_HEADER.len() {
                 return Err(corrupt("the snappy stream header is cut off"));

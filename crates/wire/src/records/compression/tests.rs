@@ -6,7 +6,7 @@ fn compressed(kind: CompressionType, input: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Text that repeats, longer than one block of every codec.
+/// Returns repetitive text that spans more than one block in every codec.
 fn text() -> Vec<u8> {
     (0..30_000u32).flat_map(|number| (number / 7).to_string().into_bytes()).collect()
 }
@@ -19,7 +19,7 @@ fn names_ids_and_levels() {
         assert_eq!(CompressionType::from_name(kind.name()), Some(kind));
     }
     assert_eq!(CompressionType::from_id(5), None);
-    // codec, level, whether Kafka's configuration takes it
+    // codec, level, whether Kafka accepts the level
     let cases = [
         (CompressionType::None, 0, false),
         (CompressionType::Snappy, 1, false),
@@ -107,7 +107,7 @@ fn bare_snappy_is_read() {
 
 #[test]
 fn snappy_blocks_that_claim_too_much_are_refused() {
-    // A varint of 4 GiB less one, and a byte.
+    // A varint for 4 GiB minus one, followed by a single byte.
     let bare = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
     let framed = [&compressed(CompressionType::Snappy, b"")[..], &[0, 0, 0, 6], &bare].concat();
     for stream in [&bare[..], &framed] {

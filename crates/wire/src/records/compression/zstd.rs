@@ -1,6 +1,7 @@
-//! Zstandard through the reference library. Frames may follow one another.
+//! Zstandard, using the reference library. The decoder accepts concatenated frames.
 //!
-//! Contexts are large and slow to make, so each thread keeps one of either kind, unless it has grown.
+//! Contexts are large and slow to create, so each thread caches one compression context and one
+//! decompression context, unless they have grown too large.
 use std::cell::Cell;
 use std::io::{self, Read};
 
@@ -12,8 +13,8 @@ use zstd::zstd_safe::{
 
 use super::{CompressionError, corrupt};
 
-/// The largest window a frame may ask for, as the logarithm of its bytes: 128 MiB, which is the library's own
-/// default and what level 22 writes.
+/// Base-2 logarithm of the largest window that a frame may request. 128 MiB is the library's
+/// default limit and the window size of level 22.
 const WINDOW_LOG_MAX: u32 = 27;
 /// A context that has grown beyond this is not kept.
 const KEPT_BYTES_MAX: usize = 4 << 20;
@@ -35,7 +36,7 @@ pub(super) fn compress(
     let mut context = COMPRESSOR
         .take()
         .or_else(CCtx::try_create)
-        .ok_or_else(|| CompressionError::write("zstd has no memory for a context"))?;
+        .ok_or_else(|| CompressionError::write("failed to allocate a zstd context"))?;
     context.reset(ResetDirective::SessionOnly).map_err(failed)?;
     context.set_parameter(CParameter::CompressionLevel(level)).map_err(failed)?;
     let start = out.len();
@@ -61,7 +62,7 @@ impl<I> Decoder<I> {
         let mut context = DECOMPRESSOR
             .take()
             .or_else(DCtx::try_create)
-            .ok_or_else(|| corrupt("zstd has no memory for a context"))?;
+            .ok_or_else(|| corrupt("failed to allocate a zstd context"))?;
         context.reset(ResetDirective::SessionOnly).map_err(failed)?;
         context.set_parameter(DParameter::WindowLogMax(WINDOW_LOG_MAX)).map_err(failed)?;
         Ok(Decoder { rest: input, is_in_frame: false, context: Some(context) })
@@ -75,7 +76,7 @@ impl<I: Buf> Read for Decoder<I> {
             let was_at_end = !self.rest.has_remaining();
             let mut input = InBuffer::around(self.rest.chunk());
             let mut output = OutBuffer::around(&mut *buffer);
-            // Zero says that the frame is complete, and all of it handed out.
+            // A hint of zero means that the frame is fully decoded and flushed.
             let hint = context.decompress_stream(&mut output, &mut input).map_err(failed)?;
             self.is_in_frame = hint != 0;
             let (consumed, produced) = (input.pos(), output.pos());

@@ -1,4 +1,5 @@
-//! The state machine against a coordinator that loses requests and responses, from a seed.
+//! A seeded simulation of the state machine against a coordinator that loses requests and
+//! responses.
 
 use ottla_clock::Random;
 use ottla_clock::SeededRandom;
@@ -7,7 +8,7 @@ use super::*;
 
 const SEEDS: std::ops::Range<u64> = 0..2000;
 const PARTITIONS: u64 = 4;
-/// Steps in which a call has to end, once nothing is lost any more.
+/// Number of steps within which a call must complete after message loss stops.
 const PATIENCE: u32 = 100;
 
 /// A transaction's coordinator, and the leaders of its partitions.
@@ -17,7 +18,7 @@ struct Coordinator {
     /// Partitions of the open transaction.
     partitions: BTreeSet<TopicPartition>,
     has_offsets: bool,
-    /// The last end, for requests that come again: the epoch that asked, and the result.
+    /// The identity and result of the last EndTxn, for handling retries.
     ended: Option<(Identity, bool)>,
 }
 
@@ -72,9 +73,9 @@ struct Run {
     dice: SeededRandom,
     manager: TransactionManager,
     coordinator: Coordinator,
-    /// Partitions with a batch that is not settled.
+    /// Partitions with an outstanding batch.
     batches: Vec<TopicPartition>,
-    /// Requests and responses that may get lost, in a hundred.
+    /// The percentage of requests and responses that are lost.
     losses: u64,
 }
 
@@ -83,7 +84,7 @@ impl Run {
         self.dice.below(100) < hundredths
     }
 
-    /// Lets batches and requests go on; returns true if something moved.
+    /// Advances batches and requests by one step.
     fn step(&mut self) {
         if let Some(error) = self.manager.error_of_waiting_batches() {
             assert!(matches!(error, Error::Api(_) | Error::TransactionAborted));
