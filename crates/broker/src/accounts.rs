@@ -1,4 +1,4 @@
-//! Accounts in the cluster's metadata, for logins by SCRAM and by delegation token.
+//! Looks up accounts in the cluster metadata for SCRAM and delegation token authentication.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use ottla_security::delegation_token::{DelegationTokens, is_expired};
 use ottla_security::scram::server::Account;
 use ottla_security::scram::{ScramCredential, ScramMechanism};
 
-/// The accounts of one moment. Shares the metadata image, and copies no more than the account that is looked up.
+/// A point-in-time view of the accounts. It shares the metadata image and copies only the account
+/// being looked up.
 #[derive(Clone, Debug)]
 pub struct Accounts {
     image: Arc<MetadataImage>,
@@ -19,7 +20,8 @@ pub struct Accounts {
 }
 
 impl Accounts {
-    /// Accounts at `now_ms` on the wall clock. Without `tokens` no client logs in by delegation token.
+    /// Creates a view as of wall-clock time `now_ms`. If `tokens` is `None`, delegation token
+    /// authentication is disabled.
     #[must_use]
     pub fn new(
         image: Arc<MetadataImage>,
@@ -30,7 +32,7 @@ impl Accounts {
         Self { image, tokens, now_ms, seed }
     }
 
-    /// The stored keys of a user.
+    /// Returns a user's stored SCRAM credential.
     #[must_use]
     pub fn scram_credential(
         &self,
@@ -41,7 +43,7 @@ impl Accounts {
         Some(ScramCredential::from_record(record))
     }
 
-    /// The account behind a delegation token that has not expired. This takes milliseconds of processor time.
+    /// Returns the account of an unexpired delegation token. This takes milliseconds of CPU time.
     #[must_use]
     pub fn delegation_token(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Account> {
         let tokens = self.tokens.as_ref()?;
@@ -54,7 +56,8 @@ impl Accounts {
     }
 }
 
-/// The delegation tokens of a node that has `delegation.token.secret.key`.
+/// Returns the node's delegation token configuration, or `None` if `delegation.token.secret.key` is
+/// not set.
 #[must_use]
 pub fn delegation_tokens(values: &BrokerValues) -> Option<DelegationTokens> {
     let secret = values.text("delegation.token.secret.key").filter(|secret| !secret.is_empty())?;

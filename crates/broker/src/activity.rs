@@ -1,8 +1,10 @@
-//! The last changes, refusals and refused logins that came through this broker, in bounded memory.
+//! A bounded in-memory history of the admin changes, rejected requests and authentication failures
+//! that this broker has seen.
 //!
 //! # Layout
-//! - `asked`: the words for a change, from its request; `changes`: its outcome, from the response
-//! - `events`: events of one kind, with their bounds
+//! - `asked`: describes a change, based on the request
+//! - `changes`: determines the outcome of a change, based on the response
+//! - `events`: a bounded queue of events of one kind
 
 mod asked;
 mod changes;
@@ -24,11 +26,11 @@ use parking_lot::Mutex;
 use crate::authorization::{Action, Client};
 use crate::forward::Requester;
 
-/// The events of one broker.
+/// The recent events of one broker.
 pub struct Activity {
     clock: Arc<dyn Clock>,
     begun_ms: i64,
-    /// By kind, so that a client without permissions cannot push changes out.
+    /// One queue per event kind, so that an unauthorized client cannot evict the recorded changes.
     events: [Mutex<Events>; 3],
 }
 
@@ -43,7 +45,7 @@ impl Activity {
         Self { begun_ms: clock.now_ms(), clock, events: Default::default() }
     }
 
-    /// Notes the changes of a client's request, and logs those that were made.
+    /// Records the changes that a client requested, and logs the successful ones.
     pub(crate) fn changed(&self, requester: Requester<'_>, changes: Changes) {
         let is_routine = changes.are_routine();
         let (principal, address) = (requester.principal, requester.host.trim_start_matches('/'));
@@ -59,7 +61,7 @@ impl Activity {
         }
     }
 
-    /// Notes a refusal of the authorizer.
+    /// Records that the authorizer denied an action.
     pub(crate) fn refused(&self, client: Client<'_>, action: Action<'_>) {
         self.note(Event {
             kind: EventKind::Refusal,
@@ -73,7 +75,7 @@ impl Activity {
         });
     }
 
-    /// Notes a login, or a handshake of TLS, that has failed.
+    /// Records a failed authentication or TLS handshake.
     pub fn login_refused(&self, address: IpAddr, claim: Option<&Claim>, reason: &str) {
         let user = claim.and_then(|claim| claim.user.as_ref());
         self.note(Event {
@@ -86,7 +88,7 @@ impl Activity {
         });
     }
 
-    /// All that is remembered.
+    /// Returns all retained events.
     pub(crate) fn report(&self) -> NodeActivity {
         let mut report = NodeActivity { complete_since_ms: self.begun_ms, events: Vec::new() };
         for events in &self.events {

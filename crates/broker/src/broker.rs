@@ -1,6 +1,7 @@
-//! The state that handlers share: the image, the partitions, the coordinators, the clock.
+//! The state shared by all handlers: the metadata image, the partitions, the coordinators and the
+//! clock.
 //!
-//! Each part has one owner and its own small lock; nothing here holds a lock while it awaits.
+//! Each part has one owner and its own fine-grained lock. No lock is held across an await.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,11 +42,12 @@ use crate::settings::Settings;
 use crate::shares::{DeadLetterWriter, Persister, PersisterParts, ShareGroups};
 use crate::streams_topics::StreamsTopics;
 
-/// The parts of a [`Broker`].
+/// The inputs for creating a [`Broker`].
 pub struct BrokerParts {
     pub node_id: i32,
     pub cluster_id: String,
-    /// True for a node of a cluster. Internal topics wait there for as many brokers as they need replicas.
+    /// Whether the node is part of a multi-node cluster. If so, an internal topic is not created
+    /// until there are enough brokers for its replication factor.
     pub in_cluster: bool,
     pub settings: Settings,
     pub clock: Arc<dyn Clock>,
@@ -57,7 +59,7 @@ pub struct BrokerParts {
     pub shares: Arc<ShareCoordinators>,
 }
 
-/// State of the coordinators, for the metrics.
+/// Snapshots of coordinator state, for metrics.
 pub struct CoordinatorSnapshots {
     groups: Vec<GroupsSnapshot>,
     transactions: Vec<BTreeMap<ottla_transaction_coordinator::State, usize>>,
@@ -78,30 +80,30 @@ pub struct Broker {
     pub(crate) shares: Arc<ShareCoordinators>,
     /// Requests to transaction coordinators on other brokers.
     pub(crate) transaction_partitions: Arc<GatheredRequests<TransactionPartitions>>,
-    /// The way to the state of share partitions.
+    /// Client for the share coordinators, which store share partition state.
     pub(crate) persister: Arc<Persister>,
     pub(crate) share_groups: Arc<ShareGroups>,
     pub(crate) dead_letters: Arc<DeadLetterWriter>,
-    /// Internal topics that are created for streams groups.
+    /// Creates internal topics for streams groups.
     pub(crate) streams_topics: StreamsTopics,
     /// The log levels of this process.
     pub log_levels: Logging,
-    /// Set by a process that has more to say about new values than whether they are well-formed.
+    /// Optional hook through which the process validates configuration changes beyond their syntax.
     pub values_check: OnceLock<ValuesCheck>,
     /// Compacts logs.
     pub cleaner: Cleaner,
     /// Copies logs that move to other directories.
     pub copiers: Copiers,
-    /// Counters and times of requests.
+    /// Request counts and latencies.
     pub requests: RequestMetrics,
     /// Metrics that clients push.
     pub client_metrics: ClientMetrics,
     pub(crate) history: Mutex<History>,
-    /// Set by a process that has listeners.
+    /// Set if the process has listeners.
     pub certificates: OnceLock<CertificateSource>,
     /// Set once the broker is registered.
     pub controller_jobs: OnceLock<ControllerJobs>,
-    /// The last changes and refusals.
+    /// Recent admin changes and rejected requests.
     pub activity: Arc<Activity>,
     pub(crate) quotas: Quotas,
     pub(crate) permissions: Permissions,
@@ -113,7 +115,7 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// A broker without metadata.
+    /// Creates a broker with empty metadata.
     #[must_use]
     pub fn new(parts: BrokerParts) -> Self {
         let broker = Self::unconfigured(parts);
@@ -189,8 +191,8 @@ impl Broker {
         }
     }
 
-    /// Applies a change of the cluster's metadata. Calls come from one thread, in the order of the
-    /// metadata log; when this returns, handlers see the change.
+    /// Applies a metadata change. Must be called from a single thread, in metadata log order.
+    /// Handlers see the change once this returns.
     pub fn publish(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
         let changes = delta.changes();
         for warning in idle_values::warnings(delta) {
@@ -210,7 +212,9 @@ impl Broker {
         }
         self.permissions.publish(&image.security);
         self.replicas.reconcile(changes, image, self.clock.now_ms());
-        // Before the image: coordinators that start by it remove the state of topics that their metadata lacks.
+        // Notify the share coordinators before storing the image. A coordinator that starts because
+        // of the new image deletes the state of any topic missing from its own copy of the
+        // metadata.
         let has_deleted = changes.topics.values().any(|change| change.fate == TopicFate::Deleted);
         if has_deleted || has_new_partitions(changes, &self.image(), image) {
             self.shares.metadata_changed(image, has_deleted);
@@ -258,11 +262,11 @@ impl Broker {
         }
     }
 
-    /// Opens the logs that are on disk, with the settings that `image` has. Their partitions serve as
-    /// soon as they are open and the metadata is published.
+    /// Opens the logs on disk, using the settings in `image`. Each partition becomes available as
+    /// soon as its log is open and the metadata has been published.
     ///
     /// # Errors
-    /// No thread can be started.
+    /// Fails if a thread cannot be spawned.
     pub fn load_logs(self: &Arc<Self>, image: &Arc<MetadataImage>) -> Result<(), LoadError> {
         let broker = Arc::clone(self);
         self.replicas.start_loading(image, move |opened| {
@@ -272,7 +276,7 @@ impl Broker {
         })
     }
 
-    /// Tries again to create logs that could not be created.
+    /// Retries the creation of logs that previously failed.
     pub fn create_missing_logs(&self, now_ms: i64) {
         let created = self.replicas.create_missing(now_ms);
         for topic in COORDINATED {
@@ -284,8 +288,8 @@ impl Broker {
 
     /// Starts and stops coordinators, one for each partition of an internal topic that this broker leads.
     fn coordinate(&self, topic: &str) {
-        // Calls come from the metadata's thread and from those that open logs. Under this lock the last
-        // call sees the latest state, and its result stays.
+        // Both the metadata thread and the log loading threads call this. The lock ensures that the
+        // last caller sees the latest state and that its result is not overwritten.
         let _coordinating = self.coordinating.lock();
         let (count, led) = self.led(topic, &self.image());
         let jobs = self.replicas.jobs();
@@ -296,12 +300,12 @@ impl Broker {
         }
     }
 
-    /// Deletes records of share partitions that nothing needs any more.
+    /// Deletes share state records that are no longer needed.
     pub fn prune_share_state(&self, _now_ms: i64) {
         self.shares.prune();
     }
 
-    /// Applies the settings in force to the partitions and the background threads.
+    /// Applies the current settings to the partitions and the background threads.
     fn configure(&self) {
         let settings = self.settings();
         self.replicas.configure(&settings.values);
@@ -309,14 +313,14 @@ impl Broker {
         self.copiers.configure(&settings.values);
     }
 
-    /// Stops every coordinator. Waiting clients get an error, and look for another one.
+    /// Stops every coordinator. Waiting clients get an error and look up their new coordinator.
     pub fn stop_coordinating(&self) {
         self.groups.shutdown();
         self.transactions.shutdown();
         self.shares.shutdown();
     }
 
-    /// The number of partitions of an internal topic, and those that this broker leads.
+    /// Returns an internal topic's partition count and the partitions that this broker leads.
     fn led(&self, topic: &str, image: &MetadataImage) -> (i32, Vec<Arc<Partition>>) {
         let count = image.topics.by_name(topic).map_or(0, |topic| topic.partitions.len());
         let count = i32::try_from(count).unwrap_or(i32::MAX);
@@ -326,7 +330,7 @@ impl Broker {
         (count, led.collect())
     }
 
-    /// The accounts that the cluster's metadata has now, for logins.
+    /// Returns a view of the accounts in the current metadata, for authentication.
     #[must_use]
     pub fn accounts(&self) -> Accounts {
         let tokens = self.settings().delegation_tokens.clone();
@@ -334,37 +338,37 @@ impl Broker {
         Accounts::new(self.image.load_full(), tokens, self.clock.now_ms(), seed)
     }
 
-    /// The id of its cluster.
+    /// Returns the cluster ID.
     #[must_use]
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// The configuration in force.
+    /// Returns the current configuration.
     #[must_use]
     pub fn values(&self) -> BrokerValues {
         self.settings().values.clone()
     }
 
-    /// The value of a configuration key that is in force.
+    /// Returns the current value of a setting.
     #[must_use]
     pub fn setting(&self, name: &str) -> Option<String> {
         self.settings().values.text(name)
     }
 
-    /// The clock that measures the phases of requests.
+    /// Returns the monotonic time used to measure request phases.
     #[must_use]
     pub fn monotonic(&self) -> Duration {
         self.clock.monotonic()
     }
 
-    /// The number of refused actions of clients; `None` without an authorizer.
+    /// Returns the number of denied client actions, or `None` if there is no authorizer.
     #[must_use]
     pub fn refusals(&self) -> Option<u64> {
         self.permissions.refusals()
     }
 
-    /// Asks the coordinators for their part of the metrics.
+    /// Collects the coordinator state that the metrics need.
     pub async fn snapshots(&self) -> CoordinatorSnapshots {
         CoordinatorSnapshots {
             groups: self.groups.snapshots().await,
@@ -375,7 +379,7 @@ impl Broker {
     /// Writes every metric.
     ///
     /// # Errors
-    /// The page takes no more.
+    /// Fails if the output cannot be written.
     pub fn write_metrics(
         &self,
         metrics: &mut Families<'_>,
@@ -400,18 +404,18 @@ impl Broker {
         self.shares.write_share_metrics(metrics)
     }
 
-    /// The cluster's metadata as this broker knows it now.
+    /// Returns this broker's current metadata image.
     pub(crate) fn image(&self) -> Guard<Arc<MetadataImage>> {
         self.image.load()
     }
 
-    /// The configuration in force.
+    /// Returns the current settings.
     pub(crate) fn settings(&self) -> Guard<Arc<Settings>> {
         self.settings.load()
     }
 }
 
-/// True if a change creates topics, or adds partitions to some.
+/// Returns true if a change creates topics or adds partitions.
 fn has_new_partitions(changes: &Changes, before: &MetadataImage, after: &MetadataImage) -> bool {
     let count = |image: &MetadataImage, id| {
         image.topics.by_id(id).map_or(0, |topic| topic.partitions.len())

@@ -1,4 +1,4 @@
-//! A broker on a memory disk, for tests.
+//! A test fixture for a broker with an in-memory disk.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -29,10 +29,11 @@ pub(crate) use ottla_replicas::fixture::{
     BROKER, START_MS, append, batch, batch_with, config, follow,
 };
 
-/// A broker with its surroundings.
+/// A broker and its simulated environment.
 pub(crate) type Fixture = HostFixture<Broker>;
 
-/// A controller that gives out producer ids, ten at a time, and is not active otherwise.
+/// A fake controller that allocates producer IDs in blocks of ten and rejects everything else with
+/// `NOT_CONTROLLER`.
 #[derive(Debug, Default)]
 struct Allocator {
     next: AtomicI64,
@@ -58,7 +59,7 @@ impl ControllerChannel for Allocator {
     }
 }
 
-/// The properties of a broker. One that begins with access control entries has an authorizer.
+/// Returns the broker's properties. The authorizer is enabled if the initial image has ACLs.
 fn properties(image: &MetadataImage) -> Values {
     let authorizer = [(AUTHORIZER.to_owned(), STANDARD_AUTHORIZER.to_owned())];
     authorizer.into_iter().filter(|_| !image.security.acls.is_empty()).collect()
@@ -126,7 +127,7 @@ impl Hosts for Broker {
     }
 }
 
-/// The context of a client's request.
+/// Returns the context of a client request.
 pub(crate) fn context(version: i16) -> RequestContext {
     let connection = Connection {
         id: 1,
@@ -149,7 +150,7 @@ pub(crate) fn context(version: i16) -> RequestContext {
     }
 }
 
-/// The page of the broker's metrics.
+/// Renders the broker's metrics page.
 pub(crate) async fn metrics(fixture: &Fixture) -> String {
     let broker = Arc::clone(&fixture.broker);
     let snapshots = broker.snapshots().await;

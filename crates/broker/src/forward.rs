@@ -1,7 +1,7 @@
 //! The channel to the active controller.
 //!
-//! The controller answers Kafka's own requests; whether it runs in this process or behind a socket is
-//! decided by the node.
+//! The channel carries ordinary Kafka requests. The node determines whether they go to a controller
+//! in this process or over the network.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,26 +9,26 @@ use std::pin::Pin;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ApiVersionsResponse, RequestBody, ResponseBody};
 
-/// The pending answer of the controller.
+/// A future that resolves to the controller's response.
 pub type ControllerAnswer<'a> =
     Pin<Box<dyn Future<Output = Result<ResponseBody, ErrorCode>> + Send + 'a>>;
 
-/// The sender of a request for the controller, as Kafka's Envelope names it.
+/// The original sender of a controller request, as identified in Kafka's Envelope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Requester<'a> {
     pub principal: &'a str,
-    /// The client's address as Kafka prints it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub host: &'a str,
-    /// True after a login by delegation token.
+    /// Whether the client authenticated with a delegation token.
     pub is_delegated: bool,
-    /// Empty when the client gave none.
+    /// Empty if the client did not send one.
     pub client_id: &'a str,
-    /// True for the node itself, whose requests need no permission in its own process.
+    /// Whether the sender is the node itself. Its in-process requests skip authorization.
     pub is_node: bool,
 }
 
 impl Requester<'static> {
-    /// The node itself, as it registers, sends heartbeats or needs producer ids and internal topics.
+    /// The node itself, used for registration, heartbeats, producer IDs and internal topics.
     pub const BROKER: Self = Self {
         principal: "User:ANONYMOUS",
         host: "/127.0.0.1",
@@ -40,8 +40,9 @@ impl Requester<'static> {
 
 /// Sends requests to the active controller.
 pub trait ControllerChannel: Send + Sync {
-    /// Asks the controller. An error means that it could not be asked (`NOT_CONTROLLER`,
-    /// `REQUEST_TIMED_OUT`); a refusal comes in the response.
+    /// Sends a request to the controller. An `Err` (`NOT_CONTROLLER` or `REQUEST_TIMED_OUT`) means
+    /// that the controller could not be reached. If the controller rejects the request, the error
+    /// is in the response.
     fn ask(
         &self,
         request: RequestBody,
@@ -49,8 +50,8 @@ pub trait ControllerChannel: Send + Sync {
         requester: Requester<'_>,
     ) -> ControllerAnswer<'_>;
 
-    /// The APIs of the active controller, if it runs on another node and was asked before. The one in this process has
-    /// those of the broker.
+    /// Returns the active controller's API versions if it runs on another node and has been
+    /// contacted. An in-process controller supports the same versions as the broker.
     fn remote_versions(&self) -> Option<ApiVersionsResponse> {
         None
     }

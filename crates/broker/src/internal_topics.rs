@@ -1,4 +1,4 @@
-//! Creation of topics: internal ones, and those that a client names while auto-creation is on.
+//! Creates internal topics and auto-created topics.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,40 +15,42 @@ use crate::forward::{ControllerChannel, Requester};
 use crate::remote_metadata::MetadataTopicShape;
 use crate::settings::Settings;
 
-/// The topics whose leaders are coordinators.
+/// The topics whose partition leaders act as coordinators.
 pub(crate) const COORDINATED: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
 
 /// The newest version of CreateTopics.
 pub(crate) const CREATE_TOPICS_VERSION: i16 = 7;
 
-/// The time-out for the controller.
+/// Timeout for CreateTopics requests to the controller.
 pub(crate) const CREATE_TIMEOUT_MS: i32 = 30_000;
 
-/// Kafka's number of replicas. A single node has as many as there are brokers; in a cluster the topic waits
-/// for the third broker, as Kafka's does.
+/// Kafka's default replication factor for internal topics. A standalone node caps it at the number
+/// of brokers. In a cluster, creation waits for the third broker, as in Kafka.
 const INTERNAL_REPLICAS: i16 = 3;
 
-/// True for topics that clients see as internal.
+/// Returns true for topics that are reported to clients as internal.
 #[must_use]
 pub(crate) fn is_internal(topic: &str) -> bool {
     COORDINATED.contains(&topic)
 }
 
-/// Has the controller create topics with the broker's defaults.
+/// Asks the controller to create topics with the broker's defaults.
 #[derive(Clone)]
 pub(crate) struct TopicCreator {
     pub controller: Arc<dyn ControllerChannel>,
     pub activity: Arc<Activity>,
-    /// True for a node of a cluster, where internal topics wait for as many brokers as they need replicas.
+    /// Whether the node is part of a multi-node cluster. If so, an internal topic is not created
+    /// until there are enough brokers for its replication factor.
     pub in_cluster: bool,
     pub settings: Arc<ArcSwap<Settings>>,
     pub image: Arc<ArcSwap<MetadataImage>>,
-    /// Set where tiered storage is on.
+    /// Set if tiered storage is enabled.
     pub remote_metadata: Arc<OnceLock<MetadataTopicShape>>,
 }
 
 impl TopicCreator {
-    /// Creates topics. One that can't be created stays unknown in the image.
+    /// Creates topics. Errors are not returned: a topic that cannot be created remains absent from
+    /// the image.
     pub(crate) async fn create(&self, names: &[String], requester: Requester<'_>) {
         let topics = {
             let (settings, image) = (self.settings.load(), self.image.load());
@@ -80,7 +82,7 @@ impl TopicCreator {
         }
     }
 
-    /// Creates a topic unless the cluster has it.
+    /// Creates a topic if it does not exist.
     pub(crate) async fn create_missing(&self, name: &str, requester: Requester<'_>) {
         if self.image.load().topics.by_name(name).is_none() {
             self.create(&[name.to_owned()], requester).await;
@@ -88,7 +90,8 @@ impl TopicCreator {
     }
 }
 
-/// Kafka's `min.insync.replicas` of the topics of transactions and share partitions, where they have so many replicas.
+/// Kafka's default `min.insync.replicas` for the transaction and share state topics. It is capped
+/// at the replication factor.
 const MIN_ISR: i32 = 2;
 
 fn wanted(
@@ -107,7 +110,8 @@ fn wanted(
         let min_isr = shape.min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
         let configs = [
             ("cleanup.policy", "delete"),
-            // Local segments are deleted on the word of an event, so it has to outlast a loss of power.
+            // Local segments are deleted based on these events, so the events must survive a power
+            // failure.
             ("flush.messages", "1"),
             ("min.insync.replicas", &min_isr.to_string()),
             ("retention.bytes", "-1"),

@@ -1,23 +1,24 @@
-//! Serves the Kafka protocol.
+//! Handles Kafka protocol requests.
 //!
-//! The broker sees an image of the cluster's metadata and never the controller behind it: what only
-//! a controller may decide is forwarded through [`ControllerChannel`].
+//! The broker sees only an image of the cluster metadata and does not depend on the controller.
+//! Requests that the controller must handle are forwarded through [`ControllerChannel`].
 //!
 //! # Layout
-//! - [`broker`]: the one value that handlers share
-//! - [`request`]: a request's context, one `match` from API to handler, the response
-//! - [`authorization`]: what clients may do, here and at the controller in this process
-//! - `api`: one file an API
-//! - [`accounts`]: SCRAM credentials and delegation tokens, for logins
-//! - [`activity`]: the last changes, refusals and refused logins
-//! - `quotas`: rates of clients, and the delays that keep them
-//! - `shares`: share groups, as far as the leaders of partitions serve them
-//! - `remote_metadata`: the topic that lists remote segments; `producer`: batches of the broker's own, for any leader
+//! - [`broker`]: the state shared by all handlers
+//! - [`request`]: request context, routing and response encoding
+//! - [`authorization`]: authorization for the broker and for the in-process controller
+//! - `api`: one file per API
+//! - [`accounts`]: SCRAM credentials and delegation tokens, for authentication
+//! - [`activity`]: recent admin changes, rejected requests and authentication failures
+//! - `quotas`: client quotas and throttling
+//! - `shares`: the partition leader's side of share groups
+//! - `remote_metadata`: the topic that lists remote segments
+//! - `producer`: sends the broker's own batches to any partition leader
 //! - `streams_topics`: internal topics of streams groups
-//! - [`settings`]: the configuration in force, as typed values
+//! - [`settings`]: the current configuration as typed values
 //! - [`forward`]: the channel to the controller
 //! - [`log_levels`]: the log levels of this process
-//! - [`metrics`]: counters of requests, partitions and coordinators
+//! - [`metrics`]: request, partition and coordinator metrics
 pub mod accounts;
 pub mod activity;
 pub mod authorization;

@@ -1,32 +1,32 @@
-//! The log levels of this process, which operators change while it runs (KIP-412).
+//! The log levels of this process, which operators can change at runtime (KIP-412).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-/// Kafka's names of levels, as in Log4j.
+/// Kafka's level names, which come from Log4j.
 pub const LEVELS: [&str; 6] = ["DEBUG", "ERROR", "FATAL", "INFO", "TRACE", "WARN"];
 
 /// The logger that all others inherit from.
 pub const ROOT: &str = "root";
 
-/// The filter of log lines; the process has one.
+/// The process-wide log filter.
 pub trait LogLevels: Send + Sync {
-    /// Every known logger with its level, one of [`LEVELS`]; [`ROOT`] among them.
+    /// Returns every known logger, including [`ROOT`], with its level from [`LEVELS`].
     fn all(&self) -> BTreeMap<String, String>;
 
-    /// True when a logger of that name could write lines.
+    /// Returns true if `target` names a logger in this process.
     fn exists(&self, target: &str) -> bool;
 
-    /// Sets the level of a logger, or removes it so that the logger inherits one.
+    /// Sets a logger's level. `None` makes the logger inherit its level.
     fn set(&self, target: &str, level: Option<&str>);
 }
 
-/// The levels of the process, once they are set.
+/// A handle to the process's log filter, which is installed after construction.
 #[derive(Clone, Default)]
 pub struct Logging(Arc<OnceLock<Arc<dyn LogLevels>>>);
 
 impl Logging {
-    /// Installs the levels. Later calls change nothing.
+    /// Installs the filter. Later calls have no effect.
     pub fn begin(&self, levels: Arc<dyn LogLevels>) {
         let _ = self.0.set(levels);
     }

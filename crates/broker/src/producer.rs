@@ -1,4 +1,4 @@
-//! The way of a batch to the leader of its partition, this broker or another one, with `acks=all`.
+//! Sends batches with `acks=all` to a partition's leader, whether local or remote.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use ottla_wire::{ErrorCode, Records};
 
 use crate::api::records::produce_appended::replicated;
 
-/// Time for the replicas of a batch.
+/// Timeout for replicating a batch.
 const TIMEOUT_MS: i32 = 20_000;
-/// Batches of one request to another broker.
+/// Maximum number of batches in one request to another broker.
 const BATCHES_MAX: usize = 16;
 
 /// A batch for a partition.
@@ -26,7 +26,7 @@ pub(crate) struct Parcel {
     pub batch: Bytes,
 }
 
-/// Produces as the broker itself.
+/// Produces records on the broker's own behalf.
 pub(crate) struct Producer {
     node_id: i32,
     replicas: Arc<ReplicaManager>,
@@ -41,7 +41,7 @@ impl Producer {
         Self { node_id, replicas: Arc::clone(replicas), connection, others }
     }
 
-    /// Returns once the batch is on all replicas that are in sync.
+    /// Sends a batch and waits until all in-sync replicas have it.
     pub async fn send(&self, leader: i32, parcel: Parcel, now_ms: i64) -> Result<(), ErrorCode> {
         let code = match leader {
             ..0 => ErrorCode::LeaderNotAvailable,
@@ -68,7 +68,7 @@ impl Producer {
     }
 }
 
-/// Produce requests with a batch for each of several partitions.
+/// Combines batches for different partitions into one produce request.
 struct Parcels;
 
 impl GatheredRequest for Parcels {
@@ -76,7 +76,7 @@ impl GatheredRequest for Parcels {
     type Part = Parcel;
     type Answer = ErrorCode;
 
-    /// Versions in which topics have names.
+    /// The versions that identify topics by name.
     const VERSIONS: RangeInclusive<i16> = 3..=12;
 
     fn add(request: &mut ProduceRequest, parcel: &Parcel) -> bool {

@@ -1,16 +1,16 @@
-//! The configuration in force, as typed values.
+//! The current configuration as typed values.
 //!
-//! Made anew from its layers whenever a dynamic value changes; handlers read one snapshot.
+//! The settings are rebuilt whenever a dynamic value changes. Handlers read an immutable snapshot.
 
 use ottla_metadata::config::{BrokerValues, list_items};
 use ottla_security::delegation_token::DelegationTokens;
 
 use crate::accounts::delegation_tokens;
 
-/// Sessions of share groups that a broker takes, unless it is configured.
+/// Default for `group.share.max.share.sessions`.
 const SHARE_SESSIONS_MAX: usize = 2000;
 
-/// A broker's settings at one moment.
+/// A snapshot of a broker's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The source of the typed values.
@@ -21,48 +21,50 @@ pub struct Settings {
     pub replication_default: i16,
     pub fetch_bytes_max: i32,
     pub fetch_sessions_max: usize,
-    /// True when consumers are sent to a replica in their rack (`replica.selector.class`).
+    /// Whether consumers are redirected to a replica in their rack (`replica.selector.class`).
     pub selects_by_rack: bool,
     pub request_partitions_max: i32,
     pub offsets_partitions: i32,
-    /// `None`: not set, so Kafka's three replicas; on a single node the number of brokers if that is less.
+    /// If unset, defaults to 3 as in Kafka. A standalone node caps the default at the number of
+    /// brokers.
     pub offsets_replication: Option<i16>,
     pub offsets_segment_bytes: i32,
     pub transactions: TransactionSettings,
     pub shares: ShareStateSettings,
-    /// True when `group.coordinator.rebalance.protocols` has the consumer protocol.
+    /// Whether `group.coordinator.rebalance.protocols` includes `consumer`.
     pub consumer_protocol: bool,
-    /// Sessions of share groups that this broker takes.
+    /// Maximum number of share sessions on this broker.
     pub share_sessions_max: usize,
-    /// True when `group.coordinator.rebalance.protocols` has streams groups.
+    /// Whether `group.coordinator.rebalance.protocols` includes `streams`.
     pub streams_protocol: bool,
-    /// True when versions of the protocol are served that may still change.
+    /// Whether unstable API versions are enabled.
     pub unstable_versions: bool,
-    /// `None` without a secret key.
+    /// `None` if no secret key is configured.
     pub delegation_tokens: Option<DelegationTokens>,
 }
 
-/// The settings of the topic with the state of share partitions.
+/// Settings for the share state topic.
 #[derive(Clone, Debug)]
 pub struct ShareStateSettings {
     pub partitions: i32,
-    /// `None`: not set, as for the offsets topic.
+    /// If unset, uses the same default as the offsets topic.
     pub replication: Option<i16>,
-    /// `None`: not set, as for transactions.
+    /// If unset, uses the same default as the transaction state topic.
     pub min_isr: Option<i32>,
     pub segment_bytes: i32,
 }
 
-/// The settings of transactions.
+/// Transaction settings.
 #[derive(Clone, Debug)]
 pub struct TransactionSettings {
     pub partitions: i32,
-    /// `None`: not set, as for the offsets topic.
+    /// If unset, uses the same default as the offsets topic.
     pub replication: Option<i16>,
-    /// `None`: not set, so Kafka's two, or the number of replicas if that is less.
+    /// If unset, defaults to 2 as in Kafka, capped at the replication factor.
     pub min_isr: Option<i32>,
     pub segment_bytes: i32,
-    /// True when partitions are verified with the coordinator before a transaction begins in them.
+    /// Whether a partition is verified with the coordinator before a transaction first writes to
+    /// it.
     pub verifies_partitions: bool,
     pub add_retry_ms: u64,
     pub add_retry_max_ms: u64,
@@ -132,7 +134,7 @@ fn short(values: &BrokerValues, name: &str) -> i16 {
     i16::try_from(values.whole(name)).unwrap_or(i16::MAX)
 }
 
-/// A value that is set in the file.
+/// Returns a value only if it is set explicitly.
 fn given_short(values: &BrokerValues, name: &str) -> Option<i16> {
     values.is_given(name).then(|| short(values, name))
 }

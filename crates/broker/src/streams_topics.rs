@@ -1,7 +1,7 @@
-//! Internal topics of streams groups, which the broker creates for their members.
+//! Creates the internal topics of streams groups on behalf of their members.
 //!
-//! A heartbeat is answered before its topics are created. A failure is told with the next heartbeats, and the topic is tried
-//! again once it has been told.
+//! The heartbeat response does not wait for the topics. A failure is reported in the next few
+//! heartbeats, after which creation is retried.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,10 +16,11 @@ use crate::broker::Broker;
 use crate::internal_topics::{CREATE_TIMEOUT_MS, CREATE_TOPICS_VERSION};
 use crate::request::RequestContext;
 
-/// Most topics that are under way, or whose failures are kept. Further ones are created at later heartbeats.
+/// Maximum number of pending or recently failed topics. Further topics are created on later
+/// heartbeats.
 const ATTEMPTS_MAX: usize = 1_000;
 
-/// Attempts to create topics, by name. Clones share them.
+/// Topic creation attempts, by topic name. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamsTopics(Arc<Mutex<BTreeMap<String, Attempt>>>);
 
@@ -30,7 +31,8 @@ enum Attempt {
 }
 
 impl StreamsTopics {
-    /// Creates the topics in the name of the client, without waiting for them. Failures are kept for `kept_ms`.
+    /// Starts creating the topics as the client's principal, without waiting. Failures are kept for
+    /// `kept_ms`.
     pub(crate) fn create(
         &self,
         broker: &Broker,
@@ -54,7 +56,7 @@ impl StreamsTopics {
         });
     }
 
-    /// Topics whose creation has failed of late, each with the reason.
+    /// Returns the topics whose creation failed recently, with the reasons.
     pub(crate) fn failures<'a>(
         &self,
         topics: impl IntoIterator<Item = &'a str>,
@@ -70,7 +72,8 @@ impl StreamsTopics {
         topics.into_iter().filter_map(failure).collect()
     }
 
-    /// Marks the topics that are not under way and have not failed of late, and returns them.
+    /// Marks topics as pending and returns them, skipping any that are already pending or failed
+    /// recently.
     fn begin(&self, mut topics: Vec<CreatableTopic>, now_ms: i64) -> Vec<CreatableTopic> {
         let mut attempts = self.0.lock();
         attempts.retain(|_, attempt| match attempt {
@@ -87,13 +90,13 @@ impl StreamsTopics {
         topics
     }
 
-    /// Takes note of an answer. Failures are kept until then.
+    /// Records the controller's response. Failures are kept until `until_ms`.
     fn end(&self, names: &[String], answer: &Result<ResponseBody, ErrorCode>, until_ms: i64) {
         let failures: Vec<(&str, String)> = match answer {
             Ok(ResponseBody::CreateTopics(response)) => {
                 response.topics.iter().filter_map(failure).collect()
             }
-            Ok(_) => unreachable!("a controller answers what it was asked"),
+            Ok(_) => unreachable!("unexpected controller response"),
             Err(code) => {
                 names.iter().map(|name| (name.as_str(), code.message().to_owned())).collect()
             }
@@ -109,7 +112,8 @@ impl StreamsTopics {
     }
 }
 
-/// Name and reason of a topic that was not created. One that exists is there: another broker has been faster.
+/// Returns the name and error of a topic that was not created. An existing topic is not a failure,
+/// because another broker created it first.
 fn failure(topic: &CreatableTopicResult) -> Option<(&str, String)> {
     let code = ErrorCode::from_code(topic.error_code);
     if matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists) {

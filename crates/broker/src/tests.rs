@@ -1,4 +1,4 @@
-//! The broker as a whole.
+//! Tests of the broker as a whole.
 
 use bytes::Bytes;
 use ottla_group_coordinator::{Body, Caller, Request};

@@ -1,4 +1,5 @@
-//! Batches of a coordinator's records. The records of one decision stay in one batch.
+//! Builds record batches from a coordinator's records. The records of one decision stay in the same
+//! batch.
 
 use bytes::{Bytes, BytesMut};
 use ottla_log::{AppendOrigin, Verification};
@@ -10,7 +11,7 @@ use ottla_wire::records::{
 
 use super::shard::BatchType;
 
-/// Largest overhead of a record beside key and value: lengths, deltas and the number of headers.
+/// Maximum overhead per record on top of its key and value: lengths, deltas and the header count.
 const RECORD_OVERHEAD_MAX: usize = 32;
 
 /// Size of a batch header.
@@ -25,7 +26,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Largest size in a batch without compression.
+    /// Returns an upper bound on the record's uncompressed size in a batch.
     pub(super) fn bytes_max(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Bytes::len) + RECORD_OVERHEAD_MAX
     }
@@ -33,16 +34,16 @@ impl Entry {
 
 /// Returns true if this many bytes of records fit into a batch of `bytes_max`, however badly they compress.
 pub(super) fn fits(bytes: usize, compression: Compression, bytes_max: usize) -> bool {
-    // No codec makes random bytes larger by more than a sixth.
+    // No codec expands incompressible data by more than a sixth.
     let spare = if compression == Compression::NONE { 0 } else { bytes / 6 };
     HEADER_BYTES + bytes + spare <= bytes_max
 }
 
-/// Batches for records that may be too large, or must not share a batch. Tombstones that exceed one batch are divided
-/// into several, since each of them holds by itself.
+/// Builds the batches for records that may be too large or must not share a batch. Tombstones are
+/// independent of each other, so they can be split across several batches.
 ///
 /// # Errors
-/// UNKNOWN_SERVER_ERROR for records that exceed `bytes_max`.
+/// Returns `UNKNOWN_SERVER_ERROR` if the records exceed `bytes_max` and cannot be split.
 pub(super) fn divide(
     batch_type: BatchType,
     entries: &[Entry],
@@ -69,7 +70,7 @@ pub(super) fn divide(
 /// Builds one batch.
 ///
 /// # Errors
-/// `UNKNOWN_SERVER_ERROR` for records that no batch can hold.
+/// Returns `UNKNOWN_SERVER_ERROR` if the records cannot be encoded as a batch.
 pub(super) fn enveloped(
     batch_type: BatchType,
     entries: &[Entry],
@@ -102,7 +103,7 @@ pub(super) fn enveloped(
     builder.build().map(BytesMut::freeze).map_err(|_| ErrorCode::UnknownServerError)
 }
 
-/// Options for appending a batch of this type.
+/// Returns the append options for a batch type.
 pub(super) fn append(batch_type: BatchType, verification: Verification, now_ms: i64) -> Append {
     let transaction_version = match batch_type {
         BatchType::Marker(EndedTransaction { transaction_version, .. }) => transaction_version,
@@ -112,7 +113,7 @@ pub(super) fn append(batch_type: BatchType, verification: Verification, now_ms: 
     Append { origin, required_acks: -1, now_ms, transaction_version, verification }
 }
 
-/// Error that clients of a coordinator get for an append that the log refused.
+/// Maps an append error to the error that a coordinator's clients receive.
 pub(super) fn error_for_client(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::NotEnoughReplicas

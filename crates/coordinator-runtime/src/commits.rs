@@ -1,4 +1,4 @@
-//! The one place where a shard waits for its writes to be committed.
+//! Waits for a shard's writes to be committed. No other module does this.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,10 +6,11 @@ use std::time::Duration;
 use ottla_replicas::{Partition, Registration, Until, Waiter};
 use ottla_wire::ErrorCode;
 
-/// High watermark of a shard's partition, and the wait for the next one.
+/// Watches the high watermark of a shard's partition.
 pub(super) struct Commits {
     partition: Arc<Partition>,
-    /// Once another broker leads, the high watermark says nothing about the shard's writes.
+    /// After a leader change, the high watermark no longer proves that this shard's writes are
+    /// committed.
     leader_epoch: i32,
     waiter: Waiter,
     /// Set while the log has uncommitted records.
@@ -23,7 +24,8 @@ pub(super) struct Commits {
 pub(super) struct Progress {
     /// High watermark.
     pub committed: i64,
-    /// Answers for records below this offset have waited too long. The records may still be committed.
+    /// Responses waiting for records below this offset have timed out. The records may still be
+    /// committed.
     pub overdue: Option<i64>,
 }
 
@@ -43,16 +45,18 @@ impl Commits {
         }
     }
 
-    /// Reads the high watermark, and registers for the next one if records are uncommitted.
+    /// Reads the high watermark. If records are still uncommitted, registers to be woken when it
+    /// advances.
     ///
     /// # Errors
-    /// When the log is closed or has failed, or another broker leads: nothing more will be committed.
+    /// Fails if the log is closed or has failed, or if leadership has moved. Nothing more will be
+    /// committed.
     pub(super) fn check(&mut self, now: Duration) -> Result<Progress, ErrorCode> {
         let mut offsets = self.partition.offsets_led_since(self.leader_epoch)?;
         if offsets.high_watermark < offsets.log_end && self.joined.is_none() {
             let until = Until::Committed(offsets.high_watermark + 1);
             self.joined = Some(self.partition.waiters().join(&self.waiter, until));
-            // A commit between the read and the registration has woken no waiter.
+            // A commit between the read and the registration would not have woken the waiter.
             offsets = self.partition.offsets_led_since(self.leader_epoch)?;
         }
         let committed = offsets.high_watermark;
@@ -78,7 +82,7 @@ impl Commits {
         }
     }
 
-    /// Time at which the oldest uncommitted records are overdue.
+    /// Returns when the oldest uncommitted records time out.
     pub(super) fn due(&self) -> Option<Duration> {
         self.due.map(|(_, at)| at)
     }

@@ -1,4 +1,4 @@
-//! The failures of a shard, as the job monitor sees them.
+//! Reports a shard's failures to the job monitor.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -23,8 +23,9 @@ const WRITE: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// Time without a failed write after which a shard counts as recovered. A shard does not repeat a write, and its clients
-/// may give up, so no success may ever follow. This is shorter than the grace period: a single failure is never listed.
+/// A shard is considered recovered after this long without a failed write. It cannot wait for a
+/// successful write, because it does not retry and its clients may give up. This is shorter than
+/// the grace period, so a single failure is never listed.
 const RECOVERY: Duration = Duration::from_secs(12);
 
 /// Reports the failures of one shard.
@@ -33,7 +34,7 @@ pub(crate) struct ShardFailures {
     subject: String,
     load: Job,
     write: Job,
-    /// The monotonic time at which the last failed write is withdrawn.
+    /// Monotonic time at which the last write failure is cleared.
     recovers_at: Mutex<Option<Duration>>,
 }
 
@@ -56,7 +57,7 @@ impl ShardFailures {
         *self.recovers_at.lock() = Some(now + RECOVERY);
     }
 
-    /// The time at which [`ShardFailures::check_recovery`] has something to do.
+    /// Returns when [`ShardFailures::check_recovery`] should next be called.
     pub fn due(&self) -> Option<Duration> {
         *self.recovers_at.lock()
     }

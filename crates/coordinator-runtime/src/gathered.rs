@@ -1,8 +1,8 @@
-//! Requests to other brokers that many callers share.
+//! Batches many callers' work into shared requests to other brokers.
 //!
-//! One request of a kind is on its way to a broker at a time. What callers want of that broker meanwhile waits, and goes
-//! with the next request, all of it together: a broker that answers slowly delays its callers once, and not one after
-//! the other.
+//! At most one request of each type is in flight per destination. Work that arrives in the meantime
+//! is queued and combined into the next request. A slow broker therefore delays the queued callers
+//! together, and their delays do not add up.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -15,40 +15,41 @@ use ottla_wire::api::Request;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// Time for a broker to answer. It may wait for its followers first.
+/// Response timeout. The other broker may have to wait for its followers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Most parts of one request.
+/// Maximum number of parts per request.
 const PARTS_MAX: usize = 1_000;
 
-/// A kind of request that is made of the parts of many callers.
+/// A request type that can combine parts from many callers.
 pub trait GatheredRequest: 'static {
     type Request: Request + Default + Send + Sync;
-    /// The part of one caller.
+    /// One caller's part of the request.
     type Part: Send + Sync + 'static;
-    /// The answer to one part.
+    /// The result for one part.
     type Answer: Send + 'static;
 
     /// Versions that can be sent.
     const VERSIONS: RangeInclusive<i16>;
 
-    /// Adds a part. Returns false if it has to wait for the next request, since the response could not tell it from
-    /// another part.
+    /// Adds a part. Returns false if the part must wait for the next request, for example because
+    /// its result would be indistinguishable from another part's.
     fn add(request: &mut Self::Request, part: &Self::Part) -> bool;
 
-    /// The answer to a part, out of the response to all.
+    /// Extracts one part's result from the response.
     fn answer(response: &ResponseOf<Self>, part: &Self::Part) -> Self::Answer;
 }
 
 type ResponseOf<R> = <<R as GatheredRequest>::Request as Request>::Response;
 
-/// The broker that a request is for, and the name of the connection that it shares with its like.
+/// The target broker's ID and the name of the shared connection to use.
 pub type Destination = (i32, &'static str);
 
-/// Sends requests of one kind. Callers wait for their answers, so there are never more parts than callers.
+/// Sends batched requests of one type. Callers wait for their results, which bounds the queue.
 pub struct GatheredRequests<R: GatheredRequest> {
     partitions: Arc<ReplicaManager>,
-    /// Parts for the next request. A destination is here while a task sends to it.
+    /// The parts queued for the next request. A destination has an entry while its sender task is
+    /// running.
     waiting: Mutex<HashMap<Destination, Vec<Waiting<R>>>>,
 }
 
@@ -58,13 +59,14 @@ struct Waiting<R: GatheredRequest> {
 }
 
 impl<R: GatheredRequest> GatheredRequests<R> {
-    /// Sends over the connections of this broker's partitions.
+    /// Creates a sender that uses the replica manager's inter-broker connections.
     #[must_use]
     pub fn new(partitions: Arc<ReplicaManager>) -> Arc<Self> {
         Arc::new(Self { partitions, waiting: Mutex::default() })
     }
 
-    /// Sends one part and waits for its answer; `None` if the broker can't be reached, or does not answer in time.
+    /// Sends one part and waits for its result. Returns `None` if the broker is unreachable or the
+    /// request times out.
     pub async fn ask(
         self: &Arc<Self>,
         destination: Destination,
@@ -73,9 +75,9 @@ impl<R: GatheredRequest> GatheredRequests<R> {
         self.send(destination, vec![part]).pop()?.await.ok()
     }
 
-    /// Sends parts to a broker, as far as possible in one request. An answer that never comes closes its channel: the
-    /// broker can't be reached, or has not answered in time. A part whose receiver is dropped before it is sent is not
-    /// sent.
+    /// Sends parts to a broker in as few requests as possible. If the broker is unreachable or the
+    /// request times out, the result channels are closed. Dropping a receiver cancels its part if
+    /// it has not been sent yet.
     pub fn send(
         self: &Arc<Self>,
         destination: Destination,
@@ -98,12 +100,12 @@ impl<R: GatheredRequest> GatheredRequests<R> {
         answers
     }
 
-    /// Sends one request after the other until nothing waits.
+    /// Sends requests one at a time until the queue is empty.
     async fn send_all(self: Arc<Self>, destination: Destination) {
         while let Some((request, parts)) = self.next(destination) {
             let Some(response) = self.call(destination, &request).await else {
-                // The channels of the answers close. What has come meanwhile fails too: a broker that hangs must not
-                // cost its callers several time-outs.
+                // Dropping the parts closes their channels. Fail the queued parts too, so that a
+                // hung broker does not cost a caller more than one timeout.
                 self.waiting.lock().entry(destination).and_modify(Vec::clear);
                 continue;
             };
@@ -113,7 +115,8 @@ impl<R: GatheredRequest> GatheredRequests<R> {
         }
     }
 
-    /// The next request and its parts; `None` if nothing waits.
+    /// Builds the next request and returns it with its parts, or returns `None` if the queue is
+    /// empty.
     fn next(&self, destination: Destination) -> Option<(R::Request, Vec<Waiting<R>>)> {
         let mut all = self.waiting.lock();
         let waiting = all.get_mut(&destination)?;
@@ -153,7 +156,7 @@ impl<R: GatheredRequest> GatheredRequests<R> {
             Err(error) => Err(error),
         };
         answer
-            .map_err(|error| tracing::debug!(broker, api, %error, "another broker does not answer"))
+            .map_err(|error| tracing::debug!(broker, api, %error, "another broker is not responding"))
             .ok()
     }
 }
@@ -166,7 +169,7 @@ mod tests {
 
     use super::*;
 
-    /// Adds transactions, which are told apart by their ids.
+    /// Batches transactions, keyed by transactional ID.
     struct Transactions;
 
     impl GatheredRequest for Transactions {
@@ -195,7 +198,7 @@ mod tests {
     async fn parts_that_wait_go_with_the_next_request() {
         let fixture = Fixture::new();
         let requests = GatheredRequests::<Transactions>::new(Arc::clone(fixture.partitions()));
-        // The task that sends has not run yet.
+        // The sender task has not run yet.
         let mut answers = requests.send((2, "test"), vec!["a", "b"]);
         answers.extend(requests.send((2, "test"), vec!["a", "c", "d"]));
         answers.extend(requests.send((3, "test"), vec!["e"]));

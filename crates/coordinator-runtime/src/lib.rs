@@ -1,22 +1,27 @@
-//! Coordinator runtime: runs the group, transaction and share coordinators over the partitions of their internal topics.
+//! Runs the group, transaction and share coordinators on the partitions of their internal topics.
 //!
-//! A *shard* is the coordinator of one partition that this broker leads: a state machine, loaded from the partition's
-//! log and owned by one task, which takes requests from a bounded queue. A *write* is a request whose decision holds
-//! records: they change the shard at once and are appended to the log. A *read* has none, but may have seen records
-//! that are not committed. The answer of either is *parked* until everything that it depends on is committed. After a
-//! failed append the shard is dropped and loaded again: nothing is undone.
+//! A *shard* is the coordinator for one partition that this broker leads. It is a state machine
+//! that is loaded from the partition's log and owned by one task, which takes requests from a
+//! bounded queue.
+//!
+//! A *write* is a request that produces records. The records are applied to the shard immediately
+//! and then appended to the log. A *read* produces no records, but may observe uncommitted state.
+//! In both cases the response is *parked* until every record that it depends on is committed, so
+//! clients never see state that could be lost. If an append fails, the shard is dropped and
+//! reloaded from the log, so no change ever has to be rolled back.
 //!
 //! # Layout
-//! - [`shard`]: the trait [`CoordinatorShard`], which each type of coordinator implements
-//! - [`runtime`]: the shards of one type by partition, and their queues; starts and stops them by leader epoch
-//! - `task`: the task of a shard: load, decide, append, wait for the commit, answer
-//! - `loading`: replays a partition's log into a shard, a bounded number of bytes at a time
-//! - `writes`, `batches`: decided records, gathered into batches of the partition
-//! - `commits`, `timer`: waits for the high watermark, and for the next deadline
-//! - [`groups`], [`transactions`], [`shares`]: the three types
-//! - [`log_config`]: configuration of the topics' logs
-//! - `failures`: failed loads and writes, for the job monitor
-//! - [`gathered`]: requests to other brokers that many callers share
+//! - [`shard`]: the [`CoordinatorShard`] trait, which each coordinator type implements
+//! - [`runtime`]: starts and stops the shards of one type as leadership changes, and routes
+//!   requests to their queues
+//! - `task`: a shard's task, which loads, decides, appends, waits for the commit and responds
+//! - `loading`: replays a partition's log into a shard in bounded chunks
+//! - `writes`, `batches`: collect records into batches and append them
+//! - `commits`, `timer`: wait for the high watermark and for the next deadline
+//! - [`groups`], [`transactions`], [`shares`]: the three coordinator types
+//! - [`log_config`]: settings for reading and writing the logs
+//! - `failures`: reports failed loads and writes to the job monitor
+//! - [`gathered`]: batched requests to other brokers
 //! - [`metrics`]: counters and histograms
 mod batches;
 mod commits;
@@ -51,21 +56,22 @@ pub use transactions::{
     MarkerWriter, TransactionCoordinators, TransactionMarker, TransactionParts,
 };
 
-/// Topic of groups and their committed offsets.
+/// The internal topic that stores groups and their committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// Topic of transactional ids and their transactions.
+/// The internal topic that stores transaction state.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// Partition of `__consumer_offsets` that coordinates a group, of `__transaction_state` for a transactional id, or of
-/// `__share_group_state` for a share partition.
+/// Maps a group, a transactional ID or a share partition key to its partition of
+/// `__consumer_offsets`, `__transaction_state` or `__share_group_state`.
 ///
-/// The absolute value of Java's `String.hashCode`, modulo the number of partitions, as every client computes it.
+/// As in Kafka, the result is the absolute value of Java's `String.hashCode` modulo the partition
+/// count.
 ///
 /// # Panics
-/// When `partitions` is not positive: the topic always has at least one.
+/// Panics if `partitions` is not positive.
 #[must_use]
 pub fn partition_for(name: &str, partitions: i32) -> i32 {
     assert!(partitions > 0, "the topic has at least one partition");
-    // The one hash without an absolute value counts as zero, as in Java.
+    // `i32::MIN` has no absolute value and maps to zero, as in Kafka.
     name.hash_code().checked_abs().unwrap_or(0) % partitions
 }

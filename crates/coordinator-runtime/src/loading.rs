@@ -1,4 +1,5 @@
-//! Loads a shard: replays its partition's log into a machine, a bounded number of bytes at a time, while commands wait.
+//! Loads a shard by replaying its partition's log in bounded chunks. Commands are deferred in the
+//! meantime.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,17 +17,17 @@ use super::runtime::{Command, QUEUE_MAX, QueuedRequest, ShardContext};
 use super::shard::{CoordinatorShard, RequestOf};
 use crate::metrics::{Span, Stage};
 
-/// Time that requests wait for a shard that loads before they are refused. Some clients take a refused OffsetFetch for
-/// a group without offsets, and begin from the start.
+/// How long requests wait for a loading shard before they are rejected. Some clients interpret a
+/// failed OffsetFetch as "no committed offsets" and restart from the beginning.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Pause before loading again after a failure.
+/// Backoff before retrying a failed load.
 const RELOAD_PAUSE: Duration = Duration::from_millis(500);
 
-/// Most answers that may be parked at a time.
+/// Maximum number of parked responses.
 const PARKED_MAX: usize = 100_000;
 
-/// Records that are decoded before the machine applies them.
+/// Maximum number of records decoded before they are applied.
 const DECODED_MAX: usize = 1_000;
 
 /// Commands that were received while the shard was loading.
@@ -35,8 +36,8 @@ pub(super) struct Deferred<S: CoordinatorShard> {
     pub(super) requests: Vec<Box<QueuedRequest<S>>>,
 }
 
-/// Loads the machine, with as many attempts as it takes. Requests wait for [`LOAD_TIMEOUT`] and are refused from
-/// then on. `None`: the queue has closed.
+/// Loads the state machine, retrying indefinitely. Requests wait for up to [`LOAD_TIMEOUT`] and are
+/// rejected after that. Returns `None` if the queue is closed.
 pub(super) async fn load<S: CoordinatorShard>(
     context: &ShardContext<S>,
     load_turns: &Arc<Semaphore>,
@@ -96,8 +97,8 @@ impl<S: CoordinatorShard> Default for Deferred<S> {
 }
 
 impl<S: CoordinatorShard> Deferred<S> {
-    /// Receives commands until `event` has happened. Requests are refused with `code` if there is one. `None`: the
-    /// queue has closed.
+    /// Receives commands until `event` completes. If `code` is set, requests are rejected with it.
+    /// Returns `None` if the queue is closed.
     pub(super) async fn until<Output>(
         &mut self,
         event: impl Future<Output = Output>,
@@ -106,8 +107,8 @@ impl<S: CoordinatorShard> Deferred<S> {
     ) -> Option<Output> {
         tokio::pin!(event);
         loop {
-            // Internal commands must not be lost: beyond the limit they stay in the queue, and so do requests behind
-            // them.
+            // Internal commands must not be lost. At the limit they stay in the queue, along with
+            // any requests after them.
             let has_room = self.internal.len() < QUEUE_MAX;
             let command = tokio::select! {
                 biased;
@@ -128,7 +129,7 @@ impl<S: CoordinatorShard> Deferred<S> {
         }
     }
 
-    /// Refuses all waiting requests.
+    /// Rejects all deferred requests.
     fn refuse(&mut self, code: ErrorCode) {
         for queued in self.requests.drain(..) {
             let _ = queued.answer.send(Err(code));
@@ -136,7 +137,8 @@ impl<S: CoordinatorShard> Deferred<S> {
     }
 }
 
-/// Loads a machine piece by piece, so that a large partition delays neither small ones nor requests.
+/// Replays the log one chunk at a time, so that a large partition does not delay smaller partitions
+/// or other requests.
 async fn replay<S: CoordinatorShard>(
     context: &ShardContext<S>,
     turns: &Arc<Semaphore>,
@@ -171,18 +173,18 @@ pub(super) enum LoadError {
     Panicked(#[from] tokio::task::JoinError),
 }
 
-/// A machine that is being loaded.
+/// A state machine that is being loaded.
 pub(super) struct Loader<S: CoordinatorShard> {
     partition: Arc<Partition>,
     runner: Runner<S::Machine>,
-    /// Offset at which the next piece begins.
+    /// Offset at which the next chunk starts.
     next: i64,
     piece_bytes: usize,
 }
 
-/// Result of replaying one piece.
+/// The result of replaying one chunk.
 pub(super) enum Loaded<S: CoordinatorShard> {
-    /// The log goes on after this piece.
+    /// There may be more to replay.
     Piece(Loader<S>),
     All(Runner<S::Machine>),
 }
@@ -198,7 +200,7 @@ impl<S: CoordinatorShard> Loader<S> {
         Ok(Self { partition, runner, next, piece_bytes })
     }
 
-    /// Replays one piece. Reads from disk, so it must not run on a thread that serves requests.
+    /// Replays one chunk. This reads from disk, so it must not run on a request thread.
     pub(super) fn replay_piece(mut self) -> Result<Loaded<S>, LoadError> {
         let begin = self.next;
         let failed = |detail: String| LoadError::Read { offset: begin, detail };
@@ -227,7 +229,7 @@ impl<S: CoordinatorShard> Loader<S> {
             self.next = offset.max(last_offset + 1);
         }
         if self.next == begin {
-            return Err(failed("no whole batch was found".to_owned()));
+            return Err(failed("no complete batch was found".to_owned()));
         }
         Ok(Loaded::Piece(self))
     }

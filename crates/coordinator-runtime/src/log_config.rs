@@ -1,33 +1,34 @@
-//! Configuration of the coordinators' topics.
+//! Settings for reading and writing the coordinators' logs.
 
 use std::time::Duration;
 
 use ottla_metadata::config::BrokerValues;
 use ottla_wire::records::{Compression, CompressionType};
 
-/// Configuration with which coordinators read and write their log.
+/// How coordinators read and write their log.
 #[derive(Clone, Copy, Debug)]
 pub struct CoordinatorLogConfig {
     /// Compression of the batches that coordinators write.
     pub compression: Compression,
-    /// Bytes read at a time while loading. A larger batch is read as a whole.
+    /// Bytes read at a time while loading. A larger batch is still read in full.
     pub load_bytes: usize,
-    /// Longest wait for a commit; `None` for no limit.
+    /// Maximum wait for a commit, or `None` for no limit.
     pub commit_timeout: Option<Duration>,
     pub linger: Linger,
 }
 
-/// Time that decided records wait for others to share their batch. Records of transactions never wait.
+/// How long records wait to be batched with later records. Transactional records never wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Linger {
-    /// Until all requests that were queued before are decided.
+    /// Until all requests that are already queued have been processed.
     Adaptive,
     For(Duration),
 }
 
 impl CoordinatorLogConfig {
-    /// Configuration for groups, from the keys `offsets.topic.compression.codec`, `offsets.load.buffer.size`,
-    /// `offsets.commit.timeout.ms` and `group.coordinator.append.linger.ms`.
+    /// Reads the group coordinator's settings: `offsets.topic.compression.codec`,
+    /// `offsets.load.buffer.size`, `offsets.commit.timeout.ms` and
+    /// `group.coordinator.append.linger.ms`.
     #[must_use]
     pub fn of_groups(values: &BrokerValues) -> Self {
         Self {
@@ -38,7 +39,7 @@ impl CoordinatorLogConfig {
         }
     }
 
-    /// Configuration for share partitions, from the keys `share.coordinator.state.topic.compression.codec`,
+    /// Reads the share coordinator's settings: `share.coordinator.state.topic.compression.codec`,
     /// `share.coordinator.load.buffer.size`, `share.coordinator.write.timeout.ms` and
     /// `share.coordinator.append.linger.ms`.
     #[must_use]
@@ -51,7 +52,8 @@ impl CoordinatorLogConfig {
         }
     }
 
-    /// Configuration for transactions, from the keys `transaction.state.log.load.buffer.size` and `request.timeout.ms`.
+    /// Reads the transaction coordinator's settings: `transaction.state.log.load.buffer.size` and
+    /// `request.timeout.ms`.
     #[must_use]
     pub fn of_transactions(values: &BrokerValues) -> Self {
         Self {

@@ -1,5 +1,5 @@
-//! The coordinators of one type on this broker: a shard for each partition of their topic that it leads, and the queue
-//! of each shard.
+//! Manages this broker's coordinators of one type, with a shard and a command queue for each
+//! partition that the broker leads.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,10 +24,11 @@ use super::shard::{CoordinatorShard, RequestOf, ResponseOf};
 use super::task;
 use crate::metrics::{Families, LoopMetrics};
 
-/// Commands that may wait for one shard. Requests beyond are refused with COORDINATOR_LOAD_IN_PROGRESS.
+/// Capacity of a shard's queue. When it is full, requests are rejected with
+/// `COORDINATOR_LOAD_IN_PROGRESS`.
 pub(crate) const QUEUE_MAX: usize = 10_000;
 
-/// Parts that all shards share.
+/// Dependencies shared by all shards.
 #[derive(Clone)]
 pub(crate) struct RuntimeParts {
     /// Runs the shards' tasks.
@@ -36,40 +37,40 @@ pub(crate) struct RuntimeParts {
     pub log_config: CoordinatorLogConfig,
 }
 
-/// One partition of the topic, with all that its shard needs.
+/// One partition of the topic and everything that its shard needs.
 pub struct ShardContext<S: CoordinatorShard> {
     pub(crate) shard: Arc<S>,
     pub(crate) partition: Arc<Partition>,
-    /// Leader epoch in which the shard began.
+    /// Leader epoch in which the shard was started.
     pub(crate) leader_epoch: i32,
     pub(crate) parts: RuntimeParts,
-    /// Queue of the shard's own task, for work done beside it. Weak, so that the queue closes when the runtime drops
-    /// its handle.
+    /// The shard's own queue, for its background tasks. It is weak so that the queue closes when
+    /// the runtime drops its handle.
     pub(crate) queue: WeakQueue<S>,
     pub(crate) metrics: Arc<LoopMetrics>,
     pub(crate) failures: ShardFailures,
 }
 
 impl<S: CoordinatorShard> ShardContext<S> {
-    /// True while the shard is the partition's only writer. In every later leader epoch that is another shard, even if
-    /// the same broker leads.
+    /// Returns true while this shard is the partition's sole writer. Each leader epoch gets a new
+    /// shard, even if the leader is the same broker.
     pub(crate) fn may_write(&self) -> bool {
         self.partition.is_leader() && self.partition.leader().1 == self.leader_epoch
     }
 }
 
-/// The coordinators of one type. Request handlers ask them here.
+/// The entry point through which request handlers reach the coordinators of one type.
 pub struct CoordinatorRuntime<S: CoordinatorShard> {
     shard: Arc<S>,
     parts: RuntimeParts,
     metrics: Arc<LoopMetrics>,
-    /// Permits to load, held for one piece of a partition at a time.
+    /// Limits concurrent loading. A permit is held for one chunk of a partition at a time.
     pub(super) load_turns: Arc<Semaphore>,
     tasks: Mutex<Tasks<S>>,
 }
 
 struct Tasks<S: CoordinatorShard> {
-    /// Number of the topic's partitions, by which groups and transactional ids are mapped.
+    /// The topic's partition count, used to map groups and transactional IDs to partitions.
     partitions: i32,
     by_partition: BTreeMap<i32, Task<S>>,
 }
@@ -81,17 +82,17 @@ struct Task<S: CoordinatorShard> {
 }
 
 impl<S: CoordinatorShard> Task<S> {
-    /// Returns true if the task serves this partition in its present leader epoch. A topic that was deleted and created
-    /// again begins at epoch 0, so the epoch alone would not tell.
+    /// Returns true if the task belongs to this partition and its current leader epoch. Comparing
+    /// epochs is not enough, because a recreated topic restarts at epoch 0.
     fn is_for(&self, partition: &Arc<Partition>) -> bool {
         Arc::ptr_eq(&self.partition, partition) && partition.leader().1 == self.leader_epoch
     }
 }
 
 impl<S: CoordinatorShard> CoordinatorRuntime<S> {
-    /// A runtime without shards.
+    /// Creates a runtime with no shards.
     pub(crate) fn of(shard: S, parts: RuntimeParts) -> Self {
-        // At most half of the processors load, so that loaded shards keep serving.
+        // Use at most half of the CPUs for loading, so that loaded shards stay responsive.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let load_turns = Arc::new(Semaphore::new((processors / 2).max(1)));
         let tasks = Tasks { partitions: 0, by_partition: BTreeMap::new() };
@@ -107,8 +108,9 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         &self.parts
     }
 
-    /// Starts and stops shards so that they match the partitions that this broker leads. `partitions` is the size of
-    /// the topic, zero while it does not exist. New shards report their failures to `jobs`.
+    /// Starts and stops shards to match the partitions that this broker leads. `partitions` is the
+    /// topic's partition count, or zero if the topic does not exist. New shards report their
+    /// failures to `jobs`.
     pub fn reconcile(&self, partitions: i32, led: &[Arc<Partition>], jobs: &JobMonitor) {
         let mut tasks = self.tasks.lock();
         tasks.partitions = partitions;
@@ -137,13 +139,14 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         Task { partition: Arc::clone(partition), leader_epoch, queue }
     }
 
-    /// Stops all shards. Waiting requests are answered with NOT_COORDINATOR, so that clients look for the new
-    /// coordinator.
+    /// Stops all shards. Waiting requests fail with `NOT_COORDINATOR`, so that clients look up the
+    /// new coordinator.
     pub fn shutdown(&self) {
         self.tasks.lock().by_partition.clear();
     }
 
-    /// Partition that a group or transactional id is mapped to; `None` while the topic does not exist.
+    /// Returns the partition that a group or transactional ID maps to, or `None` if the topic does
+    /// not exist.
     #[must_use]
     pub fn partition_of(&self, name: &str) -> Option<i32> {
         let partitions = self.tasks.lock().partitions;
@@ -156,18 +159,20 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         self.of_name(name).is_ok()
     }
 
-    /// Sends a request to the coordinator of a group or transactional id, after checks that need no coordinator.
+    /// Runs stateless validation, then sends a request to the coordinator of a group or
+    /// transactional ID.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR`, `COORDINATOR_NOT_AVAILABLE` or `COORDINATOR_LOAD_IN_PROGRESS`.
+    /// Returns `NOT_COORDINATOR`, `COORDINATOR_NOT_AVAILABLE` or `COORDINATOR_LOAD_IN_PROGRESS`.
     pub async fn ask(&self, name: &str, request: RequestOf<S>) -> Result<ResponseOf<S>, ErrorCode> {
         self.ask_in_transaction(name, request, Verification::NotRequired).await
     }
 
-    /// As [`CoordinatorRuntime::ask`], for a write in a producer's transaction, with `verification` for the log.
+    /// Like [`CoordinatorRuntime::ask`], but for a transactional write. `verification` is passed to
+    /// the log.
     ///
     /// # Errors
-    /// As there, and the log's refusal of the producer.
+    /// Fails like `ask`, and also if the log rejects the producer.
     pub async fn ask_in_transaction(
         &self,
         name: &str,
@@ -180,45 +185,45 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         self.of_name(name)?.ask(request, verification).await
     }
 
-    /// Queue of the shard that coordinates a group or transactional id.
+    /// Returns the queue of the shard that coordinates a group or transactional ID.
     fn of_name(&self, name: &str) -> Result<Queue<S>, ErrorCode> {
         let index = self.partition_of(name).ok_or(ErrorCode::NotCoordinator)?;
         self.at(index)
     }
 
-    /// Queue of the shard of a partition.
+    /// Returns the queue of a partition's shard.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR`
+    /// Returns `NOT_COORDINATOR` if there is no such shard.
     pub(crate) fn at(&self, index: i32) -> Result<Queue<S>, ErrorCode> {
         let tasks = self.tasks.lock();
         let task = tasks.by_partition.get(&index).ok_or(ErrorCode::NotCoordinator)?;
         Ok(task.queue.clone())
     }
 
-    /// Queues of all shards.
+    /// Returns the queues of all shards.
     pub(crate) fn all(&self) -> Vec<Queue<S>> {
         self.tasks.lock().by_partition.values().map(|task| task.queue.clone()).collect()
     }
 
-    /// Partitions of all shards, with the queue of each.
+    /// Returns the partition and queue of every shard.
     pub(crate) fn partitions(&self) -> Vec<(Arc<Partition>, Queue<S>)> {
         let tasks = self.tasks.lock();
         let tasks = tasks.by_partition.values();
         tasks.map(|task| (Arc::clone(&task.partition), task.queue.clone())).collect()
     }
 
-    /// Writes the metrics of the shards.
+    /// Writes the shard metrics.
     ///
     /// # Errors
-    /// The page takes no more.
+    /// Fails if the output cannot be written.
     pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
         let queued = self.tasks.lock().by_partition.values().map(|task| task.queue.len()).sum();
         let prefix = format!("kafka_server_{}_coordinator_metrics_", S::NAME);
         self.metrics.write(metrics, &prefix, queued)
     }
 
-    /// Sends a request to every shard at once, and collects the answers.
+    /// Sends a request to all shards concurrently and collects the responses.
     pub async fn ask_all(
         &self,
         mut request: impl FnMut() -> RequestOf<S>,
@@ -231,26 +236,27 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
 /// A command to a shard's task.
 pub(super) enum Command<S: CoordinatorShard> {
     Request(Box<QueuedRequest<S>>),
-    /// A request of the broker itself, whose answer is not needed. Kept while the shard loads.
+    /// A request from the broker itself that needs no response. It is deferred while the shard is
+    /// loading.
     Internal(RequestOf<S>),
-    /// Reads the machine's state. Dropped while the shard loads.
+    /// Reads the state machine. It is dropped while the shard is loading.
     Inspect(Box<dyn FnOnce(&S::Machine) + Send>),
 }
 
-/// A request and the channel for its answer.
+/// A request and its response channel.
 pub(super) struct QueuedRequest<S: CoordinatorShard> {
     pub request: RequestOf<S>,
-    /// Time of arrival, on the clock of the metrics.
+    /// Monotonic time of arrival.
     pub queued_at: Duration,
-    /// Proof for the log that the transaction's coordinator knows of this write.
+    /// Evidence for the log that the partition has been added to the transaction.
     pub verification: Verification,
     pub answer: oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>,
 }
 
-/// The answer to a request that was sent.
+/// The pending response to a request.
 pub(crate) type PendingAnswer<S> = oneshot::Receiver<Result<ResponseOf<S>, ErrorCode>>;
 
-/// Sending half of a shard's queue. The task ends when the last one is dropped.
+/// The sending half of a shard's queue. The task exits when the last sender is dropped.
 pub(crate) struct Queue<S: CoordinatorShard> {
     commands: mpsc::Sender<Command<S>>,
     metrics: Arc<LoopMetrics>,
@@ -262,21 +268,21 @@ impl<S: CoordinatorShard> Queue<S> {
         (Self { commands, metrics }, received)
     }
 
-    /// Number of commands in the queue.
+    /// Returns the number of queued commands.
     pub(super) fn len(&self) -> usize {
         QUEUE_MAX - self.commands.capacity()
     }
 
-    /// A handle that does not keep the task alive.
+    /// Returns a handle that does not keep the task alive.
     pub(super) fn downgrade(&self) -> WeakQueue<S> {
         WeakQueue { commands: self.commands.downgrade(), metrics: Arc::clone(&self.metrics) }
     }
 
-    /// Sends a request and waits for the answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR`, `COORDINATOR_NOT_AVAILABLE`, `COORDINATOR_LOAD_IN_PROGRESS`, and for writes in a transaction
-    /// the log's refusal of the producer.
+    /// Returns `NOT_COORDINATOR`, `COORDINATOR_NOT_AVAILABLE` or `COORDINATOR_LOAD_IN_PROGRESS`. A
+    /// transactional write also fails if the log rejects the producer.
     pub(crate) async fn ask(
         self,
         request: RequestOf<S>,
@@ -285,10 +291,11 @@ impl<S: CoordinatorShard> Queue<S> {
         self.send(request, verification)?.await.unwrap_or(Err(ErrorCode::NotCoordinator))
     }
 
-    /// Sends a request. Its answer comes later; the channel closes without one when the task ends.
+    /// Sends a request without waiting. If the task exits first, the channel closes without a
+    /// response.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR`, `COORDINATOR_LOAD_IN_PROGRESS`.
+    /// Returns `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS`.
     pub(crate) fn send(
         self,
         request: RequestOf<S>,
@@ -297,10 +304,11 @@ impl<S: CoordinatorShard> Queue<S> {
         let (answer, answered) = oneshot::channel();
         let queued_at = self.metrics.now();
         let queued = QueuedRequest { request, queued_at, verification, answer };
-        // The queue is not held until the answer: that would keep a task alive that has lost its partition.
+        // Consume `self` here. Holding the sender until the response would keep the task alive
+        // after it loses its partition.
         match self.commands.try_send(Command::Request(Box::new(queued))) {
             Ok(()) => Ok(answered),
-            // A full queue is a coordinator that can't keep up; clients back off and retry.
+            // The coordinator cannot keep up, so make the client back off and retry.
             Err(TrySendError::Full(_)) => Err(ErrorCode::CoordinatorLoadInProgress),
             Err(TrySendError::Closed(_)) => Err(ErrorCode::NotCoordinator),
         }
@@ -318,12 +326,13 @@ impl<S: CoordinatorShard> Queue<S> {
         }
     }
 
-    /// Waits for room to send an internal request; `None` when the task has ended.
+    /// Reserves a slot for an internal request. Returns `None` if the task has exited.
     pub(crate) async fn room(&self) -> Option<Room<'_, S>> {
         self.commands.reserve().await.ok().map(Room)
     }
 
-    /// Result of `inspect` on the machine; `None` while the shard is not loaded.
+    /// Runs `inspect` on the state machine. Returns `None` if the shard is not loaded or its queue
+    /// is full.
     pub(crate) async fn inspect<Seen: Send + 'static>(
         &self,
         inspect: impl FnOnce(&S::Machine) -> Seen + Send + 'static,
@@ -359,7 +368,7 @@ pub(crate) struct WeakQueue<S: CoordinatorShard> {
 }
 
 impl<S: CoordinatorShard> WeakQueue<S> {
-    /// The queue, unless the runtime has dropped the shard.
+    /// Returns the queue, unless the runtime has dropped the shard.
     pub(crate) fn upgrade(&self) -> Option<Queue<S>> {
         let commands = self.commands.upgrade()?;
         Some(Queue { commands, metrics: Arc::clone(&self.metrics) })

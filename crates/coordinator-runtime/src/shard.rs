@@ -1,4 +1,4 @@
-//! Coordinator shard: the part of the runtime that differs between groups and transactions.
+//! The trait that adapts each coordinator type to the runtime.
 
 use std::error::Error;
 use std::ops::Range;
@@ -14,48 +14,49 @@ pub type RequestOf<S> = <<S as CoordinatorShard>::Machine as Machine>::Request;
 pub type ResponseOf<S> = <<S as CoordinatorShard>::Machine as Machine>::Response;
 pub type RecordOf<S> = <<S as CoordinatorShard>::Machine as Machine>::Record;
 
-/// A type of coordinator: its state machine, the format of its records, and its work beside the log.
+/// A coordinator type: its state machine, its record format and its background work.
 pub trait CoordinatorShard: Send + Sync + Sized + 'static {
     type Machine: Machine<Request: Send, Response: Send + Sync> + Send + Sync + 'static;
 
     /// Name in log lines and metrics.
     const NAME: &'static str;
 
-    /// Response to an invalid request that every coordinator would refuse. It is sent without looking for the coordinator.
-    /// The machine of groups relies on it, and does not check the request again.
+    /// Returns an error response if the request is invalid regardless of coordinator state. This
+    /// runs before the shard is looked up. The group state machine relies on it and does not repeat
+    /// the checks.
     fn refusal(&self, _request: &RequestOf<Self>) -> Option<ResponseOf<Self>> {
         None
     }
 
-    /// A machine over an empty log.
+    /// Creates the state machine for an empty log.
     fn machine(&self) -> Self::Machine;
 
-    /// Reads a record of the log; `None` for records that change nothing.
+    /// Decodes a log record. Returns `None` if the record should be ignored.
     ///
     /// # Errors
-    /// When the record can't be decoded. The loader skips it, as Kafka does: one bad record must not keep a thousand
-    /// groups from working.
+    /// Fails if the record is malformed. The loader then skips it, as Kafka does, so that one bad
+    /// record cannot make all of a partition's groups unavailable.
     fn decode(
         header: &BatchHeader,
         record: Record,
     ) -> Result<Option<RecordOf<Self>>, Box<dyn Error + Send + Sync>>;
 
-    /// Key and value of a record.
+    /// Encodes a record's key and value.
     ///
     /// # Errors
-    /// When a string or list is too long for its schema.
+    /// Fails if a string or list is too long for its schema.
     fn encode(record: &RecordOf<Self>) -> Result<(Bytes, Option<Bytes>), EncodeError>;
 
-    /// Batch type of decisions that need no batch of their own.
+    /// The batch type for decisions that can share a batch.
     const PLAIN: BatchType = BatchType::Plain { base_sequence: -1 };
 
-    /// Batch type of a decision, by its first record.
+    /// Returns a decision's batch type, based on its first record.
     fn batch_type(_first: &RecordOf<Self>) -> BatchType {
         Self::PLAIN
     }
 
-    /// A sample of the records that `request` writes in a producer's transaction, if it writes any. The log checks the
-    /// producer by it before the request is decided, since a decision can't be taken back.
+    /// Returns a sample record if `request` is a transactional write. The log uses it to validate
+    /// the producer before the request is processed, because a decision cannot be rolled back.
     fn writes_in_transaction(_request: &RequestOf<Self>) -> Option<RecordOf<Self>> {
         None
     }
@@ -63,15 +64,16 @@ pub trait CoordinatorShard: Send + Sync + Sized + 'static {
     /// Called when records at the offsets `newly` have been committed, including those from before the load.
     fn committed(_context: &ShardContext<Self>, _machine: &Self::Machine, _newly: Range<i64>) {}
 
-    /// Internal request that a machine gets right after loading.
+    /// Returns an internal request to process immediately after loading.
     fn first_command() -> Option<RequestOf<Self>> {
         None
     }
 
-    /// Called when a machine is dropped, so that its counters are kept.
+    /// Called when a state machine is dropped, so that its counters can be preserved.
     fn retire(&self, _machine: &Self::Machine) {}
 
-    /// Answers to requests that wait for a later decision, for a shard whose partition has another leader now.
+    /// Returns responses for the requests that are still waiting for a decision when the shard
+    /// loses leadership.
     fn unload(_machine: &Self::Machine) -> Vec<Answer<ResponseOf<Self>>> {
         Vec::new()
     }
@@ -82,7 +84,7 @@ pub trait CoordinatorShard: Send + Sync + Sized + 'static {
 pub enum BatchType {
     /// May be shared with other decisions.
     Plain { base_sequence: i32 },
-    /// A batch of this producer's transaction.
+    /// A batch in this producer's transaction.
     Transaction(ProducerEpoch),
     /// The control batch that ends a transaction; the decision has no other record.
     Marker(EndedTransaction),

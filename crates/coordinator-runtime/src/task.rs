@@ -1,4 +1,5 @@
-//! The task of a shard: load, then decide, append, wait for the commit, answer; after a failure load again.
+//! A shard's task. After loading, it repeatedly decides, appends, waits for the commit and
+//! responds. After a failure, it reloads.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +20,8 @@ use super::timer::DeadlineTimer;
 use super::writes::Writes;
 use crate::metrics::{Span, Stage};
 
-/// Shortest time between two loads: a log that refuses every append must not keep a core busy.
+/// Minimum interval between loads, so that a log that rejects every append does not cause a busy
+/// loop.
 const LOADS_APART: Duration = Duration::from_millis(100);
 
 /// Runs a shard until its queue closes.
@@ -42,7 +44,8 @@ pub(super) async fn run<S: CoordinatorShard>(
                 }
             }
             ServingEnd::LogFailed => {
-                // Another leader epoch has begun. The queue closes once the metadata is published here.
+                // The leader epoch has changed. The queue closes once this broker publishes the new
+                // metadata.
                 while let Some(command) = commands.recv().await {
                     if let Command::Request(queued) = command {
                         let _ = queued.answer.send(Err(ErrorCode::NotCoordinator));
@@ -54,11 +57,11 @@ pub(super) async fn run<S: CoordinatorShard>(
     }
 }
 
-/// Reason to drop a machine.
+/// The reason why a state machine is dropped.
 enum ServingEnd {
-    /// The partition has another leader, or the broker shuts down.
+    /// The partition has a new leader, or the broker is shutting down.
     QueueClosed,
-    /// The log refused an append or failed. All waiting requests were answered with the error.
+    /// The log rejected an append or failed. All waiting requests have received the error.
     LogFailed,
 }
 
@@ -72,13 +75,13 @@ enum Event<S: CoordinatorShard> {
 
 type AnswerSender<S> = oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>;
 
-/// One machine between its loading and its end.
+/// A loaded state machine that is serving requests.
 struct Serving<'a, S: CoordinatorShard> {
     context: &'a ShardContext<S>,
     runner: Runner<S::Machine>,
-    /// Time of the machine's deadlines: a step of the wall clock must not end sessions.
+    /// Monotonic time for deadlines, so that a wall clock jump does not expire sessions.
     clock: SteadyClock,
-    /// Requests without an answer, each with the time when it was decided.
+    /// Requests awaiting a response, each with the time at which it was processed.
     waiting: HashMap<Token, (AnswerSender<S>, Duration)>,
     next_token: u64,
     writes: Writes<S>,
@@ -109,7 +112,8 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         }
     }
 
-    /// Serves until the queue closes or the log fails, beginning with the commands that came during the load.
+    /// Serves requests until the queue closes or the log fails, starting with the commands deferred
+    /// during loading.
     async fn run(
         mut self,
         commands: &mut mpsc::Receiver<Command<S>>,
@@ -153,7 +157,7 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         }
     }
 
-    /// Waits for the next event. Commits come first, so that answers never wait for new requests.
+    /// Waits for the next event. Commits take priority, so that new requests never delay responses.
     async fn next(&mut self, commands: &mut mpsc::Receiver<Command<S>>) -> Event<S> {
         let Self { context, runner, clock, writes, commits, timer, .. } = self;
         let until_due = async {
@@ -188,7 +192,8 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         }
     }
 
-    /// Decides a request. Writes that the log would refuse are refused before the machine decides.
+    /// Processes a request. A write that the log would reject fails before it changes the state
+    /// machine.
     fn decide(
         &mut self,
         request: RequestOf<S>,
@@ -221,12 +226,12 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
                 let _ = answer.send(Err(code));
             }
             (Err(code), None) => {
-                tracing::debug!(coordinator = S::NAME, ?code, "internal request refused");
+                tracing::debug!(coordinator = S::NAME, ?code, "internal request rejected");
             }
         }
     }
 
-    /// Decides what is due: expired sessions, time-outs, retention.
+    /// Processes expired deadlines: sessions, timeouts and retention.
     fn tick(&mut self) -> Result<(), ErrorCode> {
         let (now, wall_ms) = self.read_clocks();
         let step = self.runner.tick(now);
@@ -235,14 +240,15 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         Ok(())
     }
 
-    /// The machine's time and the wall clock's, which the machine records; in milliseconds.
+    /// Returns the monotonic time and the wall-clock time in milliseconds, and passes their
+    /// difference to the state machine.
     fn read_clocks(&mut self) -> (Millis, Millis) {
         let (now, wall_ms) = (self.clock.now_ms(), self.context.parts.clock.now_ms());
         self.runner.set_wall_clock_lead(wall_ms.saturating_sub(now));
         (now, wall_ms)
     }
 
-    /// Appends the writes that have lingered for long enough, and releases answers whose records are committed.
+    /// Appends writes whose linger has elapsed, and sends responses whose records are committed.
     /// `behind` is the number of queued commands.
     fn settle(&mut self, behind: usize) -> Result<(), ErrorCode> {
         let now = self.context.parts.clock.monotonic();

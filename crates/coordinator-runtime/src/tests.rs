@@ -1,4 +1,4 @@
-//! Shards of a machine that counts words: batches, waits and reloads.
+//! Tests of batching, commit waits and reloads, using a state machine that counts words.
 
 use std::error::Error;
 use std::ops::Range;
@@ -33,10 +33,10 @@ struct Words {
 }
 
 enum Ask {
-    /// Records words in one decision. The answer is the count before.
+    /// Records words in one decision and responds with the previous count.
     Say(Vec<&'static str>),
     Count,
-    /// Gets no answer from the machine.
+    /// Never gets a response from the state machine.
     Wait,
 }
 
@@ -154,7 +154,7 @@ async fn ask(
     }
 }
 
-/// Shards that do not load until the permit is dropped.
+/// Returns shards that do not load until the permit is dropped.
 fn held(fixture: &Fixture) -> (CoordinatorRuntime<WordShard>, OwnedSemaphorePermit) {
     let shards = shards(fixture, Linger::Adaptive);
     let turns = Arc::clone(&shards.load_turns);
@@ -220,7 +220,7 @@ async fn reads_wait_for_lingering_records() {
         let queue = shards.at(0).expect("a task");
         tokio::spawn(queue.ask(request, Verification::NotRequired))
     });
-    // The clock stands still: all requests are decided and no record is written.
+    // The clock is stopped, so all requests are processed but no records are written.
     while inspected_count(&shards).await < 2 {
         tokio::task::yield_now().await;
     }
@@ -311,7 +311,7 @@ async fn reloaded_shard_has_its_records_and_deferred_commands() {
     assert_eq!(second.shard().committed.load(Ordering::SeqCst), 5);
 }
 
-/// A leader may lose its last records to the next one, which it did not reach.
+/// A leader's last records can be lost if they were not replicated to the next leader.
 #[tokio::test]
 async fn reloaded_shard_tells_nothing_that_is_not_committed() {
     let mut fixture = Fixture::new();

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep};
 
-/// Timer that is set anew with every command, nearly always to a later time. It then stays as it is and may fire too
-/// early, which costs less than setting it each time.
+/// A timer whose deadline changes with every command, almost always to a later time. It is reset
+/// only for an earlier deadline, because an occasional early wakeup is cheaper than resetting it
+/// every time.
 pub(super) struct DeadlineTimer(Pin<Box<Sleep>>);
 
 impl DeadlineTimer {
@@ -14,7 +15,7 @@ impl DeadlineTimer {
         Self(Box::pin(sleep(Duration::ZERO)))
     }
 
-    /// Waits for `pause` at most.
+    /// Waits for at most `pause`.
     pub(super) async fn wait_at_most(&mut self, pause: Duration) {
         let wanted = Instant::now() + pause;
         if self.0.is_elapsed() || wanted < self.0.deadline() {

@@ -1,5 +1,6 @@
-//! Decided records that are not appended yet. Those of several decisions share a batch
-//! (`group.coordinator.append.linger.ms`); those of one decision are never split over two.
+//! Accumulates records until they are appended. Several decisions can share a batch
+//! (`group.coordinator.append.linger.ms`), but a decision is never split across batches unless it
+//! consists only of tombstones.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use super::batches::{self, Entry};
 use super::log_config::{CoordinatorLogConfig, Linger};
 use super::shard::{BatchType, CoordinatorShard, RecordOf};
 
-/// Records that are decided and not appended.
+/// Records that have been applied but not yet appended.
 pub(super) struct Writes<S: CoordinatorShard> {
     partition: Arc<Partition>,
     /// The leader epoch in which the shard is the partition's only writer.
@@ -31,7 +32,7 @@ pub(super) struct Writes<S: CoordinatorShard> {
 
 /// Condition for appending the open batch.
 enum Flush {
-    /// After this number of turns of the shard's loop.
+    /// After this many iterations of the shard's loop.
     Turns(usize),
     At(Duration),
 }
@@ -54,11 +55,11 @@ impl<S: CoordinatorShard> Writes<S> {
         }
     }
 
-    /// Checks whether the log would accept this record of a producer's transaction. The shard's task is the partition's
-    /// only writer, so the answer holds until the append.
+    /// Checks whether the log would accept a transactional record. The shard's task is the
+    /// partition's only writer, so the result stays valid until the append.
     ///
     /// # Errors
-    /// The log's refusal.
+    /// Returns the error that the append would fail with.
     pub(super) fn would_take(
         &self,
         record: &RecordOf<S>,
@@ -70,7 +71,7 @@ impl<S: CoordinatorShard> Writes<S> {
         let batch = batches::enveloped(batch_type, &entries, self.log_config.compression, now_ms)?;
         let append = batches::append(batch_type, verification, now_ms);
         self.partition.would_append(batch, append).map_err(|failure| {
-            tracing::debug!(code = ?failure.code, reason = %failure.message, "record of a transaction refused");
+            tracing::debug!(code = ?failure.code, reason = %failure.message, "transactional record rejected");
             match failure.code {
                 ErrorCode::InvalidProducerEpoch
                 | ErrorCode::TransactionCoordinatorFenced
@@ -80,10 +81,10 @@ impl<S: CoordinatorShard> Writes<S> {
         })
     }
 
-    /// Adds all records of one decision, or none of them.
+    /// Adds either all of a decision's records or none of them.
     ///
     /// # Errors
-    /// UNKNOWN_SERVER_ERROR for records that exceed the topic's `max.message.bytes`.
+    /// Returns `UNKNOWN_SERVER_ERROR` if the records exceed the topic's `max.message.bytes`.
     pub(super) fn add(&mut self, records: &[RecordOf<S>], now_ms: i64) -> Result<(), ErrorCode> {
         let Some(first) = records.first() else { return Ok(()) };
         let batch_type = S::batch_type(first);
@@ -109,7 +110,7 @@ impl<S: CoordinatorShard> Writes<S> {
                 partition,
                 bytes,
                 bytes_max,
-                "decision refused: its records exceed the topic's max.message.bytes"
+                "coordinator write rejected: its records exceed the topic's max.message.bytes"
             );
         })?;
         self.seal()?;
@@ -155,7 +156,7 @@ impl<S: CoordinatorShard> Writes<S> {
         }
     }
 
-    /// End of the open batch's linger time.
+    /// Returns when the open batch's linger time ends.
     pub(super) fn due(&self) -> Option<Duration> {
         match self.flush {
             Some(Flush::At(at)) => Some(at),
@@ -166,8 +167,8 @@ impl<S: CoordinatorShard> Writes<S> {
     /// Appends all records and returns the log end offset.
     ///
     /// # Errors
-    /// The error for waiting clients when the log can't be written, or has another writer since. Batches before the failed
-    /// one stay in the log.
+    /// If the log cannot be written or the leader epoch has changed, returns the error to send to
+    /// waiting clients. Batches appended before the failure stay in the log.
     pub(super) fn flush(&mut self) -> Result<i64, ErrorCode> {
         self.seal()?;
         let mut end = -1;

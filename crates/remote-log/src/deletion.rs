@@ -1,7 +1,10 @@
-//! Removal of remote segments.
+//! Deletes remote segments.
 //!
-//! A request that failed may still reach the store, and a deposed leader may still be uploading. So a segment stays listed
-//! as being deleted until no write of it can arrive any more, and its objects are deleted once more then.
+//! A request that appeared to fail can still reach object storage later, and a deposed leader may
+//! still be uploading. Either could recreate an object after it was deleted and leave it orphaned.
+//! A segment therefore stays in the `DeleteStarted` state until no write for it can still arrive.
+//! Its objects are then deleted a second time, and only after that is the deletion recorded as
+//! finished.
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,25 +17,27 @@ use crate::objects::Keys;
 use crate::seams::Activity;
 use crate::storage::RemoteStorage;
 
-/// Longest time of one copy, from its first event to its last request.
+/// Maximum duration of a copy, from its first event to its last request.
 pub(crate) const COPY_TIME_MAX: Duration = Duration::from_secs(60 * 60);
-/// Longest time between a request and its effect, with the difference between two brokers' clocks. S3 refuses a signature
-/// after 15 minutes.
+/// Maximum delay before a request takes effect, including clock skew between brokers. S3 rejects a
+/// signature after 15 minutes.
 const LATE_MAX: Duration = Duration::from_secs(30 * 60);
 
-/// Deletes the segments of one partition. Keep it between rounds: it remembers the objects that it has deleted.
+/// Deletes the segments of one partition. Reuse it across rounds, because it remembers which
+/// objects it has deleted.
 #[derive(Debug)]
 pub struct Deleter {
     storage: Arc<RemoteStorage>,
     partition: PartitionId,
     leader_epoch: i32,
-    /// Segments whose objects were deleted, and that wait for late writes.
+    /// Segments whose objects have been deleted once, but for which late writes are still possible.
     emptied: HashSet<Uuid>,
 }
 
 impl Deleter {
-    /// A deleter for a partition of a topic id that is gone. The caller has to know that for certain: an image of the
-    /// metadata that lacks a topic may be older than the topic. Any node may do it, also several at once.
+    /// Creates a deleter for a partition of a deleted topic. The caller must be certain of the
+    /// deletion, because a metadata image that lacks a topic may simply predate it. Any node may
+    /// run this, even concurrently with others.
     #[must_use]
     pub fn of_deleted_topic(storage: Arc<RemoteStorage>, partition: PartitionId) -> Self {
         Self::new(storage, partition, LAST_EPOCH)
@@ -46,11 +51,12 @@ impl Deleter {
         Self { storage, partition, leader_epoch, emptied: HashSet::new() }
     }
 
-    /// One round: deletes the objects of all segments in the catalogue. The partition stays among
-    /// [`crate::Catalogue::partitions`] for up to 90 minutes after its last copy began, and needs rounds until then.
+    /// Runs one round that deletes the objects of all of the partition's segments. Keep running
+    /// rounds while the partition is in [`crate::Catalogue::partitions`], which lasts up to 90
+    /// minutes after its last copy started.
     ///
     /// # Errors
-    /// The store or `__remote_log_metadata` failed.
+    /// Fails if object storage or `__remote_log_metadata` fails.
     pub async fn delete_all(&mut self) -> Result<()> {
         for entry in self.select(|_| true) {
             self.delete(&entry, false).await?;
@@ -58,19 +64,21 @@ impl Deleter {
         Ok(())
     }
 
-    /// The segments for which `is_due` holds, oldest first: an interrupted deletion leaves no hole.
+    /// Returns the segments that match `is_due`, oldest first so that an interrupted deletion
+    /// leaves no gap.
     pub(crate) fn select(&self, is_due: impl Fn(&Entry) -> bool) -> Vec<Entry> {
         (self.storage.catalogue()).with_index(&self.partition, |index| {
             index.entries().filter(|entry| is_due(entry)).cloned().collect()
         })
     }
 
-    /// True unless the segment only waits for late writes.
+    /// Returns false if the segment's objects are deleted and it is only waiting out late writes.
     pub(crate) fn has_objects(&self, entry: &Entry) -> bool {
         !self.emptied.contains(&entry.segment.id)
     }
 
-    /// Deletes a segment, as far as it is time. With `spares_finished` one stays whose copy finishes first.
+    /// Performs the deletion steps that are currently due. With `spares_finished`, the segment is
+    /// kept if its copy finishes first.
     pub(crate) async fn delete(&mut self, entry: &Entry, spares_finished: bool) -> Result<()> {
         let is_settled = self.storage.now_ms() >= last_write_ms(entry);
         if !is_settled && !self.has_objects(entry) {
@@ -103,7 +111,8 @@ impl Deleter {
             }
         }
         let (keys, store) = (Keys::of(partition, &entry.segment), &storage.parts.store);
-        // An upload that is completed in between leaves an object, so the uploads go first.
+        // Abort the uploads first. Otherwise an upload could complete after the deletion and leave
+        // an object behind.
         storage.request(&keys.records, store.abort_uploads(&keys.records)).await?;
         for key in [&keys.manifest, &keys.indexes, &keys.records] {
             storage.request(key, store.delete(key)).await?;
@@ -122,7 +131,7 @@ impl Deleter {
     }
 }
 
-/// Time after which no write of a segment's objects can arrive.
+/// Returns the time after which no write to a segment's objects can arrive.
 fn last_write_ms(entry: &Entry) -> i64 {
     let given_up_ms = entry.started_ms.saturating_add(COPY_TIME_MAX.as_millis() as i64);
     entry.finished_ms.unwrap_or(given_up_ms).saturating_add(LATE_MAX.as_millis() as i64)

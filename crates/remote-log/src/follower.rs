@@ -1,4 +1,5 @@
-//! A follower's part: the highest remote offset, and the start of a replica from the store.
+//! The follower's side of tiered storage: tracking the highest remote offset, and bootstrapping a
+//! replica from remote storage.
 use std::sync::Arc;
 
 use ottla_log::{EpochEnd, EpochStart, RemotePart, SegmentIndexes};
@@ -10,36 +11,40 @@ use crate::objects::Keys;
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
-/// Offsets of the leader that has answered `OFFSET_MOVED_TO_TIERED_STORAGE`.
+/// The offsets of a leader that returned `OFFSET_MOVED_TO_TIERED_STORAGE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderStart {
-    /// Its log start offset (ListOffsets -2).
+    /// The leader's log start offset (ListOffsets -2).
     pub log_start: i64,
-    /// The offset from which the follower wants to fetch: the earliest local one (-4), or the earliest that is pending
-    /// upload (-6).
+    /// Where the follower wants to start fetching: the earliest local offset (-4) or the earliest
+    /// offset pending upload (-6).
     pub fetch_from: i64,
 }
 
 impl RemoteStorage {
-    /// A follower's round: tells the log how far it is remote, so that local retention can run. It asks neither the store
-    /// nor another broker, unless the log has lost its leader epochs.
+    /// Runs a follower's round, which updates the log's highest remote offset so that local
+    /// retention can run. It makes no remote requests unless the log has lost its leader epochs.
     ///
     /// # Errors
-    /// [`Error::Metadata`] when the partition is not loaded in time; [`Error::Over`] for a log that is not tiered.
+    /// Returns [`Error::Metadata`] if the partition's metadata is not loaded in time, or
+    /// [`Error::Over`] if the log is not tiered.
     pub async fn follow(&self, partition: &PartitionId, log: &impl LockedLog) -> Result<()> {
         self.loaded(partition).await?;
         self.restore_epochs(partition, log).await?;
         self.seed(partition, log)
     }
 
-    /// Empties a follower's log, and has it go on after a remote segment with that segment's epochs and producers.
-    /// Returns the new log end, which is `leader.fetch_from` or later.
+    /// Fully truncates a follower's log and restarts it after a remote segment, with that segment's
+    /// leader epochs and producer state. Returns the new log end offset, which is at least
+    /// `leader.fetch_from`.
     ///
-    /// `epoch_end` asks the leader where it has the end of an epoch (OffsetForLeaderEpoch; `None` for an epoch that it
-    /// does not know). That tells its segments from those that an unclean election has left.
+    /// `epoch_end` asks the leader for an epoch's end offset with OffsetForLeaderEpoch, and yields
+    /// `None` if the leader does not know the epoch. This distinguishes the leader's segments from
+    /// segments left over by an unclean election.
     ///
     /// # Errors
-    /// [`Error::OutOfRange`] while the leader has copied no such segment. The log is unchanged unless the error is its own.
+    /// Returns [`Error::OutOfRange`] if the leader has not copied a suitable segment yet. The log
+    /// is unchanged unless the error came from the log itself.
     pub async fn start_from_store<Answer>(
         &self,
         partition: &PartitionId,
@@ -75,7 +80,8 @@ impl RemoteStorage {
         Err(Error::OutOfRange { offset })
     }
 
-    /// Sets the highest remote offset, under one lock with the epochs that it comes from.
+    /// Sets the highest remote offset. The leader epochs that determine it are read under the same
+    /// lock.
     pub(crate) fn seed(&self, partition: &PartitionId, log: &impl LockedLog) -> Result<()> {
         with_tiered(log, |log| {
             let lineage = Lineage::of(log);
@@ -87,7 +93,8 @@ impl RemoteStorage {
         })
     }
 
-    /// Gives a log that has lost its leader epochs those of the segment before its local records, if there is one.
+    /// Restores a log's lost leader epochs from the remote segment that precedes its local records,
+    /// if there is one.
     pub(crate) async fn restore_epochs(
         &self,
         partition: &PartitionId,
@@ -117,7 +124,7 @@ impl RemoteStorage {
         })
     }
 
-    /// The beginning of a log whose local records follow `segment`.
+    /// Downloads the initial state for a log whose local records follow `segment`.
     async fn part_up_to(
         &self,
         partition: &PartitionId,
@@ -130,7 +137,8 @@ impl RemoteStorage {
     }
 }
 
-/// That beginning, from the segment's indexes; `None` if their leader epochs are damaged.
+/// Builds a log's initial state from the preceding segment's indexes. Returns `None` if the leader
+/// epochs are corrupt.
 pub(crate) fn part_of(
     indexes: SegmentIndexes,
     segment: &RemoteSegment,

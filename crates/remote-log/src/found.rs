@@ -1,6 +1,8 @@
-//! The segments of a partition as a listing of the store shows them, for a cluster that has lost `__remote_log_metadata`.
+//! Discovers a partition's segments by listing the bucket, for a cluster that has lost
+//! `__remote_log_metadata`.
 //!
-//! A copy writes the manifest last and a deletion removes it first, so a segment with a manifest is whole or damaged.
+//! A copy writes the manifest last and a deletion removes it first. A segment that has a manifest
+//! is therefore either complete or corrupt, but never partially copied or deleted.
 use std::collections::BTreeMap;
 
 use ottla_log::{EpochStart, RemotePart};
@@ -11,15 +13,16 @@ use crate::error::{Error, Result};
 use crate::metadata::{Change, Event, PartitionId, RemoteSegment, SegmentState};
 use crate::objects::{Keys, Manifest, described};
 
-/// The objects of one partition, as segments.
+/// One partition's objects, grouped into segments.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct FoundSegments {
-    /// Segments that can be read, by start offset.
+    /// Readable segments, sorted by start offset.
     pub whole: Vec<FoundSegment>,
-    /// Remains of copies and deletions that did not end. Only their ids and start offsets are known.
+    /// Leftovers from interrupted copies and deletions. Only their IDs and start offsets are known.
     pub unfinished: Vec<FoundSegment>,
-    /// One error for each segment with a manifest that can't be read. Their objects are in neither list.
+    /// One error for each segment that has a manifest but cannot be read. These segments are in
+    /// neither list above.
     pub damaged: Vec<Error>,
 }
 
@@ -32,10 +35,10 @@ pub struct FoundSegment {
 }
 
 impl FoundSegments {
-    /// Lists the objects of a partition, and downloads the manifests of the segments that are not `known`.
+    /// Lists a partition's objects and downloads the manifests of segments that are not in `known`.
     ///
     /// # Errors
-    /// The store fails.
+    /// Fails if object storage fails.
     pub async fn list(
         store: &dyn ObjectStore,
         partition: &PartitionId,
@@ -44,7 +47,7 @@ impl FoundSegments {
         Self::list_where(store, partition, known, |_| true).await
     }
 
-    /// As [`FoundSegments::list`], but only for the segment IDs that `is_wanted` accepts.
+    /// Like [`FoundSegments::list`], but only for the segment IDs that `is_wanted` accepts.
     pub(crate) async fn list_where(
         store: &dyn ObjectStore,
         partition: &PartitionId,
@@ -85,7 +88,8 @@ impl FoundSegments {
         Ok(found)
     }
 
-    /// Events that list the segments. The partition's leader deletes the unfinished ones.
+    /// Returns the events that register these segments. The partition's leader later deletes the
+    /// unfinished segments.
     pub fn events(&self, partition: &PartitionId, broker_id: i32) -> impl Iterator<Item = Event> {
         let event = move |found: &FoundSegment, change| Event {
             partition: partition.clone(),
@@ -104,10 +108,11 @@ impl FoundSegments {
 }
 
 impl RemoteSegment {
-    /// Downloads the beginning of a log whose local records follow this segment, and that starts at `log_start` or later.
+    /// Downloads the initial state for a log whose local records follow this segment. The log
+    /// starts at or after `log_start`.
     ///
     /// # Errors
-    /// The store fails, or the segment's indexes are damaged.
+    /// Fails if object storage fails or the segment's indexes are corrupt.
     pub async fn part_up_to(
         &self,
         store: &dyn ObjectStore,
@@ -125,14 +130,14 @@ impl RemoteSegment {
     }
 }
 
-/// A segment of which only the key is known.
+/// Builds a placeholder for a segment that is known only by its object key.
 fn named(start_offset: i64, id: Uuid) -> RemoteSegment {
     RemoteSegment {
         id,
         start_offset,
         end_offset: start_offset,
         max_timestamp_ms: -1,
-        // Kafka refuses a segment without epochs.
+        // Kafka rejects a segment without leader epochs.
         leader_epochs: vec![EpochStart { leader_epoch: 0, start_offset }],
         bytes: 0,
         is_transaction_index_empty: true,

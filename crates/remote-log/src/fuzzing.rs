@@ -5,7 +5,8 @@ use ottla_wire::Uuid;
 
 use crate::objects::{Manifest, described};
 
-/// Reads a `.rsm-manifest` whose `.indexes` has 64 bytes, and finds its first chunk. Returns true if it is valid.
+/// Parses a `.rsm-manifest` against a 64-byte `.indexes` object and locates its first chunk.
+/// Returns true if it is valid.
 pub fn manifest(bytes: &[u8]) -> bool {
     let is_described = described(bytes, Uuid::default()).is_ok();
     let Ok(manifest) = Manifest::parse(bytes, &Bytes::from_static(&[0; 64])) else { return false };

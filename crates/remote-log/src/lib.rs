@@ -1,18 +1,23 @@
-//! Segments of a log in an object store: copied, read and expired (KIP-405).
+//! Tiered storage (KIP-405): copies log segments to object storage, reads them back, and expires
+//! them.
 //!
-//! Objects have the names and formats of Aiven's plugin, and `__remote_log_metadata` has Kafka's. No task is started
-//! here and no timer runs: the replica manager calls the rounds, and the broker reads and writes the topic. Every future
-//! may be dropped at any point, as a crash would.
+//! Objects use the names and formats of Aiven's plugin, and `__remote_log_metadata` uses Kafka's
+//! format. This crate has no background tasks of its own. The replica manager runs the periodic
+//! work, called *rounds*, and the broker reads and writes the topic. Every future can safely be
+//! dropped at any point, which is equivalent to a crash.
 //!
 //! # Layout
-//! - `metadata`: segments and their events, the index of a partition, the catalogue of a node
-//! - `lineage`: the remote segments that belong to a log
-//! - `objects`: names, manifests and chunks in the store
-//! - `storage`: the parts that all rounds share, and their deadlines; `seams`: traits that the node implements
-//! - `leader`: copying and expiry; `follower`: the highest remote offset, and a start from the store
-//! - `deletion`: removal of segments; `reader`: fetches and lookups by time
-//! - `found`: segments by a listing of the store, for a restore
-//! - `unlisted`: segments that only the store has, or only `__remote_log_metadata`
+//! - `metadata`: segments, their events, the per-partition index and the node's catalog
+//! - `lineage`: determines which remote segments belong to a log
+//! - `objects`: object keys, manifests and chunks
+//! - `storage`: shared dependencies and timeouts
+//! - `seams`: traits that the node implements
+//! - `leader`: copying and expiration
+//! - `follower`: the highest remote offset, and bootstrapping from remote storage
+//! - `deletion`: deletes segments
+//! - `reader`: fetches and timestamp lookups
+//! - `found`: discovers segments by listing the bucket, for a restore
+//! - `unlisted`: reconciles the bucket with `__remote_log_metadata`
 mod deletion;
 mod error;
 mod follower;

@@ -1,7 +1,10 @@
-//! Pure. The remote segments that belong to a log.
+//! Determines which remote segments belong to a log. Performs no I/O.
 //!
-//! After an unclean election the store has records that the log has not. Two logs with the same leader epoch are equal up
-//! to where the first of them ends it, so the newest epoch that a segment shares with the log says how much of it counts.
+//! After an unclean election, remote storage can contain records that are not part of the log, at
+//! offsets that the log has reused. Offsets therefore do not identify records, but leader epochs
+//! do. Two logs that contain the same leader epoch are identical up to the lower of their end
+//! offsets for that epoch. The newest epoch that a segment shares with the log thus determines how
+//! much of the segment is valid.
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -9,7 +12,7 @@ use ottla_log::{EpochStart, Log};
 
 use crate::metadata::{RemoteSegment, SegmentIndex};
 
-/// Leader epochs and offsets of a log at one moment.
+/// A snapshot of a log's leader epochs and offsets.
 #[derive(Clone, Debug)]
 pub(crate) struct Lineage {
     pub(crate) epochs: Vec<EpochStart>,
@@ -18,7 +21,7 @@ pub(crate) struct Lineage {
     pub(crate) log_end: i64,
 }
 
-/// Offsets of a log that are read from one remote segment.
+/// The range of a log's offsets that is read from one remote segment.
 #[derive(Clone, Debug)]
 pub(crate) struct Piece {
     pub(crate) segment: Arc<RemoteSegment>,
@@ -35,7 +38,8 @@ impl Lineage {
         }
     }
 
-    /// End of the offsets that a segment shares with the log; its start offset if there are none.
+    /// Returns the exclusive end of the offsets that a segment shares with the log, or the
+    /// segment's start offset if it shares none.
     pub(crate) fn shared_end(&self, segment: &RemoteSegment) -> i64 {
         let mut end_in_segment = segment.next_offset();
         for epoch in segment.leader_epochs.iter().rev() {
@@ -50,7 +54,7 @@ impl Lineage {
         segment.start_offset
     }
 
-    /// The piece that begins at `offset` and reaches furthest, or else the first one after it.
+    /// Returns the longest piece that starts at `offset`, or else the first piece after it.
     pub(crate) fn piece_from(&self, index: &SegmentIndex, offset: i64) -> Option<Piece> {
         let piece = |segment: &Arc<RemoteSegment>| {
             let offsets = offset.max(segment.start_offset)..self.shared_end(segment);
@@ -61,7 +65,7 @@ impl Lineage {
         holding.or_else(|| index.finished_after(offset).find_map(piece))
     }
 
-    /// The pieces from `offset` on, in order and without overlap.
+    /// Returns non-overlapping pieces in offset order, starting at `offset`.
     pub(crate) fn pieces<'a>(
         &'a self,
         index: &'a SegmentIndex,
@@ -71,7 +75,8 @@ impl Lineage {
         std::iter::successors(first, move |piece| self.piece_from(index, piece.offsets.end))
     }
 
-    /// The ranges of this log's remote-only offsets that no finished segment holds, in order.
+    /// Returns the ranges of remote-only offsets that no finished segment covers, in ascending
+    /// order.
     pub(crate) fn gaps(&self, index: &SegmentIndex) -> Vec<Range<i64>> {
         let mut gaps = Vec::new();
         let mut next = self.log_start;
@@ -84,14 +89,15 @@ impl Lineage {
         gaps
     }
 
-    /// True if a segment holds some of this log's records within `offsets`.
+    /// Returns true if a segment contains any of this log's records within `offsets`.
     pub(crate) fn holds_any(&self, segment: &RemoteSegment, offsets: &Range<i64>) -> bool {
         segment.start_offset.max(offsets.start) < self.shared_end(segment).min(offsets.end)
     }
 
-    /// The last offset of the segments that hold the local records from their start on without a gap; if there are none,
-    /// that of the segment before, or -1. Only segments count that the log has as a whole: a follower can begin after no
-    /// other.
+    /// Returns the last offset of the contiguous remote segments that cover the start of the local
+    /// log. If there are none, returns the last offset of the preceding segment, or -1. Only
+    /// segments that belong entirely to the log are considered, because a follower can bootstrap
+    /// only from those.
     pub(crate) fn highest_remote_offset(&self, index: &SegmentIndex) -> i64 {
         let is_whole =
             |segment: &&Arc<RemoteSegment>| self.shared_end(segment) == segment.next_offset();
@@ -108,14 +114,16 @@ impl Lineage {
         ends.last().or_else(|| before().map(|segment| segment.end_offset)).unwrap_or(-1)
     }
 
-    /// The first offset that can be read: an earlier leader may have deleted segments from this log's start on.
+    /// Returns the first readable offset. It can exceed the log start offset if an earlier leader
+    /// deleted segments.
     pub(crate) fn first_readable(&self, index: &SegmentIndex) -> i64 {
         let first = self.piece_from(index, self.log_start);
         first.map_or(self.local_start, |piece| piece.offsets.start.min(self.local_start))
     }
 
-    /// True when the log start has passed all that a segment has of this log, and all its epochs. Segments of other
-    /// epochs stay until then: another unclean election may return to them.
+    /// Returns true if the log start offset has passed all of a segment's records in this log, and
+    /// all of its epochs. Segments from diverging epochs are kept until then, because another
+    /// unclean election could make them valid again.
     pub(crate) fn has_passed(&self, segment: &RemoteSegment) -> bool {
         self.epochs.first().is_some_and(|first| {
             segment.last_epoch() < first.leader_epoch

@@ -1,35 +1,40 @@
-//! Traits that the node implements. The two with futures take `#[async_trait]`.
+//! Traits that the node implements. Implementations of the two async traits need `#[async_trait]`.
 use async_trait::async_trait;
 use ottla_log::Log;
 
 use crate::error::MetadataError;
 use crate::metadata::{Event, PartitionId};
 
-/// The topic `__remote_log_metadata`. Its records reach the [`crate::Catalogue`] by another way, in their order.
+/// Write access to `__remote_log_metadata`. Its records are applied to the [`crate::Catalogue`]
+/// separately, in offset order.
 ///
-/// Local segments are deleted once an event says that they are copied, so the topic has to be as durable as any other.
+/// Local segments are deleted once an event marks them as copied, so this topic must be at least as
+/// durable as any other.
 #[async_trait]
 pub trait MetadataLog: Send + Sync {
-    /// Appends [`Event::encode`], without a key, to [`PartitionId::metadata_partition`]. Returns once this node's
-    /// catalogue has applied the record. The caller sets a deadline, and may drop the future.
+    /// Appends the result of [`Event::encode`], with no key, to
+    /// [`PartitionId::metadata_partition`]. Returns once this node's catalog has applied the
+    /// record. The caller enforces the timeout and may drop the future.
     async fn append(&self, event: &Event) -> Result<(), MetadataError>;
 
-    /// Returns once the catalogue has applied all events of `partition` that were committed before the call; at once
-    /// if the topic is known not to exist.
+    /// Waits until the catalog has applied all events for `partition` that were committed before
+    /// the call. Returns immediately if the topic is known not to exist.
     async fn catch_up(&self, partition: &PartitionId) -> Result<(), MetadataError>;
 }
 
-/// The log of one replica behind its lock.
+/// Locked access to one replica's log.
 pub trait LockedLog: Send + Sync {
-    /// Runs `work` under the lock. `None` once the log is closed or offline, and for a [`crate::Leader`] or a follower's
-    /// round once the partition has left the leader epoch that this value was made for.
+    /// Runs `work` under the lock. Returns `None` if the log is closed or offline. For a
+    /// [`crate::Leader`] or a follower's round, also returns `None` if the leader epoch has changed
+    /// since this handle was created.
     fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T>;
 
-    /// Takes note, without the lock, that a leader has raised the log start: followers should hear of it.
+    /// Called outside the lock after a leader advances the log start offset, so that followers can
+    /// be notified.
     fn log_start_raised(&self) {}
 }
 
-/// An operation for the metrics of a topic.
+/// An operation counted in a topic's metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
     /// `RemoteCopyRequestsPerSec`.
@@ -44,10 +49,11 @@ pub enum Activity {
     DeleteFailed,
 }
 
-/// The copy quota and the counters. Reads and starts from the store are counted by their callers.
+/// Hooks for the copy quota and for metrics. Reads and follower bootstraps are counted by their
+/// callers.
 #[async_trait]
 pub trait Observer: Send + Sync {
-    /// Waits until the quota lets a segment of so many bytes be copied, and counts them.
+    /// Waits until the quota allows copying `bytes` bytes, and charges them to the quota.
     async fn before_copy(&self, bytes: u64);
 
     /// Counts an operation.

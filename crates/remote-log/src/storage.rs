@@ -1,4 +1,4 @@
-//! The parts that all rounds and reads of a node share, and their deadlines.
+//! The dependencies and timeouts shared by all rounds and reads on a node.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,14 +13,15 @@ use crate::metadata::{Catalogue, Change, Event, PartitionId, Writer};
 use crate::reader::IndexCache;
 use crate::seams::{LockedLog, MetadataLog, Observer};
 
-/// Longest wait for one request to the store.
+/// Timeout for one object storage request.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
-/// Longest wait for `__remote_log_metadata`: Kafka's `remote.log.metadata.consume.wait.ms`.
+/// Timeout for `__remote_log_metadata` operations, matching Kafka's
+/// `remote.log.metadata.consume.wait.ms`.
 const METADATA_TIME_MAX: Duration = Duration::from_secs(120);
-/// Size of the parts in which a segment is uploaded. A copy holds about three of them in memory.
+/// Part size for multipart uploads. A copy holds about three parts in memory.
 const PART_BYTES: usize = 8 << 20;
 
-/// The surroundings of tiered storage on one node.
+/// The dependencies of tiered storage on one node.
 pub struct Parts {
     pub store: Arc<dyn ObjectStore>,
     pub catalogue: Arc<Catalogue>,
@@ -31,8 +32,8 @@ pub struct Parts {
     pub broker_id: i32,
 }
 
-/// Tiered storage of one node. Its methods are in `follower` and `reader`; a [`crate::Leader`] and a
-/// [`crate::Deleter`] hold it.
+/// Tiered storage on one node, shared by every [`crate::Leader`] and [`crate::Deleter`]. Most of
+/// its methods are in `follower` and `reader`.
 pub struct RemoteStorage {
     pub(crate) parts: Parts,
     pub(crate) cache: Mutex<IndexCache>,
@@ -50,25 +51,26 @@ impl std::fmt::Debug for RemoteStorage {
 }
 
 impl RemoteStorage {
-    /// Tiered storage that reads segments and unpacks chunks on tokio's threads for blocking work.
+    /// Creates an instance that reads segments and decompresses chunks on tokio's blocking thread
+    /// pool.
     #[must_use]
     pub fn new(parts: Parts) -> Self {
         Self { parts, cache: Mutex::default(), part_bytes: PART_BYTES, has_threads: true }
     }
 
-    /// Tiered storage for simulations: it uses no other thread, and uploads in parts of this size.
+    /// Creates a single-threaded instance for simulations that uploads in parts of `part_bytes`.
     #[must_use]
     pub fn simulated(parts: Parts, part_bytes: usize) -> Self {
         Self { part_bytes: part_bytes.max(1), has_threads: false, ..Self::new(parts) }
     }
 
-    /// The node's catalogue.
+    /// Returns the node's catalog.
     #[must_use]
     pub fn catalogue(&self) -> &Arc<Catalogue> {
         &self.parts.catalogue
     }
 
-    /// Waits for a request about one object, within the deadline.
+    /// Awaits a request for one object, with a timeout.
     pub(crate) async fn request<T>(
         &self,
         key: &str,
@@ -83,7 +85,7 @@ impl RemoteStorage {
         }
     }
 
-    /// Appends an event, and waits until the catalogue has applied or ignored it.
+    /// Appends an event and waits until the catalog has applied or ignored it.
     pub(crate) async fn append(
         &self,
         partition: &PartitionId,
@@ -104,7 +106,7 @@ impl RemoteStorage {
         in_time(self.parts.metadata.catch_up(partition)).await
     }
 
-    /// Waits until the segments of a partition are known after the node's start.
+    /// Waits until a partition's segments have been loaded after startup.
     pub(crate) async fn loaded(&self, partition: &PartitionId) -> Result<()> {
         in_time(async {
             self.catalogue().loaded(partition).await;
@@ -113,7 +115,7 @@ impl RemoteStorage {
         .await
     }
 
-    /// Runs work that waits for a disk, or takes long.
+    /// Runs disk-bound or long-running work off the async threads.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -123,7 +125,7 @@ impl RemoteStorage {
         }
         tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime shuts down.
+            // The runtime is shutting down.
             Err(_) => Error::Over,
         })
     }

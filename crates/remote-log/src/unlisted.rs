@@ -1,14 +1,15 @@
-//! Differences between `__remote_log_metadata` and the store.
+//! Reconciles differences between `__remote_log_metadata` and the bucket.
 //!
-//! The topic is stored on the brokers' disks, so it can be lost with them or restored from an older backup. An offset
-//! that it does not cover is therefore no proof that the records were deleted. Before a leader raises the log start
-//! offset over such a gap, and before a read skips one, the store is searched.
+//! The topic is stored on the brokers' disks, so it can be lost with them or restored from an older
+//! backup. A gap in its offsets therefore does not prove that the records were deleted. The bucket
+//! is searched before a leader advances the log start offset over such a gap, and before a read
+//! skips the gap.
 //!
-//! A segment whose objects all exist is complete: a copy writes the manifest last, after it has confirmed that the
-//! bytes came from a leader, and a deletion is recorded before it removes anything.
+//! A segment whose objects all exist is complete. A copy writes the manifest last, after confirming
+//! that the bytes came from a leader, and a deletion is recorded before it removes anything.
 //!
-//! A backup of the topic may also list segments that were deleted after it was taken. A new leader checks for those
-//! before it lets local retention and snapshots rely on the list.
+//! A backup of the topic can also list segments that were deleted after it was taken. A new leader
+//! checks for such segments before it lets local retention and snapshots rely on the list.
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::ops::Range;
@@ -24,8 +25,8 @@ use crate::objects::Keys;
 use crate::storage::RemoteStorage;
 
 impl RemoteStorage {
-    /// Searches the store for unlisted segments that hold records of the log within `gaps`. The catalogue must be up to
-    /// date.
+    /// Searches the bucket for unlisted segments that contain the log's records within `gaps`. The
+    /// catalog must be up to date.
     pub(crate) async fn find_unlisted(
         &self,
         partition: &PartitionId,
@@ -55,8 +56,9 @@ impl RemoteStorage {
         Ok(found)
     }
 
-    /// Returns the segments that are listed as copied and have no objects, among those whose records are all still on the
-    /// local disk. Segments are deleted oldest first, so one request is enough when the oldest one exists.
+    /// Returns the segments that are listed as copied but have no objects, considering only
+    /// segments whose records are all still on local disk. Segments are deleted oldest first, so
+    /// one request is enough if the oldest segment exists.
     pub(crate) async fn find_vanished(
         &self,
         partition: &PartitionId,

@@ -1,4 +1,4 @@
-//! Delivery states of a share partition, by ranges of offsets.
+//! The delivery states of a share partition, stored as offset ranges.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -8,7 +8,7 @@ use ottla_wire::messages::{
     write_share_group_state_request,
 };
 
-/// Offsets with the same delivery state.
+/// A range of offsets with the same delivery state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StateBatch {
     pub first_offset: i64,
@@ -19,13 +19,13 @@ pub(crate) struct StateBatch {
 }
 
 impl StateBatch {
-    /// Progress of the delivery: the state of an offset is the furthest one that was written.
+    /// Returns how far delivery has progressed. When writes overlap, the most advanced state wins.
     fn progress(&self) -> (i16, i8) {
         (self.delivery_count, self.delivery_state)
     }
 }
 
-/// By progress, as the heap in [`combined`] wants it.
+/// Orders by progress, as required by the heap in [`combined`].
 impl Ord for StateBatch {
     fn cmp(&self, other: &Self) -> Ordering {
         let key = |batch: &Self| (batch.progress(), batch.last_offset, batch.first_offset);
@@ -39,7 +39,7 @@ impl PartialOrd for StateBatch {
     }
 }
 
-/// Batches that do not overlap, in the order of their offsets. Neighbours with equal states are one batch.
+/// Non-overlapping batches in offset order. Adjacent batches with equal states are merged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StateBatches(Vec<StateBatch>);
 
@@ -48,7 +48,7 @@ impl StateBatches {
         self.0.iter()
     }
 
-    /// Removes what lies before `start`. A start of −1 is none.
+    /// Removes everything before `start`. Does nothing if `start` is −1.
     pub(crate) fn begin_at(&mut self, start: i64) {
         if start == -1 {
             return;
@@ -60,8 +60,8 @@ impl StateBatches {
         }
     }
 
-    /// Adds batches that may overlap with each other and with those that are here. Of two states of an offset the one
-    /// with the higher delivery count stays, then the one with the higher id.
+    /// Adds batches, which may overlap each other and the existing batches. Where they overlap, the
+    /// higher delivery count wins, and then the higher state code.
     pub(crate) fn add(&mut self, added: impl IntoIterator<Item = StateBatch>, start: i64) {
         self.begin_at(start);
         let added: Vec<StateBatch> = added
@@ -71,7 +71,8 @@ impl StateBatches {
             .collect();
         let Some(low) = added.iter().map(|batch| batch.first_offset).min() else { return };
         let high = added.iter().map(|batch| batch.last_offset).max().unwrap_or(low);
-        // Batches beyond the neighbours stay as they are: a window of thousands changes at a few places.
+        // Merge only the overlapping and adjacent batches. A write typically touches a few out of
+        // thousands.
         let begin = self.0.partition_point(|batch| batch.last_offset < low.saturating_sub(1));
         let end = self.0.partition_point(|batch| batch.first_offset <= high.saturating_add(1));
         let touched = self.0[begin..end].iter().copied().chain(added).collect();
@@ -79,12 +80,12 @@ impl StateBatches {
     }
 }
 
-/// Merges batches into ones that do not overlap.
+/// Merges batches into a non-overlapping list.
 fn combined(mut batches: Vec<StateBatch>) -> Vec<StateBatch> {
     batches.sort_by_key(|batch| batch.first_offset);
     let mut merged: Vec<StateBatch> = Vec::with_capacity(batches.len());
     let mut rest = batches.into_iter().peekable();
-    // Batches that cover the present offset, and some that have ended.
+    // The batches that cover the current offset. Batches that have ended are removed lazily.
     let mut open = BinaryHeap::new();
     let mut at = i64::MIN;
     loop {
@@ -116,7 +117,7 @@ fn combined(mut batches: Vec<StateBatch>) -> Vec<StateBatch> {
     }
 }
 
-/// Converts between the batches of the protocol and of the log, which are the same.
+/// Implements conversions for the protocol and log batch types, which have identical fields.
 macro_rules! batch_of {
     (from $($source:ident),*; into $($target:ident),*) => {
         $(impl From<&$source::StateBatch> for StateBatch {
@@ -197,7 +198,7 @@ mod tests {
         );
     }
 
-    /// Merged batches hold for each offset the furthest of its states.
+    /// After merging, each offset has the most advanced of its states.
     #[test]
     fn merged_batches_agree_with_a_state_for_each_offset() {
         const OFFSETS: usize = 40;

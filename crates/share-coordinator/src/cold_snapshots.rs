@@ -1,24 +1,25 @@
-//! Snapshots of share partitions that had none for long. They make the records before them redundant, so that the
-//! log can be shortened.
+//! Writes snapshots for share partitions that have not had one recently. A snapshot makes the
+//! partition's earlier records redundant, which allows the log to be pruned.
 
 use ottla_machine::{Decision, Millis};
 
 use super::coordinator::{ShareCoordinator, SoftChange, Touch};
 use super::record::{Change, Record};
 
-/// Snapshots of one decision. Its records share a batch, which has to fit into the topic's `max.message.bytes`.
+/// Maximum number of snapshots per decision. They share one batch, which must fit within the
+/// topic's `max.message.bytes`.
 const SNAPSHOTS_MAX: usize = 500;
-/// Delivery states in the snapshots of one decision, unless a single one has more.
+/// Maximum number of state batches per decision, unless a single snapshot has more.
 const STATES_MAX: usize = 10_000;
 
-/// The search for cold partitions.
+/// When to check for cold partitions next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum ColdCheck {
-    /// The coordinator is just loaded.
+    /// The coordinator has just been loaded.
     #[default]
     Unplanned,
     At(Millis),
-    /// More snapshots follow at once.
+    /// The last check hit a limit and must continue immediately.
     UnderWay,
 }
 
@@ -59,7 +60,8 @@ impl ShareCoordinator {
         decision
     }
 
-    /// False when the last snapshot of every partition was one of these: they would follow each other for ever.
+    /// Returns false if every partition's latest snapshot is a cold snapshot. Without this check,
+    /// an idle coordinator would write snapshots forever.
     fn is_log_growing(&self) -> bool {
         self.cold_check == ColdCheck::UnderWay
             || self.partitions.values().any(|known| known.created_at == known.written_at)

@@ -1,4 +1,4 @@
-//! Kafka's configuration keys that concern share coordinators.
+//! Kafka's share coordinator settings.
 
 use ottla_machine::Millis;
 use ottla_metadata::config::BrokerValues;
@@ -19,7 +19,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Configuration of a broker's share coordinators.
+    /// Reads the configuration from a broker's settings.
     #[must_use]
     pub fn of(values: &BrokerValues) -> Self {
         Self {

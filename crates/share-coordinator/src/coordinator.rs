@@ -1,6 +1,8 @@
-//! State machine of one partition of `__share_group_state` and the share partitions that are mapped to it.
+//! The state machine for one `__share_group_state` partition and the share partitions that map to
+//! it.
 //!
-//! All state comes from records. Metadata is an input: state is kept for partitions that exist.
+//! All durable state comes from records. Cluster metadata is an additional input, because state is
+//! kept only for partitions that exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,18 +18,18 @@ use super::partition::SharePartition;
 use super::record::{Change, Record};
 use super::request::{PartitionKey, Refusal, Request, Response};
 
-/// Keeps the state of the share partitions of one partition of `__share_group_state`.
+/// Stores the state of the share partitions that map to one `__share_group_state` partition.
 #[derive(Clone, Debug)]
 pub struct ShareCoordinator {
     pub(super) config: Config,
     pub(super) partitions: BTreeMap<PartitionKey, SharePartition>,
-    /// Offsets from which on the log is needed, one for each share partition.
+    /// For each share partition, the first log offset needed to rebuild its state.
     needed_from: BTreeSet<Offset>,
     /// Offset after the last record.
     end: Offset,
     pub(super) cold_check: ColdCheck,
     metadata: Arc<MetadataImage>,
-    /// Lead of the wall clock over the time of deadlines.
+    /// Wall-clock time minus the monotonic time used for deadlines.
     wall_clock_lead: Millis,
 }
 
@@ -59,7 +61,7 @@ impl Machine for ShareCoordinator {
                 ..Decision::answer(token, Response::Noted)
             },
             Request::TopicsDeleted(image) => {
-                // Newer metadata may have overtaken it.
+                // Newer metadata may have arrived first.
                 let newest = Arc::clone(self.newest(&image));
                 let records = self.removals(&newest);
                 let touches = vec![Touch(SoftChange::Metadata(newest))];
@@ -67,7 +69,8 @@ impl Machine for ShareCoordinator {
             }
             Request::ForgetMissingTopics => {
                 let mut decision = Decision::answer(token, Response::Noted);
-                // Metadata without the coordinator's own topic has not arrived yet.
+                // If even the coordinator's own topic is missing, the real metadata has not arrived
+                // yet.
                 if self.metadata.topics.id_of(SHARE_STATE_TOPIC).is_some() {
                     decision.records = self.removals(&self.metadata);
                 }
@@ -124,7 +127,7 @@ impl Machine for ShareCoordinator {
 }
 
 impl ShareCoordinator {
-    /// A coordinator without any state, into which records are replayed.
+    /// Creates an empty coordinator, ready to replay records.
     #[must_use]
     pub fn new(config: Config, metadata: Arc<MetadataImage>) -> Self {
         Self {
@@ -138,18 +141,18 @@ impl ShareCoordinator {
         }
     }
 
-    /// Offset after the last record.
+    /// Returns the offset after the last record.
     #[cfg(test)]
     pub(super) fn end(&self) -> Offset {
         self.end
     }
 
-    /// Wall time at `now`, which is the time of deadlines.
+    /// Converts the monotonic time `now` to wall-clock time.
     pub(super) fn wall_time(&self, now: Millis) -> Millis {
         now.saturating_add(self.wall_clock_lead)
     }
 
-    /// Refuses partitions that the cluster does not have.
+    /// Rejects a partition that does not exist in the cluster.
     pub(super) fn check_exists(&self, key: &PartitionKey) -> Result<(), Refusal> {
         match self.metadata.topics.by_id(key.topic_id) {
             Some(topic) if topic.partition(key.partition).is_some() => Ok(()),
@@ -162,7 +165,7 @@ impl ShareCoordinator {
         if is_newer { other } else { &self.metadata }
     }
 
-    /// Records that remove the state of partitions without a topic.
+    /// Returns tombstones for the share partitions whose topics no longer exist.
     fn removals(&self, metadata: &MetadataImage) -> Vec<Record> {
         let mut last: Option<(Uuid, bool)> = None;
         let mut is_missing = |topic_id: Uuid| match last {

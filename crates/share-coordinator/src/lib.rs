@@ -1,14 +1,19 @@
-//! Pure. Share coordinator: the `__share_group_state` side of share groups (KIP-932).
+//! The share coordinator, which stores share group state in `__share_group_state` (KIP-932).
+//! Performs no I/O.
 //!
-//! One [`ShareCoordinator`] per partition of `__share_group_state`. It keeps the delivery state that the leaders of
-//! share partitions write: a snapshot, and the updates since. It never looks at the records of users.
+//! There is one [`ShareCoordinator`] per partition of `__share_group_state`. It stores the delivery
+//! state that share partition leaders write, as a snapshot followed by updates. It never reads user
+//! records.
 //!
 //! # Layout
-//! - [`coordinator`]: the state machine; [`request`]: requests and responses; [`record`]: records and their format
-//! - [`state_requests`]: what the five requests of Kafka's protocol have in common
-//! - `partition`: the state of one share partition; `batches`: its delivery states by offset
-//! - `writes`, `reads`, `cold_snapshots`: decisions
-//! - [`config`]: Kafka's configuration keys that concern share coordinators
+//! - [`coordinator`]: the state machine
+//! - [`request`]: requests and responses
+//! - [`record`]: records and their format
+//! - [`state_requests`]: a common interface to Kafka's five share state requests
+//! - `partition`: the state of one share partition
+//! - `batches`: delivery states by offset range
+//! - `writes`, `reads`, `cold_snapshots`: the decision logic
+//! - [`config`]: Kafka's share coordinator settings
 mod batches;
 mod cold_snapshots;
 pub mod config;
@@ -31,5 +36,5 @@ pub use record::{Record, RecordError};
 pub use request::{PartitionKey, Request, Response};
 pub use state_requests::StateRequest;
 
-/// Topic of the state of share partitions.
+/// The internal topic that stores share partition state.
 pub const SHARE_STATE_TOPIC: &str = "__share_group_state";

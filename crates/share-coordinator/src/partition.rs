@@ -5,35 +5,36 @@ use ottla_wire::messages::{ShareSnapshotValue, ShareUpdateValue};
 
 use super::batches::{StateBatch, StateBatches};
 
-/// State of a share partition, as the records of its log add up.
+/// The state of a share partition, built by applying its records.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct SharePartition {
     /// Number of the last snapshot.
     pub snapshot_epoch: i32,
-    /// Rises when the group begins anew; writes for former epochs are refused.
+    /// Increases when the state is reinitialized. Writes with an older epoch are rejected.
     pub state_epoch: i32,
-    /// Leader epoch of the share partition's leader that has read last.
+    /// Epoch of the last leader that read the state.
     pub leader_epoch: i32,
-    /// −1 while the leader has not settled on one.
+    /// −1 until the leader has chosen a start offset.
     pub start_offset: i64,
-    /// Number of records after the start that need no delivery any more; −1 if it is not known.
+    /// Number of records at or after the start offset whose delivery is complete, or −1 if unknown.
     pub delivery_complete_count: i32,
-    /// Wall time of the last snapshot that a request led to.
+    /// Wall-clock time of the last snapshot triggered by a request.
     pub created_at: Millis,
-    /// Wall time of the last snapshot.
+    /// Wall-clock time of the last snapshot, including cold snapshots.
     pub written_at: Millis,
     pub batches: StateBatches,
-    /// Highest epochs that were recorded. A snapshot may have lower ones: the offsets of the group were altered.
+    /// The highest epochs ever recorded. A snapshot can have lower epochs if the group's offsets
+    /// were altered.
     pub leader_epoch_max: i32,
     pub state_epoch_max: i32,
-    /// Updates that count towards the next snapshot.
+    /// Number of updates that count toward the next snapshot.
     pub updates: i32,
     /// Offset of the first record that is needed to load the state.
     pub needed_from: Offset,
 }
 
 impl SharePartition {
-    /// State after a snapshot.
+    /// Builds the state from a snapshot record.
     pub(crate) fn snapshot(
         before: Option<&Self>,
         offset: Offset,
@@ -42,7 +43,7 @@ impl SharePartition {
     ) -> Self {
         let mut batches = StateBatches::default();
         batches.add(value.state_batches.iter().map(StateBatch::from), -1);
-        // As in Kafka, a snapshot for another reason leaves the count as it is.
+        // As in Kafka, only a snapshot triggered by the update count resets that count.
         let updates = before.map_or(0, |before| before.updates);
         Self {
             snapshot_epoch: value.snapshot_epoch,
@@ -63,7 +64,7 @@ impl SharePartition {
         }
     }
 
-    /// State that begins with an update, since its snapshot is gone.
+    /// Creates the initial state for an update whose snapshot has been pruned.
     pub(crate) fn without_snapshot(offset: Offset) -> Self {
         Self {
             state_epoch: -1,
@@ -91,7 +92,7 @@ impl SharePartition {
         self.updates = self.updates.saturating_add(1);
     }
 
-    /// The state as a snapshot, the next in number.
+    /// Converts the state to a snapshot with the next snapshot epoch.
     pub(crate) fn to_snapshot(&self, created_at: Millis, written_at: Millis) -> ShareSnapshotValue {
         ShareSnapshotValue {
             snapshot_epoch: self.snapshot_epoch.saturating_add(1),

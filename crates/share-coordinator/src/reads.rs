@@ -1,4 +1,4 @@
-//! Read and its summary.
+//! Handles ReadShareGroupState and ReadShareGroupStateSummary.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -15,7 +15,8 @@ use super::writes::{Addition, NEGATIVE_LEADER_EPOCH, NEGATIVE_PARTITION, outcome
 const UNINITIALIZED: &str = "Read operation on uninitialized share partition not allowed.";
 
 impl ShareCoordinator {
-    /// Reads the state for a leader. The first read in a leader epoch is recorded: it fences the leaders before.
+    /// Reads the state for a leader. The first read in a leader epoch writes a record that fences
+    /// earlier leaders.
     pub(super) fn read(
         &self,
         token: Token,
@@ -76,7 +77,7 @@ impl ShareCoordinator {
         Ok(known)
     }
 
-    /// Reads where a partition stands. Without any state it has not begun.
+    /// Summarizes a partition's progress. A partition without state is reported as not started.
     pub(super) fn read_summary(&self, token: Token, key: &PartitionKey) -> Decision<Self> {
         let refusal = self.check_partition(key).err();
         let (error_code, error_message) = outcome(refusal);

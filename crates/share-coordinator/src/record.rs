@@ -1,6 +1,6 @@
-//! Records of `__share_group_state` and their format.
+//! The record format of `__share_group_state`.
 //!
-//! The key begins with the type of the record. Records of types that a newer version may add change nothing.
+//! Each key starts with the record type. Unknown types, which a newer version may add, are ignored.
 
 use bytes::Bytes;
 use ottla_wire::codec::{
@@ -12,7 +12,7 @@ use ottla_wire::messages::{
 
 use super::request::PartitionKey;
 
-/// Types of records, in front of the key.
+/// The record types that prefix the key.
 const SNAPSHOT: i16 = 0;
 const UPDATE: i16 = 1;
 
@@ -26,14 +26,14 @@ pub struct Record {
     pub change: Change,
 }
 
-/// A change of a share partition.
+/// A change to a share partition's state.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
     /// The whole state.
     Snapshot(ShareSnapshotValue),
     /// Changes since the last snapshot or update.
     Update(ShareUpdateValue),
-    /// The end of the state: a snapshot without a value.
+    /// A snapshot tombstone, which deletes the state.
     Removal,
 }
 
@@ -48,10 +48,10 @@ pub enum RecordError {
 }
 
 impl Record {
-    /// Reads a record; `None` for one that changes nothing.
+    /// Decodes a record. Returns `None` if the record should be ignored.
     ///
     /// # Errors
-    /// When the record's type is known and the rest is malformed.
+    /// Fails if a record of a known type is malformed.
     pub fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Self>, RecordError> {
         let (kind, body) = split_number(key).map_err(RecordError::Key)?;
         let (key, change) = match (kind, value) {
@@ -71,10 +71,10 @@ impl Record {
         Ok(Some(Self { key, change }))
     }
 
-    /// Key and value as Kafka writes them.
+    /// Encodes the key and value in Kafka's format.
     ///
     /// # Errors
-    /// When a string or list is too long for its schema.
+    /// Fails if a string or list is too long for its schema.
     pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
         let PartitionKey { topic_id, group_id, partition } = self.key.clone();
         if let Change::Update(value) = &self.change {

@@ -1,5 +1,5 @@
-//! Requests to a share coordinator, and its responses. Each is about one share partition: the broker splits those of
-//! Kafka's protocol.
+//! Share coordinator requests and responses. The broker splits Kafka's requests so that each
+//! request here covers one share partition.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-/// A share partition: a partition as one group consumes it.
+/// Identifies a share partition, which is a topic partition as consumed by one group.
 ///
-/// Its text, `group:topic id:partition`, is the name by which its coordinator is found.
+/// Its string form, `group:topic_id:partition`, is the key used to find its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionKey {
     pub topic_id: Uuid,
@@ -33,20 +33,20 @@ impl fmt::Display for PartitionKey {
 /// A request to a share coordinator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// Begins the state anew.
+    /// Creates or resets the state.
     Initialize(PartitionKey, initialize_share_group_state_request::PartitionData),
-    /// Reads the state for a leader, and refuses the writes of former ones from then on.
+    /// Reads the state for a leader and fences earlier leaders.
     Read(PartitionKey, read_share_group_state_request::PartitionData),
     Write(PartitionKey, write_share_group_state_request::PartitionData),
     Delete(PartitionKey),
     ReadSummary(PartitionKey),
-    /// Metadata after a change of topics.
+    /// New metadata after topics have changed.
     Metadata(Arc<MetadataImage>),
-    /// As [`Request::Metadata`], when topics were deleted. Removes the state of their partitions.
+    /// Like [`Request::Metadata`], but also removes the state of deleted topics.
     TopicsDeleted(Arc<MetadataImage>),
     /// Removes the state of partitions whose topics were deleted before the coordinator was loaded.
     ForgetMissingTopics,
-    /// Asks which records of the log nothing needs any more.
+    /// Requests the offset up to which the log can be pruned.
     RedundantOffset,
 }
 
@@ -63,7 +63,7 @@ pub enum Response {
     RedundantOffset(Offset),
 }
 
-/// Refusal of a request, with Kafka's text.
+/// An error code with Kafka's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub code: ErrorCode,

@@ -1,5 +1,6 @@
-//! Share partitions under faults, from seeds. Their leaders change; former ones write late and twice. The coordinator
-//! loses answers, leaders and what was not committed, and its log is shortened.
+//! Seeded fault simulation of share partitions. Leaders change, and former leaders send late and
+//! duplicate writes. The coordinator loses responses, its leadership and uncommitted records, and
+//! its log is pruned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,17 +30,17 @@ struct Share {
     state_epoch: i32,
     /// Leader epoch of the last leader that may have read.
     leader_epoch: i32,
-    /// Leader epoch that was read in last. Writes of former ones are refused.
+    /// Leader epoch of the last successful read. Writes from earlier epochs must be rejected.
     fenced_below: i32,
-    /// Set while the group begins anew, until the coordinator has answered.
+    /// The new state epoch while a reinitialization is waiting for its response.
     begins: Option<i32>,
-    /// Leaders that have read, with the start that they know.
+    /// The epoch and start offset of each leader that has read the state.
     leaders: Vec<(i32, i64)>,
-    /// The furthest state of each offset that was acknowledged.
+    /// The most advanced acknowledged state of each offset.
     accepted: BTreeMap<i64, Progress>,
     /// Every state that was sent.
     sent: BTreeMap<i64, BTreeSet<Progress>>,
-    /// Start offset and number of completed deliveries that were acknowledged.
+    /// The acknowledged start offset and delivery-complete count.
     position: (i64, i32),
 }
 
@@ -55,7 +56,7 @@ struct World {
     trial: Trial<ShareSubject>,
     shares: [Share; PARTITIONS],
     pending: BTreeMap<Token, Asked>,
-    /// Writes that may come once more.
+    /// Writes that may be delivered again.
     late: Vec<(usize, Write)>,
     crashes: usize,
     accepted: usize,
@@ -92,10 +93,10 @@ impl World {
         self.settle();
     }
 
-    /// Takes in the answers, in their order.
+    /// Checks the available responses in request order.
     fn settle(&mut self) {
         if std::mem::replace(&mut self.crashes, self.trial.crashes) != self.trial.crashes {
-            // Nothing answers what was asked before.
+            // Requests sent before a crash never get a response.
             self.pending.clear();
         }
         for token in self.pending.keys().copied().collect::<Vec<_>>() {
@@ -141,7 +142,7 @@ impl World {
                 });
                 self.pending.clear();
             }
-            (_, other) => panic!("the answer to another request: {other:?}"),
+            (_, other) => panic!("unexpected response: {other:?}"),
         }
     }
 
@@ -154,7 +155,7 @@ impl World {
             for offset in batch.first_offset..=batch.last_offset {
                 let progress = (batch.delivery_count, batch.delivery_state);
                 assert!(states.insert(offset, progress).is_none(), "{offset} has two states");
-                assert!(share.sent[&offset].contains(&progress), "{offset} has a state of nobody");
+                assert!(share.sent[&offset].contains(&progress), "{offset} has a state that was never sent");
             }
         }
         for (offset, accepted) in share.accepted.range(start..) {
@@ -200,7 +201,7 @@ impl World {
             .any(|asked| matches!(asked, Asked::Read { share, .. } if *share == at))
     }
 
-    /// Has the group begin anew, again and again until the coordinator answers. No leader reads meanwhile.
+    /// Sends or retries a pending reinitialization. No leader reads until it succeeds.
     fn begin(&mut self, share: usize) {
         let Some(state_epoch) = self.shares[share].begins else { return };
         let part = initialize_share_group_state_request::PartitionData {
@@ -227,7 +228,7 @@ impl World {
         self.ask(Request::Read(key(share), part), Asked::Read { share, leader_epoch });
     }
 
-    /// Writes for one of the leaders, most often the last one.
+    /// Sends a write from one of the leaders, usually the latest.
     fn write(&mut self, at: usize) {
         let (dice, share) = (&self.dice, &mut self.shares[at]);
         if share.leaders.is_empty() {
@@ -271,7 +272,8 @@ impl World {
         self.ask(request, Asked::Write { share, part, is_fenced });
     }
 
-    /// Ends all faults. Then every leader reads, and a loaded coordinator has the same state.
+    /// Stops all faults, then checks that each leader can read and that a reloaded coordinator has
+    /// the same state.
     fn end(&mut self) {
         self.trial.crash = None;
         self.trial.lags = false;
@@ -310,7 +312,7 @@ impl Share {
     }
 }
 
-/// Offsets of a write that count, with their states.
+/// Returns the states in a write, for offsets at or after its start offset.
 fn states(part: &Write) -> impl Iterator<Item = (i64, Progress)> {
     part.state_batches.iter().flat_map(|batch| {
         let first = batch.first_offset.max(part.start_offset);
@@ -341,6 +343,6 @@ fn accepted_states_outlive_faults() {
     let seen = (accepted, refused, crashes, shortened);
     assert!(
         accepted > 100 && refused > 10 && crashes > 1 && shortened > 10,
-        "seen too little: {seen:?}"
+        "too little coverage: {seen:?}"
     );
 }

@@ -1,5 +1,5 @@
-//! The five requests of Kafka's protocol about the state of share partitions, as one shape: a group, and one part for
-//! each of its partitions. The response has one outcome for each part.
+//! A common interface to Kafka's five share state requests. Each request has a group and one part
+//! per partition, and each response has one outcome per part.
 
 use ottla_wire::messages::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, InitializeShareGroupStateRequest,
@@ -25,44 +25,46 @@ pub trait StateRequest:
     /// The outcome for one partition.
     type Outcome: Clone + Send + Sync + 'static;
 
-    /// Begins the message of a failure to reach the coordinator.
+    /// Prefix of the error message for an unreachable coordinator.
     const FAILURE: &'static str;
 
-    /// The group, and each part with its topic.
+    /// Splits the request into its group ID and its parts, each with its topic ID.
     fn into_parts(self) -> (String, Vec<(Uuid, Self::Part)>);
 
-    /// Adds a part. Returns false if the request is another group's, or has the partition already.
+    /// Adds a part. Returns false if the request is for another group or already contains the
+    /// partition.
     fn add_part(&mut self, group_id: &str, topic_id: Uuid, part: &Self::Part) -> bool;
 
-    /// The share partition that a part is for.
+    /// Returns the share partition that a part refers to.
     fn key(group_id: &str, topic_id: Uuid, part: &Self::Part) -> PartitionKey;
 
-    /// The request to the coordinator.
+    /// Converts a part to a coordinator request.
     fn question(key: PartitionKey, part: Self::Part) -> Request;
 
-    /// The coordinator's answer; `None` if it answers another kind of request.
+    /// Extracts the outcome from a coordinator response. Returns `None` if the response is of
+    /// another type.
     fn answer(response: Response) -> Option<Self::Outcome>;
 
-    /// The outcome for a partition whose coordinator can't be had.
+    /// Builds an error outcome for a partition.
     fn refused(partition: i32, code: ErrorCode, message: String) -> Self::Outcome;
 
-    /// The error code of an outcome.
+    /// Returns an outcome's error code.
     fn code(outcome: &Self::Outcome) -> ErrorCode;
 
-    /// The response with these outcomes, in their order.
+    /// Builds a response from outcomes, preserving their order.
     fn response(outcomes: Vec<(Uuid, Self::Outcome)>) -> Self::Response;
 
-    /// The outcome for a partition.
+    /// Finds a partition's outcome in a response.
     fn find(response: &Self::Response, key: &PartitionKey) -> Option<Self::Outcome>;
 }
 
-/// True for writes, whose number and duration are metrics.
+/// Returns true for write requests, whose count and latency are recorded in metrics.
 #[must_use]
 pub fn is_write<R: StateRequest>() -> bool {
     R::API_KEY == ApiKey::WriteShareGroupState
 }
 
-/// Implements [`StateRequest`] for messages that differ in their names alone.
+/// Implements [`StateRequest`] for message types that differ only in their names.
 macro_rules! state_request {
     (
         $request:ident of $topic:ident in $request_module:ident,

@@ -1,4 +1,5 @@
-//! Share coordinators beside Apache Kafka's, and what only time and metadata lead to.
+//! Tests that compare the share coordinator with Apache Kafka's, and tests of behavior driven by
+//! time and metadata.
 
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ use super::{
     StateRequest,
 };
 
-/// Metadata of topics with two partitions each, beside the coordinator's own.
+/// Returns metadata with the coordinator's topic and the given topics, each with two partitions.
 pub(super) fn metadata(topics: &[Uuid], offset: i64) -> Arc<MetadataImage> {
     let mut image = MetadataImage::empty();
     image.provenance.offset = offset;
@@ -65,7 +66,7 @@ fn hex(text: &str) -> Bytes {
     (0..text.len()).step_by(2).map(digit).collect()
 }
 
-/// Keys and values of Kafka's log, in its order.
+/// Returns the keys and values in Kafka's log, in offset order.
 fn kafka_records() -> Vec<(Bytes, Option<Bytes>)> {
     let batches = Batches::new(Bytes::from_static(KAFKA_LOG));
     let records = batches.flat_map(|batch| {
@@ -76,7 +77,8 @@ fn kafka_records() -> Vec<(Bytes, Option<Bytes>)> {
     records.collect()
 }
 
-/// Answers the one part of a request as the broker does: the response's body, and the records.
+/// Handles a single-partition request as the broker does. Returns the response body and the records
+/// written.
 fn replayed<R: StateRequest>(
     runner: &mut Runner<ShareCoordinator>,
     version: i16,
@@ -110,7 +112,7 @@ fn answers_and_records_are_kafkas_byte_for_byte() {
     for (number, line) in lines.enumerate() {
         let fields: Vec<&str> = line.split(' ').collect();
         let [api, version, body, response] = fields[..] else { panic!("{line}") };
-        // The time of the next snapshot: nothing else shows time.
+        // Use the time of the next snapshot, because no other record contains a timestamp.
         let now = expected.clone().find_map(|(key, value)| {
             match Record::decode(key, value.as_ref()).expect("it is understood")?.change {
                 Change::Snapshot(value) => Some(value.write_timestamp),
@@ -176,7 +178,7 @@ fn write(trial: &mut Trial<ShareSubject>, key: PartitionKey) -> i16 {
     }
 }
 
-/// A partition at rest holds the log back no longer than until the next check.
+/// An idle partition blocks pruning only until the next cold snapshot check.
 #[test]
 fn cold_partitions_get_snapshots_while_others_are_written() {
     let mut trial = trial();
@@ -190,7 +192,7 @@ fn cold_partitions_get_snapshots_while_others_are_written() {
     assert_eq!(write(&mut trial, key(1, 0)), 0);
     assert_eq!(redundant(&mut trial), Response::RedundantOffset(0));
     trial.pass(500);
-    // The two older ones have new snapshots, the third one is not old enough.
+    // The two older partitions have new snapshots. The third is not old enough.
     assert_eq!(trial.log.len(), 6);
     assert_eq!(redundant(&mut trial), Response::RedundantOffset(2));
     trial.pass(1_000);
@@ -207,14 +209,14 @@ fn state_of_deleted_topics_is_removed() {
         initialize(&mut trial, key(topic, 1));
     }
     let left = metadata(&TOPICS[1..], 7);
-    // Newer metadata has overtaken the news.
+    // Newer metadata arrives before the deletion notice.
     ask(&mut trial, Request::Metadata(Arc::clone(&left)));
     ask(&mut trial, Request::TopicsDeleted(metadata(&TOPICS, 6)));
     assert_eq!(trial.machine().partitions.keys().collect::<Vec<_>>(), [&key(1, 1)]);
     assert_eq!(write(&mut trial, key(0, 1)), ErrorCode::InvalidRequest.code());
     assert_eq!(write(&mut trial, key(1, 1)), ErrorCode::None.code());
 
-    // Others are deleted while no coordinator is there.
+    // More topics are deleted while no coordinator is running.
     let config = trial.subject.config;
     trial.set_subject(ShareSubject { config, metadata: Arc::new(MetadataImage::empty()) });
     trial.reload();
@@ -229,7 +231,7 @@ fn state_of_deleted_topics_is_removed() {
     assert_eq!(ask(&mut trial, Request::RedundantOffset), Response::RedundantOffset(end));
 }
 
-/// The records of a decision share a batch, so there may not be too many.
+/// A decision's records share one batch, so their number must be limited.
 #[test]
 fn many_cold_partitions_are_snapshotted_in_turns() {
     let mut trial = trial();

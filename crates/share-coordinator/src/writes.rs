@@ -1,7 +1,11 @@
-//! Initialize, write and delete.
+//! Handles InitializeShareGroupState, WriteShareGroupState and DeleteShareGroupState.
 //!
-//! Only Initialize sets the state epoch, and only a read raises the leader epoch. Writes of former leaders and for
-//! former states are refused.
+//! Two epochs fence stale writers. Only an initialization sets the state epoch, so a write based on
+//! the state from before an offset reset is rejected. Only a read raises the leader epoch, so once
+//! a new leader has read the state, no earlier leader can change it.
+//!
+//! Within those epochs, late and duplicate writes are harmless: the start offset never decreases,
+//! and each offset keeps the most advanced state written for it.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -22,7 +26,7 @@ pub(super) const NEGATIVE_LEADER_EPOCH: &str = "The leader epoch cannot be a neg
 const NEGATIVE_STATE_EPOCH: &str = "The state epoch cannot be a negative number.";
 const UNINITIALIZED: &str = "Write operation on uninitialized share partition not allowed.";
 
-/// An addition to the state of a share partition.
+/// An incremental change to a share partition's state.
 pub(super) struct Addition<'a> {
     pub leader_epoch: i32,
     pub start_offset: i64,
@@ -55,7 +59,7 @@ impl ShareCoordinator {
                 snapshot_epoch: before.map_or(0, |before| before.snapshot_epoch.saturating_add(1)),
                 state_epoch: part.state_epoch,
                 start_offset: part.start_offset,
-                // Without a start there is nothing to count from.
+                // The count is undefined without a start offset.
                 delivery_complete_count: if part.start_offset == -1 { -1 } else { 0 },
                 create_timestamp: now,
                 write_timestamp: now,
@@ -133,8 +137,9 @@ impl ShareCoordinator {
         Ok(known)
     }
 
-    /// The record of an addition: an update, or a snapshot of all when enough updates have come since the last one.
-    /// Neither the start offset nor the number of completed deliveries goes back.
+    /// Builds the record for a change: an update, or a full snapshot once enough updates have
+    /// accumulated. The start offset never decreases, nor does the delivery-complete count for a
+    /// given start offset.
     pub(super) fn addition(
         &self,
         key: PartitionKey,
@@ -175,7 +180,8 @@ impl ShareCoordinator {
         Record { key, change: Change::Update(value) }
     }
 
-    /// Deletes the state of a partition. One without any is a success, so that a deletion can be repeated.
+    /// Deletes a partition's state. Succeeds if there is no state, so that the deletion can be
+    /// retried.
     pub(super) fn delete(&self, token: Token, key: PartitionKey) -> Decision<Self> {
         let refusal = self.check_partition(&key).err();
         let (error_code, error_message) = outcome(refusal);
@@ -192,7 +198,7 @@ impl ShareCoordinator {
         decision
     }
 
-    /// Refuses partitions that can't exist or do not.
+    /// Rejects a negative or nonexistent partition.
     pub(super) fn check_partition(&self, key: &PartitionKey) -> Result<(), Refusal> {
         match key.partition {
             0.. => self.check_exists(key),
@@ -201,7 +207,7 @@ impl ShareCoordinator {
     }
 }
 
-/// Error code and message of a response.
+/// Returns the error code and message for a response.
 pub(super) fn outcome(refusal: Option<Refusal>) -> (i16, Option<String>) {
     match refusal {
         Some(Refusal { code, message }) => (code.code(), Some(message.to_owned())),

@@ -1,4 +1,4 @@
-//! Members' acknowledgements.
+//! Validates and applies members' acknowledgments.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,20 +7,20 @@ use crate::dead_letters::Cause;
 use crate::share_partition::SharePartition;
 use crate::window::{Ending, Outcome, State};
 
-/// A member's decision on a record.
+/// How a member acknowledges a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AcknowledgeType {
     /// There is no record at that offset.
     Gap,
     Accept,
-    /// Another delivery is wanted.
+    /// The record should be redelivered.
     Release,
     Reject,
-    /// The member needs more time (KIP-1222).
+    /// Extends the acquisition lock (KIP-1222).
     Renew,
 }
 
-/// One decision on neighbouring records.
+/// An acknowledgment of a contiguous offset range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acknowledgement {
     pub first_offset: i64,
@@ -28,19 +28,19 @@ pub struct Acknowledgement {
     pub kind: AcknowledgeType,
 }
 
-/// The reason why an acknowledgement is refused.
+/// The reason why an acknowledgment is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// None of the offsets was ever given out.
+    /// The whole range is past the acquired records.
     PastAcquired,
-    /// The last of them were not.
+    /// The end of the range is past the acquired records.
     EndPastAcquired,
     /// Nothing is in flight.
     NotFound,
     NotAcquired,
-    /// Another member has the records.
+    /// Another member has acquired the records.
     NotOwner,
-    /// An earlier acknowledgement is still being stored.
+    /// An earlier acknowledgment is still being persisted.
     InTransition,
     RenewalDisabled,
 }
@@ -70,11 +70,11 @@ impl fmt::Display for Refusal {
 }
 
 impl SharePartition {
-    /// Takes in a member's acknowledgements: all of them, or none. Returns the number of the write that they wait for;
-    /// `None` when nothing is to be stored.
+    /// Applies a member's acknowledgments atomically. Returns the number of the write that will
+    /// persist them, or `None` if there is nothing to persist.
     ///
     /// # Errors
-    /// One of the records is not the member's, or not any more.
+    /// Fails if the member does not currently hold one of the records.
     pub fn acknowledge(
         &mut self,
         member: &str,
@@ -84,7 +84,7 @@ impl SharePartition {
         for acknowledgement in acknowledgements {
             self.check(member, acknowledgement)?;
         }
-        // The write that is out, if any, has left without these.
+        // A write that is already in progress does not include these acknowledgments.
         let write = self.next_write;
         let mut waits = false;
         for acknowledgement in acknowledgements {
@@ -122,7 +122,7 @@ impl SharePartition {
         }
     }
 
-    /// Notes one decision. Returns true if it is to be stored.
+    /// Applies one acknowledgment. Returns true if it must be persisted.
     fn decide(&mut self, acknowledgement: &Acknowledgement, write: u64, now: Duration) -> bool {
         let Acknowledgement { first_offset, last_offset, kind } = *acknowledgement;
         let first = first_offset.max(self.window.start());

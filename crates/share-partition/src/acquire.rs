@@ -1,4 +1,4 @@
-//! Records for a member.
+//! Acquires records for a member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,57 +9,60 @@ use crate::share_partition::SharePartition;
 use crate::storage::give_back;
 use crate::window::{Lock, Run, State};
 
-/// Deliveries from which on records are given out in smaller parts, at the least.
+/// Lowest delivery count at which records can be treated as possible poison records and delivered
+/// in smaller ranges.
 const SUSPICIOUS_MIN: i16 = 2;
 
-/// Borders of a batch in the log.
+/// The offset range of a batch in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogBatch {
     pub first_offset: i64,
     pub last_offset: i64,
-    /// False for control records, and for those of aborted transactions where the group reads only committed ones.
+    /// False for control batches, and for aborted batches if the group uses `read_committed`.
     pub has_records: bool,
 }
 
-/// A member's wish for records.
+/// A member's request to acquire records.
 #[derive(Clone, Debug)]
 pub struct Acquisition {
     pub member: Arc<str>,
-    /// The offset from which the batches were read: [`SharePartition::fetch_offset`].
+    /// The offset that the batches were read from, as returned by [`SharePartition::fetch_offset`].
     pub fetch_offset: i64,
     pub records_max: i64,
-    /// Length of a range from which on the next log batch begins another one.
+    /// Target size of an acquired range. Once it is reached, the next log batch starts a new range.
     pub range_records: i64,
-    /// True when `records_max` holds to the record; otherwise the last batch is given out as a whole (KIP-1206).
+    /// Whether `records_max` is a strict limit. If not, the last batch is acquired in full
+    /// (KIP-1206).
     pub is_exact: bool,
 }
 
-/// Neighbouring records that a member has acquired.
+/// A contiguous range of records that a member has acquired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AcquiredRange {
     pub first_offset: i64,
     pub last_offset: i64,
-    /// Deliveries with this one.
+    /// Number of deliveries, including this delivery.
     pub delivery_count: i16,
 }
 
-/// The ranges so far, and what is still wanted.
+/// An acquisition in progress: the ranges so far and the remaining limits.
 struct Acquired<'a> {
     wish: &'a Acquisition,
     limits: Limits,
     now: Duration,
     held: HeldBack,
     left: i64,
-    /// Records that may still be added to a part of suspicious ones.
+    /// Number of records that can still be added to a reduced range of possible poison records.
     part_left: Option<i64>,
     ranges: Vec<AcquiredRange>,
 }
 
 impl SharePartition {
-    /// Gives records of log batches to a member. `batches` are in order, as the log has them from the fetch offset on;
-    /// offsets between them have no records, and are done.
+    /// Acquires records for a member. `batches` must be the log's batches in order, starting at the
+    /// fetch offset. Gaps between them contain no records and are marked as finished.
     ///
-    /// Empty when there was nothing but such offsets: another fetch offset is next then.
+    /// Returns no ranges if it only skipped such gaps. The caller should then retry from the new
+    /// fetch offset.
     pub fn acquire(
         &mut self,
         wish: &Acquisition,
@@ -71,7 +74,7 @@ impl SharePartition {
             Acquired { wish, limits, now, held, left, part_left: None, ranges: Vec::new() };
         let mut next = wish.fetch_offset;
         for batch in batches {
-            // A full window takes no new offsets, but those in it can be acquired again.
+            // A full window cannot grow, but offsets already in it can be acquired again.
             let last = match self.has_room() {
                 true => batch.last_offset,
                 false => batch.last_offset.min(self.window.end() - 1),
@@ -102,7 +105,8 @@ impl SharePartition {
         acquired.ranges
     }
 
-    /// Gives out the available records of one batch. Returns false when the member should get no others.
+    /// Acquires the available records in one batch. Returns false if the member should get no more
+    /// records.
     fn acquire_batch(&mut self, first: i64, batch: &LogBatch, acquired: &mut Acquired<'_>) -> bool {
         let mut next = first;
         while let Some((first, last, run)) = self.next_free(next, &acquired.held)
@@ -112,13 +116,13 @@ impl SharePartition {
             let part = acquired.limits.part_of(run.range_records, deliveries);
             next = last + 1;
             if deliveries >= acquired.limits.deliveries_max {
-                // The limit was lowered meanwhile.
+                // The delivery limit was lowered since the last delivery.
                 self.window
                     .update(first, last, |run| give_back(run, &acquired.limits, acquired.now));
                 self.is_due = true;
                 continue;
             }
-            // A part of suspicious records is all that a member gets.
+            // Possible poison records are never delivered together with other records.
             let part = match (part, acquired.part_left) {
                 (part, None) if part.is_none() || acquired.ranges.is_empty() => part,
                 (Some(_), Some(left)) if acquired.goes_on_with(first, deliveries + 1) => Some(left),
@@ -139,7 +143,8 @@ impl SharePartition {
         true
     }
 
-    /// The next neighbouring records from an offset on that can be acquired: first and last offset, and their run.
+    /// Returns the first offset, last offset and run of the next acquirable range at or after
+    /// `next`.
     pub(crate) fn next_free(&self, mut next: i64, held: &HeldBack) -> Option<(i64, i64, &Run)> {
         while let Some((first, run)) = self.window.ready_from(next)
             && first < held.from
@@ -152,7 +157,7 @@ impl SharePartition {
         None
     }
 
-    /// Notes that offsets have no records. What a member holds there is left to it.
+    /// Marks offsets as having no records. Offsets that a member has acquired are left unchanged.
     fn skip(&mut self, first: i64, last: i64) {
         let end = self.window.end();
         if last >= end {
@@ -170,7 +175,7 @@ impl SharePartition {
 }
 
 impl Acquired<'_> {
-    /// Gives a run to the member.
+    /// Locks a run for the member.
     fn take(&self, run: &mut Run) {
         run.deliveries += 1;
         run.state = State::Acquired(Lock {
@@ -180,14 +185,15 @@ impl Acquired<'_> {
         });
     }
 
-    /// True when records lie right behind the last acquired ones, and have had as many deliveries.
+    /// Returns true if the records directly follow the last acquired range and have the same
+    /// delivery count.
     fn goes_on_with(&self, first_offset: i64, delivery_count: i16) -> bool {
         self.ranges.last().is_some_and(|last| {
             last.last_offset + 1 == first_offset && last.delivery_count == delivery_count
         })
     }
 
-    /// Adds acquired records to the last range, or begins another one.
+    /// Adds acquired records to the last range, or starts a new range.
     fn note(&mut self, first_offset: i64, last_offset: i64, delivery_count: i16) {
         let goes_on = self.goes_on_with(first_offset, delivery_count);
         match self.ranges.last_mut() {
@@ -203,10 +209,12 @@ impl Acquired<'_> {
 }
 
 impl Limits {
-    /// The number of records to give out at once after so many deliveries; `None` for as many as there are.
+    /// Returns the maximum number of records to deliver together after `deliveries` attempts, or
+    /// `None` for no limit.
     ///
-    /// One bad record keeps its whole range from being accepted. So a range that comes back again and again is given
-    /// out in halves, quarters and so on, and a record on its last attempt alone.
+    /// One poison record can cause its whole range to fail. A range that keeps being redelivered is
+    /// therefore split into halves, then quarters and so on, and a record on its final attempt is
+    /// delivered by itself.
     fn part_of(&self, range_records: i64, deliveries: i16) -> Option<i64> {
         let suspicious_from = SUSPICIOUS_MIN.max((self.deliveries_max + 1) / 2);
         if deliveries < suspicious_from {
@@ -230,7 +238,7 @@ mod tests {
         SharePartition::load(StoredWindow::default(), limits)
     }
 
-    /// Batches of ten records.
+    /// Returns batches of ten records each.
     fn tens(count: i64) -> Vec<LogBatch> {
         let batch = |first_offset| LogBatch {
             first_offset,
@@ -267,7 +275,7 @@ mod tests {
     #[test]
     fn records_that_come_back_are_given_out_in_smaller_parts() {
         let mut partition = partition();
-        // Parts are those of the range, whatever batches it has in the log.
+        // The split is based on the acquired range, regardless of batch boundaries in the log.
         let batch =
             |(first_offset, last_offset)| LogBatch { first_offset, last_offset, has_records: true };
         let batches = [(0, 1), (2, 2), (3, 9)].map(batch);
@@ -285,7 +293,7 @@ mod tests {
         };
         let all: Vec<_> = (0..8).flat_map(|_| next()).collect();
         let whole = [(0, 9, 1), (0, 9, 2), (0, 9, 3)];
-        // Half of the range; then each on its last attempt, and alone.
+        // Half of the range is delivered, and then each record by itself on its final attempt.
         let parts = [(0, 4, 4), (0, 0, 5), (1, 1, 5), (2, 2, 5), (3, 3, 5)];
         assert_eq!(all, [whole.as_slice(), &parts].concat());
     }

@@ -1,19 +1,22 @@
-//! Records that are given up, until their dead letters are written (KIP-1191).
+//! Tracks records that the group has given up on until their dead-letter records are written
+//! (KIP-1191).
 //!
-//! A record is *archiving* in the stored state before its letter is due, and *archived* after the letter. So a record with
-//! a letter is never delivered again, and a new leader writes the letters that the former one may not have written.
+//! A record is persisted as *archiving* before its dead-letter record is written, and as *archived*
+//! afterward. The first step guarantees that a record in the dead-letter queue is never
+//! redelivered. The second lets a new leader find the dead-letter records that its predecessor may
+//! not have written, so each is written at least once.
 
 use crate::share_partition::SharePartition;
 use crate::window::State;
 
-/// The reason why a record is given up.
+/// The reason why the group gave up on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     Rejected,
     DeliveryLimit,
 }
 
-/// Neighbouring records whose dead letters are due.
+/// A contiguous range of records that need dead-letter records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GivenUp {
     pub first_offset: i64,
@@ -23,7 +26,8 @@ pub struct GivenUp {
 }
 
 impl SharePartition {
-    /// The records whose dead letters are due, in order. They stay so until [`SharePartition::archive`].
+    /// Returns the ranges that need dead-letter records, in offset order. A range is returned until
+    /// it is passed to [`SharePartition::archive`].
     pub fn given_up(&self) -> impl Iterator<Item = GivenUp> {
         self.window.archiving().filter_map(|(first_offset, run)| {
             let State::Archiving(cause) = run.state else { return None };
@@ -33,15 +37,15 @@ impl SharePartition {
         })
     }
 
-    /// Ends the wait of records for their dead letters.
+    /// Moves records from archiving to archived.
     pub fn archive(&mut self, given_up: &GivenUp) {
-        // The log's start may have passed them.
+        // The log start offset may have advanced past them.
         let first = given_up.first_offset.max(self.window.start());
         if first > given_up.last_offset {
             return;
         }
         self.window.update(first, given_up.last_offset, |run| {
-            assert!(matches!(run.state, State::Archiving(_)), "only this ends the wait");
+            assert!(matches!(run.state, State::Archiving(_)), "only `archive` ends archiving");
             (run.state, run.is_unsaved) = (State::Archived, true);
         });
         self.is_due = true;

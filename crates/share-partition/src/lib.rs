@@ -1,21 +1,35 @@
-//! Pure. Records of one partition that a share group has in flight (KIP-932).
+//! The state machine for the records that a share group has in flight in one partition (KIP-932).
+//! Performs no I/O.
 //!
-//! A [`SharePartition`] takes in the time, the borders of log batches and acknowledgements. It gives out the offsets
-//! that a member acquires, and the changes that the share coordinator is to store. It never sees a record: for a group
-//! that is ordered by key it is told hashes of keys.
+//! The inputs to a [`SharePartition`] are the time, the offset ranges of log batches, and
+//! acknowledgments. Its outputs are the offsets that members acquire and the changes that the share
+//! coordinator must persist. It never sees record contents. For key ordering, it is given only key
+//! hashes.
 //!
-//! One write is out at a time; what happens meanwhile goes into the next one. An acknowledgement holds once its write
-//! has succeeded; until then the record is its member's.
+//! A record starts out *available*. A fetch makes it *acquired*, which locks it for one member for
+//! a limited time. It becomes *acknowledged* if the member accepts it, and available again if the
+//! member releases it or the lock expires. If it is rejected or reaches the delivery limit, it
+//! becomes *archived*, passing through *archiving* if the group has a dead-letter queue.
+//!
+//! At most one write to the coordinator is in progress, and changes made in the meantime go into
+//! the next write. An acknowledgment takes effect only when its write succeeds, and the record
+//! stays acquired until then. A confirmed acknowledgment therefore survives a leader change. Locks
+//! are not persisted, so a new leader redelivers all other records, which gives at-least-once
+//! delivery.
 //!
 //! # Layout
-//! - [`share_partition`]: the whole: time, log start, sessions that end
-//! - [`limits`]: the settings of the group
-//! - [`acquire`]: gives records to a member; [`order`]: holds those back that wait for others of their key
-//! - [`acknowledge`]: takes their outcomes; [`dead_letters`]: records that are given up
-//! - [`storage`]: the stored state, loading and writing it; `stored_bounds`: tells whether it was replaced
-//! - `window`: offsets in flight, in runs of equal records
+//! - [`share_partition`]: the main type, with timers, the log start offset and session cleanup
+//! - [`limits`]: the group's settings
+//! - [`acquire`]: acquires records for a member
+//! - [`order`]: holds back records to preserve key order
+//! - [`acknowledge`]: applies acknowledgments
+//! - [`dead_letters`]: records waiting for the dead-letter queue
+//! - [`storage`]: loads and writes the persisted state
+//! - `stored_bounds`: detects that the persisted state was replaced
+//! - `window`: the in-flight offsets, as runs of records with the same state
 //!
-//! Tests: `tests/simulation` tries it from seeds, with failed writes, new leaders and gaps in the log.
+//! `tests/simulation` runs seeded simulations with failed writes, leader changes and gaps in the
+//! log.
 pub mod acknowledge;
 pub mod acquire;
 pub mod dead_letters;

@@ -1,4 +1,4 @@
-//! The settings of a share group, and the ends of a delivery that follow from them.
+//! A share group's settings, and the delivery outcomes that they determine.
 
 use std::time::Duration;
 
@@ -8,21 +8,25 @@ use crate::window::{Ending, State};
 /// Limits of a share group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How often a record is given out before it is given up (`share.delivery.count.limit`).
+    /// Maximum number of delivery attempts per record (`share.delivery.count.limit`).
     pub deliveries_max: i16,
-    /// Offsets in flight beyond which no new records are acquired (`share.partition.max.record.locks`).
+    /// Number of in-flight offsets at which no new records are acquired
+    /// (`share.partition.max.record.locks`).
     pub in_flight_max: i64,
-    /// Time of a member for the records that it acquires (`share.record.lock.duration.ms`).
+    /// Duration of an acquisition lock (`share.record.lock.duration.ms`).
     pub lock_duration: Duration,
-    /// True when members may ask for more time (`share.renew.acknowledge.enable`).
+    /// Whether members may renew their locks (`share.renew.acknowledge.enable`).
     pub may_renew: bool,
-    /// Pause before a record that was given back is offered again (`share.release.backoff.ms`). Kafka has none.
+    /// Delay before a released record is redelivered (`share.release.backoff.ms`). Kafka has no
+    /// such delay.
     pub backoff: Duration,
-    /// The pause doubles with each delivery up to this one (`share.release.backoff.max.ms`).
+    /// Upper limit for the backoff, which doubles with each delivery
+    /// (`share.release.backoff.max.ms`).
     pub backoff_max: Duration,
-    /// True when records that are given up wait for their dead letters.
+    /// Whether records go to a dead-letter queue before they are archived.
     pub has_dead_letters: bool,
-    /// True when a record waits for the earlier ones of its key (`share.ordering`). Kafka has no such order.
+    /// Whether a record waits for earlier records with the same key (`share.ordering`). Kafka has
+    /// no such ordering.
     pub is_ordered: bool,
 }
 
@@ -43,7 +47,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The end of a delivery that was neither accepted nor rejected.
+    /// Returns the outcome of a delivery that was neither accepted nor rejected.
     pub(crate) fn released(&self, deliveries: i16) -> Ending {
         match deliveries >= self.deliveries_max {
             true => self.given_up(Cause::DeliveryLimit),
@@ -51,12 +55,12 @@ impl Limits {
         }
     }
 
-    /// The end of a record that is not delivered again.
+    /// Returns the outcome for a record that the group gives up on.
     pub(crate) fn given_up(&self, cause: Cause) -> Ending {
         if self.has_dead_letters { Ending::Archiving(cause) } else { Ending::Archived }
     }
 
-    /// The state of records whose delivery ends now.
+    /// Returns the new state of records whose delivery ends at `now`.
     pub(crate) fn state_after(&self, ending: Ending, deliveries: i16, now: Duration) -> State {
         match ending {
             Ending::Available => {

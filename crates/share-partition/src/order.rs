@@ -1,10 +1,12 @@
-//! Order by key: a record is held back while an earlier one of its key is not finished.
+//! Key ordering: a record is held back while an earlier record with the same key is unfinished.
 //!
-//! Keys come from the log and are not stored: a new leader reads them again. A record is finished once the stored state
-//! says that it will not be delivered again, so the order outlasts the leader.
+//! Keys are not persisted, so a new leader rereads them from the log. A record counts as finished
+//! only once the persisted state guarantees that it will not be redelivered. This preserves the
+//! order across leader changes.
 //!
-//! Locks are not stored either. A member may still be working on a record that the former leader gave it, so a new leader
-//! holds back the records that were in the log at that time until those locks have expired.
+//! Locks are not persisted either, and a member may still be processing a record that it acquired
+//! from the previous leader. A new leader therefore holds back the keyed records that were already
+//! in the log until any such locks have expired.
 
 use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
@@ -15,31 +17,31 @@ use crate::window::State;
 /// The key of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
-    /// Keys with the same hash are ordered as one.
+    /// Keys with the same hash are treated as the same key.
     Hash(u64),
-    /// The record can't be read. It is ordered with all others.
+    /// The record is unreadable, so it is ordered relative to every key.
     Unknown,
 }
 
-/// The part of the log whose keys a share partition lacks.
+/// The part of the log whose keys a share partition needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedKeys {
     pub first_offset: i64,
-    /// The most keys that it takes at once.
+    /// Maximum number of keys to supply at once.
     pub count_max: usize,
 }
 
-/// Keys of the records in flight, and of some behind them.
+/// The keys of the in-flight records and of some records after them.
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
-    /// By offset. Records without a key are not here.
+    /// Sorted by offset. Records without a key are omitted.
     known: VecDeque<(i64, Key)>,
-    /// The first offset that was not looked at.
+    /// The first offset that has not been scanned.
     end: i64,
 }
 
 impl Keys {
-    /// Forgets the records before an offset.
+    /// Drops the keys before `start`.
     pub fn start_at(&mut self, start: i64) {
         while self.known.pop_front_if(|(offset, _)| *offset < start).is_some() {}
         self.end = self.end.max(start);
@@ -49,22 +51,22 @@ impl Keys {
 /// Locks that a former leader may have granted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FormerLocks {
-    /// The first offset that no former leader had.
+    /// The first offset that no previous leader could have delivered.
     end: i64,
     pub until: Duration,
 }
 
-/// The records that must not be given out now.
+/// The records that must not be delivered yet.
 #[derive(Debug)]
 pub(crate) struct HeldBack {
-    /// In order.
+    /// Individual offsets, in ascending order.
     offsets: Vec<i64>,
-    /// All from this offset on.
+    /// Every offset at or after this is held back too.
     pub from: i64,
 }
 
 impl HeldBack {
-    /// The first offsets in a range that are not held back, as first and last offset.
+    /// Returns the first inclusive subrange of `first..=last` that is not held back.
     pub fn first_free(&self, mut first: i64, last: i64) -> Option<(i64, i64)> {
         let mut later = &self.offsets[self.offsets.partition_point(|held| *held < first)..];
         while let [held, rest @ ..] = later
@@ -79,7 +81,7 @@ impl HeldBack {
 }
 
 impl SharePartition {
-    /// The keys that are needed before further records can be given out.
+    /// Returns the keys that must be read before more records can be delivered.
     #[must_use]
     pub fn wanted_keys(&self) -> Option<WantedKeys> {
         let count_max = usize::try_from(self.limits.in_flight_max).unwrap_or(1);
@@ -89,18 +91,20 @@ impl SharePartition {
             .then_some(WantedKeys { first_offset, count_max })
     }
 
-    /// Takes in the keys of all records from the first wanted offset up to `end`, in order.
+    /// Adds the keys of all records from the first requested offset up to `end`. They must be in
+    /// offset order.
     pub fn learn_keys(&mut self, keys: impl IntoIterator<Item = (i64, Key)>, end: i64) {
         self.keys.known.extend(keys);
         self.keys.end = self.keys.end.max(end);
     }
 
-    /// In a group that is ordered by key, holds back the records before `end` that have a key until the time `until`.
+    /// If the group uses key ordering, holds back keyed records before offset `end` until the time
+    /// `until`.
     pub fn await_former_locks(&mut self, end: i64, until: Duration) {
         self.former_locks = Some(FormerLocks { end, until });
     }
 
-    /// Finds the records that wait for others, in one pass over the keys.
+    /// Finds the records that must wait for earlier records, in one pass over the keys.
     pub(crate) fn held_back(&self) -> HeldBack {
         if !self.limits.is_ordered {
             return HeldBack { offsets: Vec::new(), from: i64::MAX };
@@ -137,7 +141,7 @@ mod tests {
     use super::*;
     use crate::{AcknowledgeType, Acknowledgement, Acquisition, Limits, LogBatch, StoredWindow};
 
-    /// One batch with a record for each character: `-` has no key, and `?` can't be read.
+    /// One batch with a record per character. `-` means no key, and `?` means unreadable.
     struct Queue(SharePartition, LogBatch);
 
     impl Queue {

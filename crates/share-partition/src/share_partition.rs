@@ -1,4 +1,5 @@
-//! A share partition: the log's start, time, and members that leave.
+//! The `SharePartition` type, and its handling of timers, the log start offset and departing
+//! members.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use crate::storage::{WriteOut, give_back};
 use crate::stored_bounds::StoredBounds;
 use crate::window::{State, Window};
 
-/// Neighbouring records that were given back, and the time until they are offered again.
+/// A contiguous range of released records and their remaining backoff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pause {
     pub first_offset: i64,
@@ -26,12 +27,12 @@ pub struct SharePartition {
     pub(crate) stored: StoredBounds,
     pub(crate) next_write: u64,
     pub(crate) out: Option<WriteOut>,
-    /// True when something has changed that a write should carry.
+    /// Whether there are changes for the next write.
     pub(crate) is_due: bool,
 }
 
 impl SharePartition {
-    /// Puts limits in force that the group's configuration has now.
+    /// Applies the group's current limits.
     pub fn set_limits(&mut self, limits: Limits) {
         if !limits.is_ordered {
             self.keys = Keys::default();
@@ -39,20 +40,20 @@ impl SharePartition {
         self.limits = limits;
     }
 
-    /// The first offset that is not done.
+    /// Returns the first unfinished offset.
     #[must_use]
     pub fn start_offset(&self) -> i64 {
         self.window.start()
     }
 
-    /// The number of offsets in flight, whatever their states.
+    /// Returns the number of offsets in the in-flight window, in any state.
     #[must_use]
     pub fn in_flight(&self) -> i64 {
         self.window.len()
     }
 
-    /// The offset of the next record to acquire. `None` while the window is full, all records wait for others, or the
-    /// start offset is not stored yet.
+    /// Returns the offset of the next record to acquire. Returns `None` if the window is full, all
+    /// records are held back, or the start offset has not been persisted yet.
     #[must_use]
     pub fn fetch_offset(&self) -> Option<i64> {
         if !self.stored.has_start() {
@@ -68,7 +69,7 @@ impl SharePartition {
         self.window.len() < self.limits.in_flight_max
     }
 
-    /// Drops what lies before the start of the log. Members may still acknowledge it.
+    /// Drops the offsets before the log start offset. Members may still acknowledge them.
     pub fn log_starts_at(&mut self, log_start_offset: i64) {
         if log_start_offset > self.window.start() {
             self.window.cut(log_start_offset);
@@ -76,14 +77,14 @@ impl SharePartition {
         }
     }
 
-    /// The time at which [`SharePartition::expire`] has something to do.
+    /// Returns when [`SharePartition::expire`] should next be called.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Duration> {
         let own = self.window.first_timer().map(|(time, _)| time);
         own.into_iter().chain(self.former_locks.map(|locks| locks.until)).min()
     }
 
-    /// Ends locks and pauses whose time is over. Returns true if there are records that can be acquired again.
+    /// Expires overdue locks and backoffs. Returns true if records may have become available.
     pub fn expire(&mut self, now: Duration) -> bool {
         let limits = self.limits;
         let mut is_due = false;
@@ -95,7 +96,7 @@ impl SharePartition {
                     *from = None;
                     is_ready = true;
                 }
-                // A write that is on its way decides.
+                // The pending acknowledgment's write determines the outcome.
                 State::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
                 _ => {
                     give_back(run, &limits, now);
@@ -107,7 +108,7 @@ impl SharePartition {
         is_ready
     }
 
-    /// The pauses that are not over. They are not part of the stored state.
+    /// Returns the active backoffs, which are not part of the persisted state.
     #[must_use]
     pub fn pauses(&self, now: Duration) -> Vec<Pause> {
         let runs = self.window.between(self.window.start(), self.window.end());
@@ -118,7 +119,7 @@ impl SharePartition {
         pauses.collect()
     }
 
-    /// Goes on with a pause that began before the state was loaded.
+    /// Resumes a backoff that started before the state was loaded.
     pub fn resume(&mut self, pause: &Pause, now: Duration) {
         let first = pause.first_offset.max(self.window.start());
         let last = pause.last_offset.min(self.window.end() - 1);
@@ -139,15 +140,15 @@ impl SharePartition {
         runs.any(|(_, run)| matches!(run.state, State::Acquired(_)))
     }
 
-    /// Handles a member that has lost its connection. Returns true if records were given back.
+    /// Handles a member that has lost its connection. Returns true if any records were released.
     ///
-    /// The member may still be working. In a group that is ordered by key its records therefore stay locked until their
-    /// time is over.
+    /// The member may still be processing its records, so with key ordering they stay locked until
+    /// the locks expire.
     pub fn disconnect(&mut self, member: &str, now: Duration) -> bool {
         !self.limits.is_ordered && self.release(member, now)
     }
 
-    /// Gives back what a member holds, after it has closed its session. Returns true if there was anything.
+    /// Releases a member's records after it closes its session. Returns true if it held any.
     pub fn release(&mut self, member: &str, now: Duration) -> bool {
         let limits = self.limits;
         let (start, end) = (self.window.start(), self.window.end());
@@ -161,7 +162,7 @@ impl SharePartition {
             .collect();
         for (first, last) in &held {
             self.window.update(*first, *last, |run| match &mut run.state {
-                // A write that is on its way decides.
+                // The pending acknowledgment's write determines the outcome.
                 State::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
                 _ => give_back(run, &limits, now),
             });

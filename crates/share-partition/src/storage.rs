@@ -1,4 +1,4 @@
-//! The state of a share partition in `__share_group_state`.
+//! Loads and writes the state that a share partition persists in `__share_group_state`.
 
 use std::time::Duration;
 
@@ -12,18 +12,20 @@ use crate::window::{Outcome, Run, State, Window};
 /// The stored start offset of a share partition whose leader has not chosen one yet.
 pub const NO_START: i64 = -1;
 
-/// State of a record, as it is stored.
+/// The persisted state of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredState {
     Available,
     Acknowledged,
-    /// Given up, and its dead letter is not written yet (KIP-1191).
+    /// The group has given up on the record, but its dead-letter record is not written yet
+    /// (KIP-1191).
     Archiving,
     Archived,
 }
 
 impl StoredState {
-    /// The number in Kafka's messages. 1 is the state of acquired records, which is never stored.
+    /// Returns the state's code in Kafka's protocol. Code 1 means acquired, which is never
+    /// persisted.
     #[must_use]
     pub fn id(self) -> i8 {
         match self {
@@ -34,7 +36,7 @@ impl StoredState {
         }
     }
 
-    /// The state with that number.
+    /// Returns the state with the given code.
     #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         [Self::Available, Self::Acknowledged, Self::Archiving, Self::Archived]
@@ -43,7 +45,7 @@ impl StoredState {
     }
 }
 
-/// Neighbouring records with the same stored state.
+/// A contiguous range of records with the same persisted state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateBatch {
     pub first_offset: i64,
@@ -52,7 +54,7 @@ pub struct StateBatch {
     pub delivery_count: i16,
 }
 
-/// The stored state as a whole.
+/// The complete persisted state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredWindow {
     pub start_offset: i64,
@@ -60,7 +62,7 @@ pub struct StoredWindow {
 }
 
 impl StoredWindow {
-    /// The first offset after the start offset and all batches.
+    /// Returns the offset after the last batch, or the start offset if that is higher.
     #[must_use]
     pub fn end(&self) -> i64 {
         let ends = self.batches.iter().map(|batch| batch.last_offset.saturating_add(1));
@@ -71,15 +73,15 @@ impl StoredWindow {
 /// Changes for the share coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// Counts writes; [`SharePartition::written`] wants it back.
+    /// The sequence number to pass to [`SharePartition::written`].
     pub number: u64,
     pub start_offset: i64,
-    /// The number of offsets from the start offset on that need no further delivery.
+    /// Number of offsets at or after the start offset whose delivery is complete.
     pub delivered: i64,
     pub batches: Vec<StateBatch>,
 }
 
-/// The write that is on its way.
+/// The write in progress.
 #[derive(Debug)]
 pub(crate) struct WriteOut {
     number: u64,
@@ -89,15 +91,17 @@ pub(crate) struct WriteOut {
 }
 
 impl SharePartition {
-    /// Begins at an offset that the leader has chosen. No record is given out until this offset is stored: the next
-    /// leader would choose another one, and skip the records in between.
+    /// Starts at an offset that the leader has chosen. No records are delivered until the offset is
+    /// persisted, because a new leader would otherwise choose a different offset and skip the
+    /// records in between.
     #[must_use]
     pub fn begin(start_offset: i64, limits: Limits) -> Self {
         let empty = StoredWindow { start_offset, batches: Vec::new() };
         Self { stored: StoredBounds::EMPTY, ..Self::load(empty, limits) }
     }
 
-    /// Continues from the stored state. Offsets between its batches may hold records, which are available.
+    /// Restores the persisted state. Offsets between its batches may contain records and are
+    /// treated as available.
     #[must_use]
     pub fn load(stored: StoredWindow, limits: Limits) -> Self {
         let mut window = Window::new(stored.start_offset);
@@ -115,7 +119,7 @@ impl SharePartition {
             let state = match batch.state {
                 StoredState::Available => State::Available { from: None },
                 StoredState::Acknowledged => State::Acknowledged,
-                // The cause is not stored. Kafka guesses in the same way.
+                // The cause is not persisted, so infer it the same way that Kafka does.
                 StoredState::Archiving if deliveries >= limits.deliveries_max => {
                     State::Archiving(Cause::DeliveryLimit)
                 }
@@ -140,14 +144,15 @@ impl SharePartition {
         }
     }
 
-    /// Returns true if the share coordinator's state is the one that this leader has loaded and written to, and false if
-    /// the group's offsets were reset or deleted since. No write may be out while the state is read.
+    /// Returns true if `stored` is the state that this leader loaded and has been writing to, or
+    /// false if the group's offsets have since been reset or deleted. The state must be read while
+    /// no write is in progress.
     #[must_use]
     pub fn continues(&self, stored: &StoredWindow) -> bool {
         self.stored.contain(stored)
     }
 
-    /// The next write, unless one is out or nothing has changed.
+    /// Starts the next write. Returns `None` if a write is in progress or nothing has changed.
     pub fn take_write(&mut self) -> Option<Write> {
         if !self.has_write() {
             return None;
@@ -172,10 +177,10 @@ impl SharePartition {
         Some(write)
     }
 
-    /// Ends a write. Returns true if fetches that wait should look again.
+    /// Completes a write. Returns true if waiting fetches should be woken.
     ///
-    /// After a failure the acknowledgements in it do not hold: the records are their members' again, or available if
-    /// the lock has run out. The other changes go into the next write.
+    /// If the write failed, its acknowledgments are rolled back: each record returns to its member,
+    /// or is released if its lock has expired. Other changes are carried over to the next write.
     pub fn written(&mut self, number: u64, is_stored: bool, now: Duration) -> bool {
         let Some(out) = self.out.take_if(|out| out.number == number) else { return false };
         let limits = self.limits;
@@ -198,28 +203,29 @@ impl SharePartition {
         true
     }
 
-    /// Moves the start, but never past a change whose write is out.
+    /// Advances the start offset, but never past a change whose write is in progress.
     pub(crate) fn advance(&mut self) {
         let first_out = self.out.as_ref().and_then(|out| out.ranges.first());
         self.window.advance(first_out.map_or(i64::MAX, |(first, _)| *first));
         self.keys.start_at(self.window.start());
     }
 
-    /// True when the stored state has the last change of a run.
+    /// Returns true if a run's latest change has been persisted.
     pub(crate) fn is_stored(&self, first: i64, run: &Run) -> bool {
         let out = self.out.as_ref().map_or(&[][..], |out| &out.ranges);
         let next = out.get(out.partition_point(|(_, last)| *last < first));
         !run.is_unsaved && next.is_none_or(|(first_out, _)| *first_out > run.last)
     }
 
-    /// True when [`SharePartition::take_write`] has a write.
+    /// Returns true if [`SharePartition::take_write`] would return a write.
     #[must_use]
     pub fn has_write(&self) -> bool {
-        // The start also moves without a member: over markers, aborted records and records that retention has removed.
+        // The start offset also advances without acknowledgments, past markers, aborted records and
+        // records removed by retention.
         self.out.is_none() && (self.is_due || self.window.start() > self.stored.progress())
     }
 
-    /// True while a write is out, there is something to write, or a dead letter is due.
+    /// Returns true if a write is in progress or due, or a dead-letter record is pending.
     #[must_use]
     pub fn has_unstored_changes(&self) -> bool {
         self.out.is_some() || self.has_write() || self.window.archiving().next().is_some()
@@ -238,12 +244,13 @@ fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: 
         }
         Some(_) if lock.until.is_some() => lock.outcome = None,
         Some(_) => give_back(run, limits, now),
-        // Given back and acquired again meanwhile.
+        // The record was released and reacquired in the meantime.
         None => {}
     }
 }
 
-/// Ends a delivery without an outcome: the records are available again, or given up at the delivery limit.
+/// Ends a delivery without an acknowledgment. The records become available again unless they have
+/// reached the delivery limit.
 pub(crate) fn give_back(run: &mut Run, limits: &Limits, now: Duration) {
     run.state = limits.state_after(limits.released(run.deliveries), run.deliveries, now);
     run.is_unsaved = true;

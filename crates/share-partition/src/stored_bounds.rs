@@ -1,13 +1,15 @@
-//! A leader's knowledge of the state that the share coordinator has.
-//!
-//! A reset of offsets, or the deletion of a group, replaces the stored state without telling the leader. The state epoch
-//! does not always show this: a group that is created again under its old name counts its epochs from the beginning.
-//! Writes never lower the start offset and never remove a batch after it, so a stored state outside these bounds was
+//! Tracks what a leader knows about the share coordinator's state, in order to detect that it was
 //! replaced.
+//!
+//! Resetting offsets or deleting a group replaces the persisted state without notifying the leader.
+//! The state epoch does not always reveal this, because a group that is recreated with the same
+//! name restarts its epochs. However, writes never lower the start offset or remove a batch after
+//! it, so any state outside these bounds must have been replaced.
 
 use crate::storage::{NO_START, StoredWindow, Write};
 
-/// Bounds of the stored state. A write that has failed may have been stored nevertheless.
+/// Bounds on the persisted state. They are not exact, because a write that failed may still have
+/// been applied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoredBounds {
     /// The start offset that was loaded, or that of the last successful write.

@@ -1,4 +1,4 @@
-//! Kafka's configuration keys that concern transactions.
+//! Kafka's transaction coordinator settings.
 
 use ottla_machine::Millis;
 use ottla_metadata::config::BrokerValues;
@@ -34,7 +34,8 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Configuration of the transactions of a broker. `transaction_version` is the level of that feature.
+    /// Reads the configuration from a broker's settings. `transaction_version` is the level of the
+    /// `transaction.version` feature.
     #[must_use]
     pub fn of(values: &BrokerValues, transaction_version: i16) -> Self {
         Self {

@@ -1,8 +1,8 @@
-//! State machine of one partition of `__transaction_state` and its transactional ids.
+//! The state machine for one `__transaction_state` partition and its transactional IDs.
 //!
-//! Hard state comes from records. Soft state (the last epoch, partitions whose markers are written) may be lost in a
-//! restart. Kafka answers CONCURRENT_TRANSACTIONS while a record is being written; here the answer waits for the record
-//! instead.
+//! Durable state comes from records. Soft state (the last epoch, and which markers have been
+//! written) can be lost in a restart. Kafka returns `CONCURRENT_TRANSACTIONS` while a record is
+//! being written, whereas this coordinator delays the response until the record is committed.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,19 @@ use super::record::Record;
 use super::request::{Body, Partitions, Request, Response};
 use super::state::{NO_EPOCH, State, Transaction};
 
-/// Decides the transactions of one partition of `__transaction_state`.
+/// Coordinates the transactions of one `__transaction_state` partition.
 #[derive(Clone, Debug)]
 pub struct TransactionCoordinator {
     pub(super) config: Config,
     pub(super) transactions: BTreeMap<String, Transaction>,
-    /// Transactions whose markers are being written, by the offset of the record that decided their end.
+    /// Transactions whose markers are being written, keyed by the offset of their prepare record.
     pub(super) preparing: BTreeMap<Offset, String>,
-    /// Next search for open transactions that exceed their time-out. `None` until the first `expire`.
+    /// When to check for timed-out transactions next. `None` until the first call to `expire`.
     pub(super) next_abort_check: Option<Millis>,
-    /// Next search for transactional ids that have expired.
+    /// When to check for expired transactional IDs next.
     pub(super) next_expiry_check: Millis,
     pub(super) transaction_version: i16,
-    /// Lead of the wall clock over the time of deadlines.
+    /// Wall-clock time minus the monotonic time used for deadlines.
     wall_clock_lead: Millis,
 }
 
@@ -51,7 +51,7 @@ impl Machine for TransactionCoordinator {
 
     fn decide(&self, token: Token, request: Request, now: Millis) -> Decision<Self> {
         let Request { body, fresh_producer_id } = request;
-        // Start and update times are recorded, and compared with what is recorded.
+        // Start and update times are persisted, so they use the wall clock.
         let now = self.wall_time(now);
         if let Some(refusal) = body.refusal(&self.config, self.transaction_version) {
             return Decision::answer(token, refusal);
@@ -128,7 +128,7 @@ impl Machine for TransactionCoordinator {
 }
 
 impl TransactionCoordinator {
-    /// A coordinator without transactional ids, into which records are replayed.
+    /// Creates an empty coordinator, ready to replay records.
     #[must_use]
     pub fn new(config: Config) -> Self {
         Self {
@@ -142,12 +142,12 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Wall time at `now`, which is the time of deadlines.
+    /// Converts the monotonic time `now` to wall-clock time.
     pub(super) fn wall_time(&self, now: Millis) -> Millis {
         now.saturating_add(self.wall_clock_lead)
     }
 
-    /// Number of transactional ids by state.
+    /// Returns the number of transactional IDs in each state.
     #[must_use]
     pub fn transactions_by_state(&self) -> BTreeMap<State, usize> {
         let mut counts = BTreeMap::new();
@@ -161,12 +161,13 @@ impl TransactionCoordinator {
         self.transactions.get(transactional_id)
     }
 
-    /// Transaction of a transactional id; `INVALID_PRODUCER_ID_MAPPING` if the id is unknown.
+    /// Returns a transactional ID's transaction, or `INVALID_PRODUCER_ID_MAPPING` if the ID is
+    /// unknown.
     pub(super) fn mapped(&self, transactional_id: &str) -> Result<&Transaction, ErrorCode> {
         self.find(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)
     }
 
-    /// Decision that records `next` as the state of a transactional id.
+    /// Returns a decision that persists `next` as the state of a transactional ID.
     pub(super) fn write(&self, transactional_id: &str, next: &Transaction) -> Decision<Self> {
         let mut decision = Decision::nothing();
         let value = next.to_record();

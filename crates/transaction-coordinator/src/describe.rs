@@ -1,6 +1,7 @@
 //! DescribeTransactions and ListTransactions (KIP-664).
 //!
-//! List v1: a filter by duration (KIP-994).  v2: by a pattern of transactional ids (KIP-1152).
+//! ListTransactions can filter by duration from version 1 (KIP-994), and by transactional ID
+//! pattern from version 2 (KIP-1152).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use super::coordinator::TransactionCoordinator;
 use super::request::Response;
 use super::state::{State, Transaction};
 
-/// Largest compiled size of a client's pattern.
+/// Maximum compiled size of a client's pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 
 impl TransactionCoordinator {
@@ -37,7 +38,8 @@ impl TransactionCoordinator {
     }
 }
 
-/// Answer to ListTransactions of a broker that coordinates no transactions: it still reports invalid filters.
+/// Returns the ListTransactions response for a broker that has no coordinators. It still reports
+/// invalid filters.
 #[must_use]
 pub fn listing_without_coordinator(request: &ListTransactionsRequest) -> ListTransactionsResponse {
     listing(request, 0, &BTreeMap::new())
@@ -134,7 +136,8 @@ fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
         .map_err(|_| ErrorCode::InvalidRegularExpression)
 }
 
-/// Escapes text between `\Q` and `\E`, which RE2 takes literally and the `regex` crate does not know.
+/// Escapes text between `\Q` and `\E`. RE2 treats it as literal, but the `regex` crate does not
+/// support this syntax.
 fn without_quotes(pattern: &str) -> String {
     let mut plain = String::with_capacity(pattern.len());
     let mut characters = pattern.chars();

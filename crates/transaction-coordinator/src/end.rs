@@ -1,8 +1,9 @@
-//! EndTxn: commit or abort.
+//! EndTxn, which commits or aborts a transaction.
 //!
-//! Up to `transaction.version` 1 a producer keeps its epoch, and a repeated request looks like the first one. From
-//! version 2 on (KIP-890) the end of a transaction bumps the epoch: a request with the old epoch is a retry, and a
-//! producer may abort without knowing whether any of its writes has arrived.
+//! With `transaction.version` 0 and 1, a producer keeps its epoch across transactions, so a retry
+//! is indistinguishable from the original request. From version 2 (KIP-890), ending a transaction
+//! bumps the epoch. A request with the previous epoch is then recognized as a retry, and a producer
+//! can abort without knowing whether any of its writes arrived.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -23,7 +24,7 @@ pub(super) struct End {
 /// Result of checking the request.
 enum EndStep {
     Prepare(Transaction),
-    /// A retry of a request that was carried out.
+    /// A retry of a request that has already completed.
     Done(ProducerEpoch),
     NeedsProducerId,
 }
@@ -58,7 +59,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Ends a transaction of `transaction.version` 0 or 1.
+    /// Ends a transaction under `transaction.version` 0 or 1.
     fn end_in_epoch(&self, end: &End, now: Millis) -> Result<EndStep, ErrorCode> {
         let transaction = self.mapped(&end.producer.transactional_id)?;
         super::partitions::check_producer(transaction, &end.producer)?;
@@ -74,7 +75,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Ends a transaction of `transaction.version` 2.
+    /// Ends a transaction under `transaction.version` 2.
     fn end_with_epoch(
         &self,
         end: &End,
@@ -82,7 +83,8 @@ impl TransactionCoordinator {
         now: Millis,
     ) -> Result<EndStep, ErrorCode> {
         let transaction = self.mapped(&end.producer.transactional_id)?;
-        // Checked first: the producer may already have the id with which its transaction is about to complete.
+        // Check this first, because the producer may already be using the ID that takes effect on
+        // completion.
         if transaction.state.is_preparing() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
@@ -97,7 +99,7 @@ impl TransactionCoordinator {
         let repeats = repeats_over_new_id
             || (follows_versions && asked_epoch.checked_add(1) == Some(transaction.producer_epoch));
         if client.producer_id != asked_id && !repeats_over_new_id {
-            // Another producer has taken the prepared transaction over, under a new id.
+            // Another producer has taken over the prepared transaction with a new producer ID.
             if transaction.is_kept() && transaction.producer_id == asked_id {
                 return Err(ErrorCode::ProducerFenced);
             }
@@ -113,7 +115,7 @@ impl TransactionCoordinator {
             _ => false,
         };
         if is_done && transaction.producer_epoch == i16::MAX {
-            // The coordinator's abort has used the last epoch, which no producer may have.
+            // The coordinator's abort used the maximum epoch, which is never given to a producer.
             let Some(fresh) = fresh else { return Ok(EndStep::NeedsProducerId) };
             let timeout_ms = transaction.timeout_ms;
             return Ok(EndStep::Prepare(transaction.rotated(fresh, asked_epoch, timeout_ms, now)));

@@ -1,4 +1,4 @@
-//! Time-outs: aborts transactions that take too long, and removes expired transactional ids.
+//! Aborts timed-out transactions and removes expired transactional IDs.
 
 use ottla_machine::{Decision, Millis};
 
@@ -6,10 +6,11 @@ use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
 use super::record::Record;
 use super::state::{State, Transaction};
 
-/// Most records of one decision, since they are appended as one batch. The rest is due again at once.
+/// Maximum number of records per decision, because they are appended as one batch. Any remaining
+/// work is due immediately.
 const RECORDS_MAX: usize = 1_000;
 
-/// Time-out of transactions that have none (KIP-939).
+/// The timeout value for transactions that never time out (KIP-939).
 const NO_TIMEOUT: i32 = i32::MAX;
 
 impl TransactionCoordinator {
@@ -28,7 +29,7 @@ impl TransactionCoordinator {
         Decision::nothing()
     }
 
-    /// Aborts transactions that exceed their time-out, and fences their producers.
+    /// Aborts timed-out transactions and fences their producers.
     fn abort_timed_out(&self, now: Millis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         let wall_time = self.wall_time(now);

@@ -1,4 +1,5 @@
-//! Test harness of the transaction coordinator: sends requests and writes markers.
+//! A test harness that sends requests to a transaction coordinator and simulates writing its
+//! markers.
 
 use std::ops::{Deref, DerefMut};
 
@@ -30,7 +31,7 @@ impl Subject for TransactionSubject {
     }
 }
 
-/// A coordinator on a log in memory.
+/// A coordinator with an in-memory log.
 pub(super) struct Harness {
     harness: ottla_sim::Trial<TransactionSubject>,
     next_producer_id: i64,
@@ -56,7 +57,7 @@ impl Harness {
         Self { harness, next_producer_id: 1_000 }
     }
 
-    /// Response to a request; `None` when the coordinator crashed over it.
+    /// Sends a request. Returns `None` if the coordinator crashed before responding.
     pub(super) fn ask(&mut self, body: Body) -> Option<Response> {
         let answer = self.submit(Request::from(body.clone()))?;
         if answer != Response::NeedsProducerId {
@@ -71,7 +72,7 @@ impl Harness {
         self.answer(token)
     }
 
-    /// Markers that may be written.
+    /// Returns the markers that are ready to be written.
     pub(super) fn markers(&self) -> Vec<Markers> {
         self.machine().markers(0, self.committed_end() as i64)
     }
@@ -105,7 +106,7 @@ impl Harness {
         producer_of(self.ask(Body::InitProducerId(request)))
     }
 
-    /// InitProducerId that keeps the prepared transaction.
+    /// Sends an InitProducerId request that keeps the prepared transaction.
     pub(super) fn keep(&mut self, id: &str) -> Response {
         let request = InitProducerId {
             transactional_id: id.to_owned(),
@@ -155,7 +156,7 @@ pub(super) fn named(id: &str, producer: ProducerEpoch) -> Producer {
     }
 }
 
-/// Partitions of topic `topic`.
+/// Returns the given partitions of the topic named `topic`.
 pub(super) fn topic(partitions: &[i32]) -> Partitions {
     Partitions::from([("topic".to_owned(), partitions.iter().copied().collect())])
 }

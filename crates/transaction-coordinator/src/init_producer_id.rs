@@ -1,12 +1,13 @@
-//! InitProducerId of transactional producers: gives out a producer id or bumps the epoch, which fences the former
-//! producer.
+//! InitProducerId for transactional producers. It assigns a producer ID or bumps the epoch, which
+//! fences the previous producer.
 //!
-//! KIP-360: a producer that recovers from an error sends the id and epoch it had. If its transaction is open it is
-//! aborted first: the producer gets CONCURRENT_TRANSACTIONS, retries, and then gets an epoch above the one that the
-//! abort has used.
+//! KIP-360: a producer that is recovering from an error sends its current ID and epoch. Any open
+//! transaction is aborted first. The producer gets `CONCURRENT_TRANSACTIONS`, retries, and then
+//! receives an epoch higher than the abort's.
 //!
-//! KIP-939: a producer that keeps the prepared transaction learns the transaction's id and epoch and gets an id and
-//! epoch of its own, which fences the former producer. If it restarts it may take the transaction over once more.
+//! KIP-939: a producer that asks to keep a prepared transaction receives the transaction's ID and
+//! epoch, plus a separate ID and epoch for itself that fence the previous producer. After another
+//! restart, it can take over the transaction again.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -19,9 +20,9 @@ use super::state::{NO_EPOCH, State, Transaction, is_exhausted};
 
 /// Result of checking the request.
 enum InitStep {
-    /// Begin with this transaction's id and epoch.
+    /// Initialize the producer with this state's ID and epoch.
     Begin(Transaction),
-    /// Leave the transaction open, for the producer to end it.
+    /// Leave the transaction open for the producer to commit or abort.
     Keep(Transaction),
     /// Abort the open transaction; the producer retries.
     Abort(Transaction),
@@ -62,7 +63,7 @@ impl TransactionCoordinator {
         fresh: Option<i64>,
         now: Millis,
     ) -> Result<InitStep, ErrorCode> {
-        // Two-phase commit has no time-out.
+        // Two-phase commit transactions never time out.
         let timeout_ms = match request.enable_two_phase_commit {
             true => i32::MAX,
             false => request.timeout_ms,
@@ -72,14 +73,14 @@ impl TransactionCoordinator {
             let new = Transaction::new(producer_id);
             return begin(&new, request.expected, timeout_ms, now).map(InitStep::Begin);
         };
-        // The producer id may be about to change, so no producer can be fenced by it yet.
+        // The producer ID may be about to change, so it cannot be used for fencing yet.
         if transaction.state.is_preparing() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         if !request.expected.is_none_or(|expected| is_known(transaction, expected)) {
             return Err(ErrorCode::ProducerFenced);
         }
-        // A producer that had the prepared transaction before must not abort it.
+        // A previous owner of the prepared transaction must not abort it.
         let client = transaction.client();
         if transaction.is_kept() && request.expected.is_some_and(|expected| expected != client) {
             return Err(ErrorCode::ProducerFenced);
@@ -90,7 +91,8 @@ impl TransactionCoordinator {
         if transaction.state == State::Ongoing {
             return Ok(self.abort(transaction, fresh, now));
         }
-        // The present epoch, or the one before an abort by the coordinator that has used the last epoch.
+        // Accept the current epoch, or the previous epoch if the coordinator's abort used the
+        // maximum epoch.
         let is_own = |expected: ProducerEpoch| {
             let (epoch, current) = (expected.producer_epoch, transaction.producer_epoch);
             epoch == current || current == i16::MAX && epoch == transaction.last_epoch
@@ -108,8 +110,9 @@ impl TransactionCoordinator {
         begin(transaction, request.expected, timeout_ms, now).map(InitStep::Begin)
     }
 
-    /// Aborts the open transaction of the former producer. With `transaction.version` 2 an abort bumps the epoch; if
-    /// none is left the transaction completes with a new id, as it would after the producer's own EndTxn.
+    /// Aborts the previous producer's open transaction. With `transaction.version` 2, an abort
+    /// bumps the epoch. If the epochs are exhausted, the transaction completes with a new producer
+    /// ID, just as it would after EndTxn.
     fn abort(&self, transaction: &Transaction, fresh: Option<i64>, now: Millis) -> InitStep {
         let next = transaction.fenced(self.transaction_version, now);
         let rotates =
@@ -126,7 +129,8 @@ impl TransactionCoordinator {
     }
 }
 
-/// Keeps the open transaction for a producer with the next epoch, or with a new id.
+/// Hands the open transaction to a producer with the next epoch, or with a new ID if the epochs are
+/// exhausted.
 fn keep(transaction: &Transaction, timeout_ms: i32, fresh: Option<i64>, now: Millis) -> InitStep {
     let ProducerEpoch { producer_id, producer_epoch } = transaction.client();
     let client = match (transaction.is_exhausted(), fresh) {
@@ -140,13 +144,13 @@ fn keep(transaction: &Transaction, timeout_ms: i32, fresh: Option<i64>, now: Mil
 /// Returns true if the request's producer id and epoch belong to this transactional id.
 fn is_known(transaction: &Transaction, expected: ProducerEpoch) -> bool {
     let ProducerEpoch { producer_id, producer_epoch } = expected;
-    // A retry: the id was replaced since its epochs were used up, and the answer was lost.
+    // This is a retry if the ID was rotated because of epoch exhaustion and the response was lost.
     let repeats = producer_id == transaction.previous_producer_id && is_exhausted(producer_epoch);
     let is_client = producer_id == transaction.client().producer_id;
     transaction.producer_epoch == NO_EPOCH || is_client || repeats
 }
 
-/// Assigns the next epoch, or the same one again for a retry.
+/// Assigns the next epoch, or the current epoch again for a retry.
 fn begin(
     transaction: &Transaction,
     expected: Option<ProducerEpoch>,

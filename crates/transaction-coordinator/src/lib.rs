@@ -1,13 +1,17 @@
-//! Pure. Transaction coordinator: the `__transaction_state` side of Kafka's transactions (KIP-98, KIP-360, KIP-890).
+//! The transaction coordinator, which stores transaction state in `__transaction_state` (KIP-98,
+//! KIP-360, KIP-890). Performs no I/O.
 //!
-//! One [`TransactionCoordinator`] per partition of `__transaction_state`. It names the markers to write as [`Markers`];
-//! the runtime writes them and reports back with [`Body::MarkersWritten`].
+//! There is one [`TransactionCoordinator`] per partition of `__transaction_state`. It outputs the
+//! markers to write as [`Markers`]. The runtime writes them and reports back with
+//! [`Body::MarkersWritten`].
 //!
 //! # Layout
-//! - [`coordinator`]: the state machine; [`request`]: requests and responses; [`record`]: records and their format
-//! - `state`: one transactional id and its transitions
-//! - `init_producer_id`, `partitions`, `end`, `markers`, `expire`, `describe`: one kind of request each
-//! - [`config`]: Kafka's configuration keys that concern transactions
+//! - [`coordinator`]: the state machine
+//! - [`request`]: requests and responses
+//! - [`record`]: records and their format
+//! - `state`: one transactional ID and its state transitions
+//! - `init_producer_id`, `partitions`, `end`, `markers`, `expire`, `describe`: one operation each
+//! - [`config`]: Kafka's transaction coordinator settings
 pub mod config;
 pub mod coordinator;
 mod describe;

@@ -1,7 +1,13 @@
-//! Transaction markers, which record in every partition of a transaction how it ended.
+//! Transaction markers, which record a transaction's outcome in each of its partitions.
 //!
-//! They may be written once the decision is committed, in any order and more than once. When all are written the
-//! transaction is complete. After a reload all are written again; partitions ignore a marker that they have.
+//! A transaction ends in two phases. First the coordinator writes a `PrepareCommit` or
+//! `PrepareAbort` record. Once that record is committed, the outcome is final, because any later
+//! coordinator will load it. Only then may the markers be written, in any order and more than once.
+//! When all markers are written, the coordinator records the transaction as complete.
+//!
+//! Progress in the second phase is not persisted, so all markers are written again after a reload.
+//! This is safe because a duplicate marker has no effect, and the producer cannot start another
+//! transaction until the current transaction is complete.
 
 use ottla_machine::{Decision, Millis, Offset, Token};
 
@@ -9,23 +15,24 @@ use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
 use super::request::{Partitions, Response};
 use super::state::State;
 
-/// Markers of one transaction that are to be written.
+/// The markers to write for one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Markers {
     pub transactional_id: String,
-    /// Offset of the record that decided the end. It identifies this end of this transaction.
+    /// Offset of the prepare record, which uniquely identifies this commit or abort.
     pub prepared_at: Offset,
     pub producer_id: i64,
     pub producer_epoch: i16,
     pub is_commit: bool,
-    /// `transaction.version` with which the transaction has ended.
+    /// The `transaction.version` under which the transaction ended.
     pub transaction_version: i16,
-    /// May be empty: then only [`Body::MarkersWritten`](super::Body::MarkersWritten) is left to send.
+    /// May be empty, in which case the caller only has to send
+    /// [`Body::MarkersWritten`](super::Body::MarkersWritten).
     pub partitions: Partitions,
 }
 
 impl TransactionCoordinator {
-    /// Markers of all transactions whose end was decided at an offset in `from..to`.
+    /// Returns the markers of all transactions whose prepare record has an offset in `from..to`.
     #[must_use]
     pub fn markers(&self, from: Offset, to: Offset) -> Vec<Markers> {
         if from >= to {
@@ -41,7 +48,8 @@ impl TransactionCoordinator {
                 producer_epoch: transaction.producer_epoch,
                 is_commit: transaction.state == State::PrepareCommit,
                 transaction_version: match transaction.producer_epoch {
-                    // The epoch can't be bumped: the marker has the epoch of the transaction's records.
+                    // The epoch cannot be bumped, so the marker has the same epoch as the
+                    // transaction's records.
                     i16::MAX => 0,
                     _ => transaction.client_version,
                 },
@@ -64,7 +72,8 @@ impl TransactionCoordinator {
             .find(&transactional_id)
             .filter(|transaction| transaction.state.is_preparing())
             .filter(|transaction| transaction.recorded_at == prepared_at);
-        // Otherwise the transaction is complete, or the coordinator was loaded again since.
+        // Ignore a stale report: the transaction has completed, or the coordinator has been
+        // reloaded.
         let Some(transaction) = transaction else { return decision };
         let mut unmarked = transaction.unmarked.clone();
         remove(&mut unmarked, &partitions);

@@ -1,8 +1,9 @@
-//! AddPartitionsToTxn: adds partitions to a transaction, or verifies that they were added.
+//! AddPartitionsToTxn, which adds partitions to a transaction or verifies that they have been
+//! added.
 //!
-//! A partition must be added before records of the transaction are written to it, since markers are written to the
-//! added partitions alone. Brokers add partitions for clients of `transaction.version` 2; for older clients they verify
-//! that the client has done so.
+//! A partition must be added before the transaction writes to it, because only added partitions get
+//! markers. Brokers add partitions on behalf of `transaction.version` 2 clients. For older clients,
+//! they verify that the client has added them.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -37,12 +38,13 @@ impl TransactionCoordinator {
 
     fn writable(&self, producer: &Producer) -> Result<&Transaction, ErrorCode> {
         let transaction = self.mapped(&producer.transactional_id)?;
-        // Checked first: the producer may already have the id with which its transaction is about to complete.
+        // Check this first, because the producer may already be using the ID that takes effect on
+        // completion.
         if transaction.state.is_preparing() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         check_producer(transaction, producer)?;
-        // KIP-939: a prepared transaction can only be ended.
+        // KIP-939: a prepared transaction can only be committed or aborted.
         match transaction.is_kept() {
             true => Err(ErrorCode::InvalidTxnState),
             false => Ok(transaction),
@@ -77,14 +79,14 @@ impl TransactionCoordinator {
     }
 }
 
-/// Checks that the producer is the current one of the transactional id.
+/// Checks that the producer currently owns the transactional ID.
 pub(super) fn check_producer(
     transaction: &Transaction,
     producer: &Producer,
 ) -> Result<(), ErrorCode> {
     let client = transaction.client();
     if client.producer_id != producer.producer_id {
-        // Another producer has taken the prepared transaction over, under a new id.
+        // Another producer has taken over the prepared transaction with a new producer ID.
         return match transaction.is_kept() && transaction.producer_id == producer.producer_id {
             true => Err(ErrorCode::ProducerFenced),
             false => Err(ErrorCode::InvalidProducerIdMapping),

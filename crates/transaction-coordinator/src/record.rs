@@ -1,7 +1,7 @@
-//! Records of `__transaction_state` and their format.
+//! The record format of `__transaction_state`.
 //!
-//! Keys and values begin with their version. A record without a value removes the transactional id. Keys of unknown
-//! versions are kept as they are and change nothing.
+//! Keys and values start with their version. A tombstone removes the transactional ID. Records with
+//! an unknown key version are preserved but ignored.
 
 use bytes::Bytes;
 use ottla_wire::codec::{
@@ -14,7 +14,7 @@ use super::State;
 const KEY_VERSION: i16 = 0;
 /// Value version at `transaction.version` 0, without tagged fields.
 const VALUE_VERSION_WITHOUT_TAGS: i16 = 0;
-/// Value version from `transaction.version` 1 on.
+/// Value version for `transaction.version` 1 and later.
 const VALUE_VERSION: i16 = 1;
 
 /// A record in the log of a transaction coordinator.
@@ -27,7 +27,7 @@ pub enum Record {
         /// Version of the value's format.
         value_version: i16,
     },
-    /// A record of a newer version.
+    /// A record written by a newer version.
     Unknown { key: Bytes, value: Option<Bytes> },
 }
 
@@ -39,15 +39,15 @@ pub enum RecordError {
     Key(#[source] NumberedError),
     #[error("the value is malformed")]
     Value(#[source] NumberedError),
-    #[error("no transaction is in state {status}")]
+    #[error("invalid transaction state {status}")]
     TransactionStatus { status: i8 },
 }
 
 impl Record {
-    /// Reads a record.
+    /// Decodes a record.
     ///
     /// # Errors
-    /// When the key's version is known and the rest is malformed.
+    /// Fails if a record with a known key version is malformed.
     pub fn decode(key: Bytes, value: Option<Bytes>) -> Result<Self, RecordError> {
         let (key_version, _) = split_number(&key).map_err(RecordError::Key)?;
         if key_version != KEY_VERSION {
@@ -71,10 +71,10 @@ impl Record {
         })
     }
 
-    /// Key and value as Kafka writes them.
+    /// Encodes the key and value in Kafka's format.
     ///
     /// # Errors
-    /// When a string or list is too long for its schema.
+    /// Fails if a string or list is too long for its schema.
     pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
         match self {
             Self::Transaction { key, value, value_version } => {

@@ -1,7 +1,7 @@
-//! Requests to a transaction coordinator, and its responses.
+//! Transaction coordinator requests and responses.
 //!
-//! The broker deals with protocol versions: it derives `transaction.version` from the version of a producer's request,
-//! and replaces `PRODUCER_FENCED` by a code that older clients understand.
+//! The broker handles protocol versions. It derives `transaction.version` from the version of a
+//! producer's request, and translates `PRODUCER_FENCED` for older clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,10 +39,10 @@ pub enum Body {
     AddPartitions {
         producer: Producer,
         partitions: Partitions,
-        /// 2 for a client of KIP-890, else 0.
+        /// 2 if the client supports KIP-890, otherwise 0.
         client_version: i16,
     },
-    /// Checks that partitions are in the transaction; adds none.
+    /// Checks that partitions are in the transaction, without adding them.
     VerifyPartitions {
         producer: Producer,
         partitions: Partitions,
@@ -50,7 +50,7 @@ pub enum Body {
     End {
         producer: Producer,
         is_commit: bool,
-        /// 2 for a client of KIP-890, else 0.
+        /// 2 if the client supports KIP-890, otherwise 0.
         client_version: i16,
     },
     /// Reports markers that are written, or whose partitions were deleted.
@@ -68,8 +68,8 @@ pub enum Body {
 }
 
 impl Body {
-    /// Response to an invalid request that every coordinator would refuse. The broker sends it without looking for the
-    /// coordinator.
+    /// Returns an error response if the request is invalid regardless of coordinator state. The
+    /// broker can send it without looking up the coordinator.
     #[must_use]
     pub fn refusal(&self, config: &Config, transaction_version: i16) -> Option<Response> {
         let check_id = |id: &str| id.is_empty().then_some(ErrorCode::InvalidRequest);
@@ -100,16 +100,16 @@ impl Body {
     }
 }
 
-/// InitProducerId of a transactional producer.
+/// An InitProducerId request from a transactional producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitProducerId {
     pub transactional_id: String,
     pub timeout_ms: i32,
     /// Id and epoch that the producer had before an error (KIP-360).
     pub expected: Option<ProducerEpoch>,
-    /// Two-phase commit: the transaction has no time-out (KIP-939).
+    /// Enables two-phase commit, which disables the transaction timeout (KIP-939).
     pub enable_two_phase_commit: bool,
-    /// Leaves a prepared transaction open, for the producer to end it (KIP-939).
+    /// Leaves a prepared transaction open for the producer to commit or abort (KIP-939).
     pub keep_prepared: bool,
 }
 
@@ -124,23 +124,23 @@ pub struct Producer {
 /// Response of a transaction coordinator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
-    /// To `InitProducerId` and `End`: id and epoch for the producer's next requests.
+    /// For `InitProducerId` and `End`: the ID and epoch to use in subsequent requests.
     Producer(Result<ProducerEpoch, ErrorCode>),
-    /// To `InitProducerId` that keeps a prepared transaction: id and epoch of the producer, and those of the
-    /// transaction.
+    /// For an `InitProducerId` that keeps a prepared transaction: the producer's ID and epoch, and
+    /// the transaction's.
     Kept {
         producer: ProducerEpoch,
         ongoing: ProducerEpoch,
     },
     /// The request must be repeated with a new producer id.
     NeedsProducerId,
-    /// To `AddPartitions`: one code for all partitions.
+    /// For `AddPartitions`: one error code for all partitions.
     Added(ErrorCode),
-    /// To `VerifyPartitions`: a code for each partition.
+    /// For `VerifyPartitions`: an error code per partition.
     Verified(BTreeMap<String, BTreeMap<i32, ErrorCode>>),
     Described(TransactionState),
     Listed(ListTransactionsResponse),
-    /// To requests that need no other answer.
+    /// For requests that have no result.
     Noted,
 }
 
@@ -155,7 +155,7 @@ fn check(request: &InitProducerId, config: &Config, level: i16) -> Result<(), Er
     if request.keep_prepared && level < EPOCH_PER_TRANSACTION {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    // Two-phase commit has no time-out.
+    // Two-phase commit transactions never time out.
     let is_allowed = request.enable_two_phase_commit
         || (1..=config.max_timeout_ms).contains(&request.timeout_ms);
     if is_allowed { Ok(()) } else { Err(ErrorCode::InvalidTransactionTimeout) }

@@ -1,7 +1,8 @@
-//! State of one transactional id: its producer, its transaction, and the transitions between states.
+//! The state of one transactional ID, and its transitions.
 //!
-//! A transition returns a changed copy, which takes effect when its record is applied. All fields but the last epoch
-//! are in the record: as in Kafka, a producer that repeats InitProducerId after a change of coordinators is fenced.
+//! A transition returns a modified copy, which takes effect when its record is applied. The last
+//! epoch is not persisted. As in Kafka, a producer that retries InitProducerId after a coordinator
+//! change is therefore fenced.
 
 use ottla_machine::{Millis, Offset};
 use ottla_wire::messages::TransactionLogValue;
@@ -23,14 +24,14 @@ pub enum State {
     PrepareAbort,
     CompleteCommit,
     CompleteAbort,
-    /// Kafka's state of an id that is being removed; only filters may name it.
+    /// Kafka's state for an ID that is being removed. Used only in filters.
     Dead,
-    /// Kafka's state while an epoch is bumped; only filters may name it.
+    /// Kafka's state during an epoch bump. Used only in filters.
     PrepareEpochFence,
 }
 
 impl State {
-    /// All states, in the order of their numbers in records.
+    /// All states, indexed by their code in records.
     pub const ALL: [Self; 8] = [
         Self::Empty,
         Self::Ongoing,
@@ -42,19 +43,19 @@ impl State {
         Self::PrepareEpochFence,
     ];
 
-    /// The state with this number in a record.
+    /// Returns the state with the given record code.
     #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         usize::try_from(id).ok().and_then(|id| Self::ALL.get(id)).copied()
     }
 
-    /// The state's number in a record.
+    /// Returns the state's code in records.
     #[must_use]
     pub fn id(self) -> i8 {
         self as i8
     }
 
-    /// The state as Kafka's tools show it.
+    /// Returns the name that Kafka's tools display.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -69,7 +70,7 @@ impl State {
         }
     }
 
-    /// The state of this name.
+    /// Returns the state with the given name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|state| state.name() == name)
@@ -81,7 +82,8 @@ impl State {
         !matches!(self, Self::Dead | Self::PrepareEpochFence)
     }
 
-    /// Returns true while the transaction's end is decided and markers are missing. All other requests have to wait.
+    /// Returns true if the outcome is decided but the markers are not all written. Other requests
+    /// must wait until they are.
     pub(super) fn is_preparing(self) -> bool {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
     }
@@ -97,13 +99,13 @@ impl State {
 pub(super) struct Transaction {
     pub(super) producer_id: i64,
     pub(super) previous_producer_id: i64,
-    /// Producer id after the transaction completes: set if the epochs of the present id are used up, or if another
-    /// producer completes a prepared transaction (KIP-939).
+    /// The producer ID to use after the transaction completes. Set if the current ID's epochs are
+    /// exhausted, or if another producer has taken over a prepared transaction (KIP-939).
     pub(super) next_producer_id: i64,
-    /// Epoch that belongs to `next_producer_id`; -1 stands for the first epoch of a new id.
+    /// The epoch for `next_producer_id`. -1 means the first epoch of a new ID.
     pub(super) next_producer_epoch: i16,
     pub(super) producer_epoch: i16,
-    /// Soft state: the epoch before this one, if the producer itself has asked for the new one.
+    /// Soft state: the previous epoch, if the producer itself requested the bump.
     pub(super) last_epoch: i16,
     pub(super) timeout_ms: i32,
     pub(super) state: State,
@@ -139,7 +141,7 @@ impl Transaction {
         }
     }
 
-    /// Reads a transaction from its record. Records with other states are refused when they are decoded.
+    /// Builds a transaction from its record. Invalid states were already rejected during decoding.
     pub(super) fn from_record(offset: Offset, value: &TransactionLogValue) -> Self {
         let state = State::from_id(value.transaction_status).unwrap_or(State::Empty);
         let topics = value.transaction_partitions.iter().flatten();
@@ -190,8 +192,8 @@ impl Transaction {
         ProducerEpoch { producer_id: self.producer_id, producer_epoch: self.producer_epoch }
     }
 
-    /// Id and epoch of the producer. They differ from the transaction's while it is kept after a restart of the
-    /// producer.
+    /// Returns the client's producer ID and epoch. They differ from the transaction's if a
+    /// restarted producer has kept the transaction.
     pub(super) fn client(&self) -> ProducerEpoch {
         match self.is_kept() {
             true => ProducerEpoch {
@@ -207,13 +209,13 @@ impl Transaction {
         self.state == State::Ongoing && self.next_producer_epoch != NO_EPOCH
     }
 
-    /// Returns true if the producer has its last epoch. The one after it is reserved for the coordinator, which must
-    /// always be able to fence.
+    /// Returns true if the producer has the highest usable epoch. The next epoch is reserved so
+    /// that the coordinator can always fence the producer.
     pub(super) fn is_exhausted(&self) -> bool {
         is_exhausted(self.client().producer_epoch)
     }
 
-    /// Hands the prepared transaction over to a producer with this id and epoch, which fences the former one.
+    /// Hands the prepared transaction to `client`, fencing the previous producer.
     pub(super) fn kept(&self, client: ProducerEpoch, timeout_ms: i32, now: Millis) -> Self {
         Self {
             next_producer_id: client.producer_id,
@@ -225,7 +227,7 @@ impl Transaction {
         }
     }
 
-    /// Starts over with this epoch.
+    /// Resets to the `Empty` state with the given epoch.
     pub(super) fn initialized(
         &self,
         epoch: i16,
@@ -248,7 +250,7 @@ impl Transaction {
         }
     }
 
-    /// Starts over with a new producer id, since the epochs of the old one are used up.
+    /// Resets to the `Empty` state with a new producer ID, after the old ID's epochs are exhausted.
     pub(super) fn rotated(
         &self,
         producer_id: i64,
@@ -280,8 +282,9 @@ impl Transaction {
         next
     }
 
-    /// Decides the end. From `transaction.version` 2 on it bumps the epoch, so that late writes of the transaction are
-    /// recognized. `None` if no epoch is left for a commit; an abort is always possible.
+    /// Moves to `PrepareCommit` or `PrepareAbort`. From `transaction.version` 2, this bumps the
+    /// epoch to fence the transaction's late writes. Returns `None` if no epoch is left for a
+    /// commit. An abort always succeeds.
     pub(super) fn prepared(
         &self,
         is_commit: bool,
@@ -305,7 +308,7 @@ impl Transaction {
             producer_epoch: bumped(self.producer_epoch)?,
             last_epoch: if bumps { self.client().producer_epoch } else { self.last_epoch },
             state: if is_commit { State::PrepareCommit } else { State::PrepareAbort },
-            // An abort without an open transaction starts now.
+            // If no transaction is open, the abort's start time is now.
             started_at: if self.state == State::Ongoing { self.started_at } else { now },
             updated_at: now,
             client_version,
@@ -314,7 +317,8 @@ impl Transaction {
         })
     }
 
-    /// Aborts the transaction and bumps the epoch in any version, which fences the producer.
+    /// Aborts the transaction and fences the producer by bumping the epoch, regardless of
+    /// `transaction.version`.
     pub(super) fn fenced(&self, transaction_version: i16, now: Millis) -> Self {
         let is_bumped = transaction_version >= EPOCH_PER_TRANSACTION;
         let version = if is_bumped { transaction_version } else { 0 };
@@ -326,7 +330,7 @@ impl Transaction {
         Self { producer_epoch, last_epoch: NO_EPOCH, ..aborted }
     }
 
-    /// Completes the transaction, when all markers are written.
+    /// Completes the transaction after all markers are written.
     pub(super) fn completed(&self, now: Millis) -> Self {
         let next = Self {
             previous_producer_id: self.producer_id,
@@ -345,7 +349,7 @@ impl Transaction {
         Self { producer_id, producer_epoch, ..next }
     }
 
-    /// Id and epoch of the producer after the transaction completes.
+    /// Returns the producer ID and epoch that apply after the transaction completes.
     pub(super) fn producer_once_completed(&self) -> ProducerEpoch {
         match self.next_producer_id {
             NO_ID => self.producer(),

@@ -1,4 +1,4 @@
-//! Life cycle of a transactional id.
+//! Tests of the lifecycle of a transactional ID.
 
 use bytes::Bytes;
 use ottla_machine::Runner;
@@ -16,7 +16,7 @@ fn epoch(producer: ProducerEpoch, by: i16) -> ProducerEpoch {
     ProducerEpoch { producer_epoch: producer.producer_epoch + by, ..producer }
 }
 
-/// A producer with the last epoch that a client may have.
+/// Returns a producer with the highest epoch that a client may use.
 fn exhausted(harness: &mut Harness) -> ProducerEpoch {
     let producer = harness.init(ID, None).expect("a new producer");
     record_epoch(harness, i16::MAX - 1);
@@ -173,7 +173,7 @@ fn prepared_transaction_is_ended_by_the_restarted_producer() {
         );
         assert_eq!((markers[0].is_commit, &markers[0].partitions), (is_commit, &topic(&[0, 1])));
         assert_eq!(harness.state(ID), Some(done));
-        // The answer was lost, and the producer retries.
+        // The response was lost, so the producer retries.
         assert_eq!(harness.end(ID, client, 2, is_commit), Ok(next));
         assert_eq!(harness.add(ID, next, 2, &[0]), ErrorCode::None);
     }
@@ -197,7 +197,7 @@ fn prepared_transaction_is_aborted_by_init_without_keep() {
     assert_eq!(next, epoch(client, 3));
 }
 
-/// As in Kafka: three epochs from the first one on, with a new producer id where the old one is used up.
+/// As in Kafka, the epoch is bumped three times, and the producer ID rotates if its epochs run out.
 #[test]
 fn prepared_transaction_gets_a_new_producer_id_when_epochs_are_used_up() {
     for start in [i16::MAX - 2, i16::MAX - 3] {
@@ -262,7 +262,7 @@ fn transactions_of_every_version_commit_and_abort() {
                 harness.state(ID),
                 Some(if is_commit { "CompleteCommit" } else { "CompleteAbort" })
             );
-            // The answer was lost.
+            // The response was lost.
             assert_eq!(harness.end(ID, producer, version, is_commit), Ok(ended));
             assert_eq!(
                 harness.end(ID, producer, version, !is_commit),
@@ -273,7 +273,8 @@ fn transactions_of_every_version_commit_and_abort() {
     }
 }
 
-/// Kafka's table for `transaction.version` 2: which EndTxn is accepted without an open transaction.
+/// Checks Kafka's table of which EndTxn requests `transaction.version` 2 accepts without an open
+/// transaction.
 #[test]
 fn end_txn_without_an_open_transaction() {
     let state = |harness: &mut Harness, state: &str| -> ProducerEpoch {
@@ -288,7 +289,8 @@ fn end_txn_without_an_open_transaction() {
         next
     };
     let (fenced, invalid) = (Err(ErrorCode::ProducerFenced), Err(ErrorCode::InvalidTxnState));
-    // Results of a retried abort, an abort, a retried commit and a commit: the increase of the epoch, or the error.
+    // The expected epoch increase or error for a retried abort, an abort, a retried commit and a
+    // commit.
     let cases = [
         ("Empty", [fenced, Ok(1), fenced, invalid]),
         ("CompleteAbort", [Ok(0), Ok(1), invalid, invalid]),
@@ -389,7 +391,7 @@ fn exhausted_producer_gets_a_new_id() {
     assert_eq!(harness.end(ID, last, 2, true), Ok(fresh), "the answer was lost");
     assert_eq!(harness.add(ID, fresh, 2, &[0]), ErrorCode::None);
 
-    // Fencing uses the epoch that no client may have, and assigns a new id.
+    // Fencing uses the reserved epoch and assigns a new producer ID.
     let mut harness = Harness::new(Config::default());
     let last = exhausted(&mut harness);
     assert_eq!(harness.add(ID, last, 2, &[0]), ErrorCode::None);
@@ -524,8 +526,8 @@ fn describe_shows_known_ids_and_refuses_others() {
     }
 }
 
-/// Log of Kafka 4.3.1 from a Java producer that committed, aborted, committed with offsets, and was fenced within its
-/// last transaction by another one, which committed.
+/// A log written by Kafka 4.3.1. A Java producer committed, aborted, and committed with offsets.
+/// During its last transaction it was fenced by a second producer, which then committed.
 const KAFKA_LOG: &[u8] = include_bytes!("../../../tests/golden/transactions/kafka-4.3.1.log");
 
 #[test]
@@ -553,7 +555,7 @@ fn kafka_log_round_trips_byte_for_byte() {
     assert_eq!(rerecorded, *transaction);
 }
 
-/// The start of a transaction is recorded, so its time-out goes by the wall clock, as in Kafka.
+/// A transaction's start time is persisted, so its timeout uses the wall clock, as in Kafka.
 #[test]
 fn transaction_timeout_follows_the_wall_clock() {
     let mut harness = Harness::new(Config::default());

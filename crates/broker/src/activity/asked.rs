@@ -1,7 +1,8 @@
-//! Pure. The words for the changes that a request asks for, kept until its response tells their outcome.
+//! Descriptions of the changes in a request, kept until the response reveals their outcome.
+//! Performs no I/O.
 //!
-//! Configurations and quotas are named by their keys alone: values may be secrets, and reading them takes another
-//! permission.
+//! Settings and quotas are described by name only, because values may be secret and reading them
+//! requires a different permission.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -11,17 +12,18 @@ use ottla_wire::messages::RequestBody;
 
 use super::events::cut;
 
-/// Changes of one request that are told one by one.
+/// Maximum number of changes per request that are reported individually.
 pub(super) const CHANGES_MAX: usize = 1000;
-/// Keys or partitions that are named in one change.
+/// Maximum number of settings or partitions listed in one change.
 const ITEMS_MAX: usize = 40;
 
-/// Words by subject: a name, or whatever else a response identifies a change by.
+/// Change descriptions, keyed by subject: the name or other value that identifies the change in the
+/// response.
 #[derive(Debug, Default)]
 pub(crate) struct Asked(HashMap<String, String>);
 
 impl Asked {
-    /// The words of a request; `None` if it is only to be validated.
+    /// Describes the changes in a request. Returns `None` for a validate-only request.
     pub(crate) fn of(request: &RequestBody) -> Option<Self> {
         let mut asked = Self::default();
         let is_trial = match request {
@@ -39,7 +41,8 @@ impl Asked {
         (!is_trial).then_some(asked)
     }
 
-    /// The words for a subject; empty where the request had too many.
+    /// Returns the description for a subject, or an empty string if the request had too many
+    /// changes.
     pub(super) fn words(&self, subject: &str) -> &str {
         self.0.get(&cut(subject)).map_or("", String::as_str)
     }
@@ -60,7 +63,7 @@ impl Asked {
                 for one in request.resources.iter().take(CHANGES_MAX) {
                     let keys = listed(one.configs.iter().map(|config| &config.name));
                     let subject = configuration(one.resource_type, &one.resource_name);
-                    self.add(&subject, &format!("replace all keys by [{keys}]"));
+                    self.add(&subject, &format!("replace all settings with [{keys}]"));
                 }
             }
             RequestBody::IncrementalAlterConfigs(request) => {
@@ -111,7 +114,8 @@ impl Asked {
         }
     }
 
-    /// Adds changes of replicas, nodes and features. One that is the whole request has the empty subject.
+    /// Adds changes to replicas, nodes and features. A change that spans the whole request uses the
+    /// empty subject.
     fn add_cluster(&mut self, request: &RequestBody) {
         match request {
             RequestBody::AlterPartitionReassignments(request) => {
@@ -145,12 +149,12 @@ impl Asked {
     }
 }
 
-/// The subject of a configuration.
+/// Returns the subject of a configuration resource.
 pub(super) fn configuration(resource_type: i8, name: &str) -> String {
     format!("{resource_type}:{name}")
 }
 
-/// The subject of a quota, from types and names in any order.
+/// Returns the subject of a quota entity. The types and names may be in any order.
 pub(super) fn quota_entity<'a>(
     parts: impl Iterator<Item = (&'a String, &'a Option<String>)>,
 ) -> String {
@@ -163,7 +167,7 @@ pub(super) fn quota_entity<'a>(
     )
 }
 
-/// An ACL in words, from the codes of its permission, operation, resource type and pattern type.
+/// Formats an ACL from its permission, operation, resource type and pattern type codes.
 pub(super) fn acl(codes: [i8; 4], principal: &str, name: &str, host: &str) -> String {
     let [permission, operation, resource, pattern] = codes;
     format!(
@@ -175,7 +179,7 @@ pub(super) fn acl(codes: [i8; 4], principal: &str, name: &str, host: &str) -> St
     )
 }
 
-/// The first items, with commas.
+/// Joins the first `ITEMS_MAX` items with commas.
 pub(super) fn listed(mut items: impl Iterator<Item = impl Display>) -> String {
     let mut texts: Vec<_> = items.by_ref().take(ITEMS_MAX).map(|item| item.to_string()).collect();
     texts.extend(items.next().map(|_| "and more".to_owned()));

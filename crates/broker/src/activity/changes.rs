@@ -1,4 +1,4 @@
-//! Pure. The changes of one request with their outcomes, from its response.
+//! Extracts a request's changes and their outcomes from the response. Performs no I/O.
 
 use ottla_metadata::ResourceType as ConfigType;
 use ottla_security::acl::{CLUSTER_NAME, Operation, ResourceType};
@@ -14,17 +14,17 @@ use super::asked::{Asked, CHANGES_MAX, acl, configuration, listed, quota_entity}
 use super::events::cut;
 use crate::authorization::{configured_resource, needed_on_cluster};
 
-/// Changes without their client.
+/// The changes in one request, not yet attributed to a client.
 #[derive(Debug)]
 pub(crate) struct Changes {
     api: ApiKey,
     events: Vec<Event>,
-    /// Changes that were made, beyond those in `events`.
+    /// Number of successful changes that did not fit in `events`.
     untold: usize,
 }
 
 impl Changes {
-    /// The changes that the controller has answered; none for APIs that change nothing.
+    /// Extracts the changes from a controller response. Read-only APIs yield no changes.
     pub(crate) fn of(api: ApiKey, asked: &Asked, response: &ResponseBody) -> Self {
         let mut changes = Self::new(api);
         changes.add_topics(asked, response);
@@ -34,7 +34,8 @@ impl Changes {
         changes
     }
 
-    /// Offsets are left out, so that the deletions which applications repeat are counted as repeats.
+    /// Omits the offsets, so that an application's recurring deletions collapse into one repeated
+    /// event.
     pub(crate) fn of_deleted_records(response: &DeleteRecordsResponse) -> Self {
         let mut changes = Self::new(ApiKey::DeleteRecords);
         for topic in &response.topics {
@@ -57,7 +58,8 @@ impl Changes {
         changes
     }
 
-    /// Resets of such a group are not told: on the wire they are the commits of a consumer that assigns itself.
+    /// Reports offset deletions only. On the wire, a consumer group's offset reset looks the same
+    /// as a commit from a consumer with manual assignment.
     pub(crate) fn of_deleted_offsets(group: &str, response: &OffsetDeleteResponse) -> Self {
         let mut changes = Self::new(ApiKey::OffsetDelete);
         for topic in &response.topics {
@@ -90,7 +92,8 @@ impl Changes {
         changes
     }
 
-    /// True for changes that applications make all day: Kafka Streams deletes the records that it has repartitioned.
+    /// Returns true for changes that applications make constantly. For example, Kafka Streams
+    /// purges its repartition topics.
     pub(super) fn are_routine(&self) -> bool {
         self.api == ApiKey::DeleteRecords
     }
@@ -123,7 +126,7 @@ impl Changes {
             }
             ResponseBody::DeleteTopics(response) => {
                 for topic in &response.responses {
-                    // A topic that was named by its id alone may stay without a name.
+                    // The name may be missing if the request identified the topic only by ID.
                     let name = topic.name.as_deref().unwrap_or_default();
                     self.add(ResourceType::Topic, name, "delete", topic.error_code);
                 }
@@ -257,7 +260,7 @@ impl Changes {
         }
     }
 
-    /// Adds one change for all partitions of a topic that have the same error code.
+    /// Adds one change for each set of a topic's partitions that share an error code.
     fn add_partitions(
         &mut self,
         resource: ResourceType,
@@ -273,7 +276,7 @@ impl Changes {
         }
     }
 
-    /// Adds the error of a whole request, if it has one.
+    /// Adds the top-level error, if there is one.
     fn add_failure(&mut self, words: &str, code: i16) {
         if code != 0 {
             self.add_to_cluster(words, code);
@@ -286,9 +289,9 @@ impl Changes {
 
     fn add(&mut self, resource: ResourceType, name: &str, words: &str, error_code: i16) {
         let missing = match ErrorCode::from_code(error_code) {
-            // Nothing was to be done, as clients expect when they make sure.
+            // A no-op, which is normal for clients that issue the request just in case.
             ErrorCode::TopicAlreadyExists | ErrorCode::ElectionNotNeeded => return,
-            // The client asks again by itself, at the right broker.
+            // The client automatically retries against the right broker.
             ErrorCode::NotController
             | ErrorCode::NotCoordinator
             | ErrorCode::CoordinatorLoadInProgress
@@ -321,8 +324,9 @@ impl Changes {
     }
 }
 
-/// The operation that the controller's authorizer demands, which may be on another node. `None` where the broker's own
-/// authorizer refuses, and has noted that.
+/// Returns the operation required by the controller's authorizer, which may run on another node.
+/// Returns `None` if the broker's own authorizer checks the API and has therefore already recorded
+/// the denial.
 fn needed_at_controller(api: ApiKey) -> Option<Operation> {
     match api {
         ApiKey::CreateTopics => Some(Operation::Create),

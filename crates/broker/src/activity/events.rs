@@ -1,16 +1,18 @@
-//! Pure. Events of one kind, the latest last. Memory is taken as they come, and the oldest give way.
+//! A bounded queue of events of one kind, oldest first. It grows on demand and evicts the oldest
+//! events when full. Performs no I/O.
 
 use std::collections::VecDeque;
 
 use ottla_wire::additions::{Event, NodeActivity};
 
-/// Events of one kind, and the bytes of their texts.
+/// Limits on the number of events of one kind and on the total size of their strings.
 const EVENTS_MAX: usize = 3000;
 const BYTES_MAX: usize = 512 << 10;
-/// Bytes of one text. The longest name of a topic fits.
+/// Maximum size of one string. The longest valid topic name fits.
 const TEXT_BYTES_MAX: usize = 256;
 
-/// An event is counted as a repeat of one among so many of the latest, unless that one is older than this.
+/// An event is a repeat if it equals one of the last `REPEAT_EVENTS_MAX` events and that event is
+/// at most `REPEAT_MS_MAX` old.
 const REPEAT_EVENTS_MAX: usize = 64;
 const REPEAT_MS_MAX: i64 = 5 * 60_000;
 
@@ -18,12 +20,12 @@ const REPEAT_MS_MAX: i64 = 5 * 60_000;
 pub(super) struct Events {
     kept: VecDeque<Event>,
     bytes: usize,
-    /// The last time of the latest one that gave way.
+    /// When the most recently evicted event last occurred.
     dropped_ms: i64,
 }
 
 impl Events {
-    /// Adds an event that has neither times nor a count yet.
+    /// Adds an event, filling in its timestamps and count.
     pub(super) fn add(&mut self, event: Event, now_ms: i64) {
         let repeats = |known: &Event| {
             now_ms.saturating_sub(known.last_ms) <= REPEAT_MS_MAX && is_same(known, &event)
@@ -49,7 +51,7 @@ impl Events {
     }
 }
 
-/// The start of a text, as far as it is kept.
+/// Truncates a string to `TEXT_BYTES_MAX`.
 pub(super) fn cut(text: &str) -> String {
     match text.len() <= TEXT_BYTES_MAX {
         true => text.to_owned(),

@@ -1,5 +1,5 @@
-//! The table of APIs in `docs/compatibility.md` matches the served APIs. `cargo xtask docs` writes it
-//! anew.
+//! Checks that the API table in `docs/compatibility.md` matches the supported APIs.
+//! `cargo xtask docs` regenerates the table.
 
 use std::fmt::Write as _;
 use std::path::Path;

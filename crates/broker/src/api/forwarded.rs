@@ -1,5 +1,5 @@
-//! Requests for the controller: forwarded as they came, and answered as it answers. Log levels are the
-//! broker's own and are not forwarded, nor are resources that the broker refuses by itself.
+//! Forwards requests to the controller and relays its responses. Log level changes, which are local
+//! to the broker, and resources that fail the broker's own validation are not forwarded.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +19,9 @@ use super::forwarded_errors::refuse;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Asks the controller. When it can't be reached the response to the request says so; `None` when that
-/// response has no field for an error, and the connection must end.
+/// Forwards a request to the controller. If the controller is unreachable, returns an error
+/// response. Returns `None` if the response has no error field, in which case the connection must
+/// be closed.
 pub(crate) async fn forwarded(
     broker: &Broker,
     context: &RequestContext,
@@ -47,7 +48,7 @@ pub(crate) async fn forwarded(
     ask(broker, context, request).await
 }
 
-/// Answers for the resources that this broker refuses, and forwards the others; each answer in its place.
+/// Rejects invalid resources locally, forwards the rest, and merges the results in request order.
 async fn alter_all(
     broker: &Broker,
     context: &RequestContext,
@@ -65,7 +66,7 @@ async fn alter_all(
     Some(ResponseBody::AlterConfigs(response))
 }
 
-/// As [`alter_all`]; the broker answers for its loggers too.
+/// Like [`alter_all`], but also handles this broker's loggers.
 async fn alter_incrementally(
     broker: &Broker,
     context: &RequestContext,
@@ -74,7 +75,7 @@ async fn alter_incrementally(
     let is_whole: Vec<bool> = request.resources.iter().map(|one| is_whole(&one.configs)).collect();
     let mut refused = take_refused_incremental(broker.node_id, &mut request);
     if !refused.is_empty() && !context.is_allowed_on_cluster(broker, Operation::AlterConfigs) {
-        // A missing permission is reported before errors in a broker's configuration.
+        // Authorization errors take precedence over errors in a broker's configuration.
         let is_broker = |kind| ResourceType::from_code(kind) == Some(ResourceType::Broker);
         for (at, answer) in &mut refused {
             if is_broker(answer.resource_type) && is_whole[*at] {
@@ -93,13 +94,14 @@ async fn alter_incrementally(
             other => return Some(other),
         }
     }
-    // Places are those in the request as it was when each resource was taken out.
+    // Each index refers to the request as it was when that resource was removed, so merge in
+    // reverse order of removal.
     let others = in_place(response.responses, unfollowed);
     response.responses = in_place(in_place(others, own), refused);
     Some(ResponseBody::IncrementalAlterConfigs(response))
 }
 
-/// True unless a value is missing, or a key comes twice.
+/// Returns true if no value is missing and no setting appears twice.
 fn is_whole(changes: &[AlterableConfig]) -> bool {
     const DELETE: i8 = 1;
     let names: BTreeSet<&str> = changes.iter().map(|change| &*change.name).collect();
@@ -107,7 +109,8 @@ fn is_whole(changes: &[AlterableConfig]) -> bool {
         && changes.iter().all(|change| change.value.is_some() || change.config_operation == DELETE)
 }
 
-/// As [`alter_all`], for quotas on addresses. Names are looked up only for clients that may set quotas.
+/// Like [`alter_all`], but for IP quotas. Host names are resolved only for clients that are
+/// authorized to set quotas.
 async fn alter_quotas(
     broker: &Broker,
     context: &RequestContext,
@@ -129,7 +132,7 @@ async fn alter_quotas(
     Some(ResponseBody::AlterClientQuotas(response))
 }
 
-/// Merges answers into the others, each at its place; the places rise.
+/// Inserts each result in `placed` into `others` at its index. The indexes must be ascending.
 pub(crate) fn in_place<Answer>(others: Vec<Answer>, placed: Vec<(usize, Answer)>) -> Vec<Answer> {
     let mut answers = Vec::with_capacity(others.len() + placed.len());
     let mut others = others.into_iter();

@@ -1,5 +1,5 @@
-//! The error responses of forwarded requests, when the controller can't be asked or the client may not ask. Each API
-//! has its own place for the error: at every item, or at the top.
+//! Error responses for forwarded requests, used when the controller is unreachable or the client is
+//! not authorized. Depending on the API, the error is set per item or at the top level.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,14 +34,15 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::access::delegation_token_requests::not_created;
 use super::node_errors::node_error;
 
-/// The message that refuses a change of access control lists.
+/// The error message for an ACL change when no authorizer is configured.
 const NO_AUTHORIZER: &str = "No Authorizer is configured.";
 
-/// The metadata log, which is no topic that a request can create.
+/// The metadata log's topic name, which clients cannot create.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// True when a request's time-out is over before it begins. Requests without a time-out are never late,
-/// nor are those that leave nothing for a controller to decide: they are answered at once.
+/// Returns true if a request's timeout has already expired on arrival. This never applies to
+/// requests without a timeout, or to requests that leave the controller nothing to do and so get an
+/// immediate response.
 pub(crate) fn has_no_time(request: &RequestBody) -> bool {
     let (timeout_ms, has_work) = match request {
         RequestBody::CreateTopics(request) => {
@@ -64,7 +65,7 @@ pub(crate) fn has_no_time(request: &RequestBody) -> bool {
     timeout_ms <= 0 && has_work
 }
 
-/// True when a topic is named once, by its name or its id and not by both.
+/// Returns true if at least one topic is listed exactly once, by name or by ID but not both.
 fn names_topics(request: &DeleteTopicsRequest) -> bool {
     let (by_id, by_name): (Vec<_>, Vec<_>) =
         request.topics.iter().partition(|topic| topic.topic_id != Uuid::ZERO);
@@ -73,17 +74,19 @@ fn names_topics(request: &DeleteTopicsRequest) -> bool {
     has_single(names.chain(&request.topic_names)) || has_single(ids)
 }
 
-/// True when a key occurs just once; repeated ones are refused by themselves.
+/// Returns true if at least one key occurs exactly once. Duplicates are rejected regardless of the
+/// timeout.
 fn has_single<Key: Ord>(keys: impl Iterator<Item = Key>) -> bool {
     let mut counts: BTreeMap<Key, usize> = BTreeMap::new();
     keys.for_each(|key| *counts.entry(key).or_default() += 1);
     counts.values().any(|count| *count == 1)
 }
 
-/// The response to `request` with the error `code`; `None` for a request that no controller decides.
+/// Builds the response to `request` with error `code`. Returns `None` for APIs that the controller
+/// does not handle.
 pub(crate) fn refuse(request: &RequestBody, version: i16, code: ErrorCode) -> Option<ResponseBody> {
     let message = match code {
-        // Kafka sends no message with it.
+        // Kafka sends no message with this error.
         ErrorCode::RequestTimedOut => None,
         ErrorCode::SecurityDisabled => Some(NO_AUTHORIZER.to_owned()),
         code => Some(code.message().to_owned()),
@@ -265,7 +268,7 @@ fn alter_client_quotas(
     AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() }.into()
 }
 
-/// Each user once.
+/// Builds one result per distinct user.
 fn alter_user_scram_credentials(
     request: &AlterUserScramCredentialsRequest,
     error_code: i16,
@@ -283,7 +286,7 @@ fn alter_user_scram_credentials(
     AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }.into()
 }
 
-/// Version 0 has an error only at each partition.
+/// Version 0 has only per-partition error codes.
 fn elect_leaders(
     request: &ElectLeadersRequest,
     version: i16,

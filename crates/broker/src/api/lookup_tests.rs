@@ -1,5 +1,5 @@
-//! ListOffsets, OffsetForLeaderEpoch, DeleteRecords, DescribeProducers, DescribeLogDirs and
-//! InitProducerId, against a broker on a memory disk.
+//! Tests of ListOffsets, OffsetForLeaderEpoch, DeleteRecords, DescribeProducers, DescribeLogDirs
+//! and InitProducerId against a broker with an in-memory disk.
 
 use std::sync::Arc;
 
@@ -33,7 +33,8 @@ fn put(fixture: &Fixture, topic: &str, records: Bytes) {
     fixture.partition(topic, 0).append(records, append(1)).expect("appended");
 }
 
-/// A batch with one record a timestamp, relative to the fixture's start.
+/// Builds a batch with one record per timestamp. Timestamps are relative to the fixture's start
+/// time.
 fn timed(timestamps: &[i64]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for timestamp in timestamps {
@@ -65,7 +66,8 @@ async fn offsets_are_found_by_time() {
     put(&fixture, "a", timed(&[10, 30]));
     put(&fixture, "a", timed(&[20, 15]));
     let none = ErrorCode::None;
-    // Version, topic, partition, timestamp, epoch; error, offset, timestamp, leader epoch.
+    // Input: version, topic, partition, timestamp, epoch. Expected: error, offset, timestamp,
+    // leader epoch.
     let cases = [
         ("the end", 10, "a", 0, -1, -1, none, 4, -1, 0),
         ("the start", 10, "a", 0, -2, -1, none, 0, -1, 0),

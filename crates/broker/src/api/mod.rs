@@ -1,12 +1,13 @@
-//! The APIs, one file each, named for the API.
+//! The API handlers. Each API has a file named after it.
 //!
 //! # Layout
-//! - [`records`], [`groups`], [`transactions`], [`configs`], [`cluster`], [`access`], [`shares`], [`telemetry`]: the
-//!   APIs by subject
-//! - [`forwarded`]: requests for the controller; `forwarded_errors`: responses when it can't be asked, or its client
-//!   may not ask; `node_errors`: those to nodes
-//! - `served`: the APIs of each kind of listener
-//! - [`response_limits`]: bounds on responses that are far larger than their request
+//! - [`records`], [`groups`], [`transactions`], [`configs`], [`cluster`], [`access`], [`shares`],
+//!   [`telemetry`]: the handlers, grouped by area
+//! - [`forwarded`]: requests forwarded to the controller
+//! - `forwarded_errors`: error responses for an unreachable controller or an unauthorized client
+//! - `node_errors`: error responses to other nodes
+//! - `served`: the APIs supported by each kind of listener
+//! - [`response_limits`]: limits on responses that are far larger than their request
 pub(crate) mod access;
 pub(crate) mod cluster;
 pub(crate) mod configs;

@@ -1,4 +1,5 @@
-//! Pure. Error responses to the requests that nodes send to controllers, each with its code at the top.
+//! Error responses to the requests that nodes send to controllers. All use a top-level error code.
+//! Performs no I/O.
 
 use ottla_wire::messages::{
     AllocateProducerIdsResponse, AlterPartitionResponse, AssignReplicasToDirsResponse,
@@ -8,7 +9,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ApiKey, ErrorCode};
 
-/// The response with an error; `None` for an API that nodes do not use among each other.
+/// Builds an error response. Returns `None` if `api` is not used between nodes.
 #[must_use]
 pub fn node_error(api: ApiKey, code: ErrorCode) -> Option<ResponseBody> {
     let error_code = code.code();

@@ -1,33 +1,34 @@
-//! Bounds on responses that are far larger than their request: a few bytes may name one thing again and
-//! again, each time for an answer of any size. The connection of such a request ends.
+//! Limits on response amplification. A small request can list the same resource many times and get
+//! a large result for each. The broker closes the connection when a request exceeds these limits.
 //!
-//! Names that are not repeated cost no more than the cluster holds, and have no bound here.
+//! Distinct existing resources are not limited here, because their cost is bounded by the size of
+//! the cluster's state.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// The most repeated names in one request. Kafka's clients repeat none.
+/// Maximum number of duplicate names in one request. Kafka's clients never send duplicates.
 const DUPLICATES_MAX: usize = 16;
 
-/// The most bytes of a response for repeated names and for resources that do not exist.
+/// Maximum response bytes spent on duplicate names and nonexistent resources.
 const RESPONSE_BUDGET_BYTES: usize = 64 << 20;
 
-/// Refuses requests that repeat too many names.
+/// Rejects a request that has too many duplicate names.
 ///
 /// # Errors
-/// The reason why the connection ends.
+/// Returns the reason for closing the connection.
 pub(crate) fn check_duplicates<Name: Hash + Eq>(
     names: impl IntoIterator<Item = Name>,
 ) -> Result<(), String> {
     let mut seen = HashSet::new();
     let again = names.into_iter().filter_map(|name| (!seen.insert(name)).then_some(())).count();
     match again > DUPLICATES_MAX {
-        true => Err(format!("a request that names things again {again} times")),
+        true => Err(format!("a request with {again} duplicate entries")),
         false => Ok(()),
     }
 }
 
-/// The bytes that a response may still take for repeated names and resources that do not exist.
+/// The remaining response bytes available for duplicate names and nonexistent resources.
 #[derive(Debug)]
 pub(super) struct ResponseBudget {
     left: usize,
@@ -39,10 +40,10 @@ impl ResponseBudget {
     }
 
     /// # Errors
-    /// The reason why the connection ends.
+    /// Returns the reason for closing the connection.
     pub(super) fn take(&mut self, bytes: usize) -> Result<(), String> {
         self.left = self.left.checked_sub(bytes).ok_or_else(|| {
-            format!("a request of few bytes for an answer of more than {RESPONSE_BUDGET_BYTES}")
+            format!("a small request whose response would exceed {RESPONSE_BUDGET_BYTES} bytes")
         })?;
         Ok(())
     }

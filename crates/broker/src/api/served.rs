@@ -1,16 +1,17 @@
-//! The APIs of each kind of listener.
+//! The APIs supported by each kind of listener.
 
 use ottla_wire::ApiKey;
 
 use crate::broker::Broker;
 
-/// False for those of [`SERVED`] that this broker has no use for: clients push metrics only where there is an exporter.
+/// Returns whether an API in [`SERVED`] is enabled. The client telemetry APIs require an exporter.
 pub(crate) fn is_served(broker: &Broker, api: ApiKey) -> bool {
     !matches!(api, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry)
         || broker.client_metrics.has_exporter()
 }
 
-/// The APIs that the broker forwards: their versions are those that the controller supports, too.
+/// The APIs that the broker forwards. It advertises only the versions that the controller also
+/// supports.
 pub(crate) const FORWARDED: &[ApiKey] = &[
     ApiKey::CreateTopics,
     ApiKey::DeleteTopics,
@@ -35,7 +36,7 @@ pub(crate) const FORWARDED: &[ApiKey] = &[
     ApiKey::UnregisterController,
 ];
 
-/// Every API that the broker's listeners serve, in the order of its number.
+/// Every API supported on broker listeners, sorted by API key.
 pub(crate) const SERVED: &[ApiKey] = &[
     ApiKey::Produce,
     ApiKey::Fetch,
@@ -118,7 +119,7 @@ pub(crate) const SERVED: &[ApiKey] = &[
     ApiKey::UnregisterController,
 ];
 
-/// The APIs that the controller's listeners serve.
+/// Every API supported on controller listeners.
 pub(crate) const SERVED_BY_CONTROLLER: &[ApiKey] = &[
     ApiKey::Fetch,
     ApiKey::SaslHandshake,

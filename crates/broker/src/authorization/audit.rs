@@ -1,6 +1,8 @@
-//! The audit log: Kafka's line for each decision about a client, under a log target of its own.
+//! The audit log, which records authorization decisions in Kafka's format under a separate log
+//! target.
 //!
-//! A client that repeats a refused action is logged once a second, so that others stay visible.
+//! Repeats of the same denial are logged once per second, so that they do not drown out other
+//! lines.
 
 use std::collections::hash_map::RandomState;
 use std::fmt;
@@ -16,43 +18,44 @@ use tracing::Level;
 use super::permissions::{Action, Client};
 use crate::activity::Activity;
 
-/// The log target, as operators name it.
+/// The log target that operators configure.
 const TARGET: &str = "ottla_audit";
 
-/// Time between two lines about the same refusal.
+/// Minimum interval between two lines for the same denial.
 const REPEAT_PAUSE: Duration = Duration::from_secs(1);
 
-/// Refusals that are recognized when they come again.
+/// Number of recent denials tracked to detect repeats.
 const SLOTS: usize = 256;
 
-/// True if allowed actions are logged too, and not refusals only.
+/// Returns true if allowed actions are logged in addition to denials.
 pub(super) fn has_allowed_actions() -> bool {
     tracing::enabled!(target: TARGET, Level::DEBUG)
 }
 
-/// The decisions of one authorizer.
+/// The audit log of one authorizer.
 #[derive(Debug, Default)]
 pub(super) struct AuditLog {
-    /// Number of refusals of what clients asked for.
+    /// Number of denials for resources that clients requested explicitly.
     refusals: AtomicU64,
     latest: Mutex<Vec<Option<Written>>>,
     hasher: RandomState,
-    /// `None` before a controller: the broker that has forwarded a change notes its refusal.
+    /// `None` on the controller side, because the forwarding broker records the denial.
     pub(super) activity: Option<Arc<Activity>>,
 }
 
-/// A refusal that was written into the log.
+/// A denial that was logged.
 #[derive(Clone, Copy, Debug)]
 struct Written {
     /// The hash of client and action.
     refusal: u64,
     at: Instant,
-    /// The number of times that it came again without a line.
+    /// Number of repeats suppressed since then.
     withheld: u64,
 }
 
 impl AuditLog {
-    /// Writes a decision. Refusals are INFO, unless the client did not ask for the resource.
+    /// Logs a decision. A denial is logged at INFO only if the client requested the resource
+    /// explicitly.
     pub(super) fn log(&self, client: Client<'_>, action: Action<'_>, verdict: &Verdict) {
         let line = Line { client, action, verdict };
         match (verdict.is_allowed, action.is_asked_for) {
@@ -77,12 +80,13 @@ impl AuditLog {
         }
     }
 
-    /// The number of refused actions of clients.
+    /// Returns the number of denied client actions.
     pub(super) fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }
 
-    /// The number of times that a refusal came without a line since its last one; `None` while it gets none.
+    /// Returns the number of suppressed repeats if the denial should be logged now, or `None` to
+    /// suppress it.
     fn take(&self, refusal: u64, now: Instant) -> Option<u64> {
         let mut latest = self.latest.lock();
         latest.resize(SLOTS, None);

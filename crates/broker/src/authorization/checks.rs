@@ -1,4 +1,4 @@
-//! The checks that handlers make of a request.
+//! Authorization checks for request handlers.
 
 use ottla_group_coordinator::VisibleTopics;
 use ottla_security::acl::{CLUSTER_NAME, Caller, Operation, ResourceType};
@@ -8,7 +8,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 impl RequestContext {
-    /// True if the client may do that to a resource.
+    /// Returns true if the client may perform `operation` on a resource.
     #[must_use]
     pub fn is_allowed(
         &self,
@@ -21,7 +21,8 @@ impl RequestContext {
         broker.permissions.allows(self.client(), action)
     }
 
-    /// True if the client may do that to a topic, which the request names `count` times.
+    /// Returns true if the client may perform `operation` on a topic that the request references
+    /// `count` times.
     #[must_use]
     pub fn is_allowed_on_topic(
         &self,
@@ -35,7 +36,7 @@ impl RequestContext {
         broker.permissions.allows(self.client(), action)
     }
 
-    /// True if the client may do that to a group.
+    /// Returns true if the client may perform `operation` on a group.
     #[must_use]
     pub fn is_allowed_on_group(
         &self,
@@ -46,13 +47,14 @@ impl RequestContext {
         self.is_allowed(broker, operation, ResourceType::Group, group_id)
     }
 
-    /// True if the client may do that to the cluster.
+    /// Returns true if the client may perform `operation` on the cluster.
     #[must_use]
     pub fn is_allowed_on_cluster(&self, broker: &Broker, operation: Operation) -> bool {
         self.is_allowed(broker, operation, ResourceType::Cluster, CLUSTER_NAME)
     }
 
-    /// True if the client may do that. It did not name this resource, so a refusal is not written to the audit log.
+    /// Like `is_allowed`, but for a resource that the client did not request explicitly. A denial
+    /// is not audited.
     #[must_use]
     pub fn may(
         &self,
@@ -65,19 +67,21 @@ impl RequestContext {
         broker.permissions.allows(self.client(), action)
     }
 
-    /// As [`RequestContext::may`], for the cluster.
+    /// Like [`RequestContext::may`], but for the cluster.
     #[must_use]
     pub fn may_on_cluster(&self, broker: &Broker, operation: Operation) -> bool {
         self.may(broker, operation, ResourceType::Cluster, CLUSTER_NAME)
     }
 
-    /// True if there can be a topic to which the client may write.
+    /// Returns true if the client may write to at least one topic, whether or not that topic
+    /// exists.
     pub(crate) fn may_write_somewhere(&self, broker: &Broker) -> bool {
         let (operation, resource) = (Operation::Write, ResourceType::Topic);
         broker.permissions.allows_some(self.client(), operation, resource)
     }
 
-    /// The operations that the client may do to a resource, one bit for each operation's code (KIP-430).
+    /// Returns the client's authorized operations on a resource, as a bit set indexed by operation
+    /// code (KIP-430).
     #[must_use]
     pub fn authorized_operations(
         &self,
@@ -88,7 +92,8 @@ impl RequestContext {
         broker.permissions.operations(self.client(), resource, name)
     }
 
-    /// As [`RequestContext::authorized_operations`], for the cluster: none for a client that may not describe it.
+    /// Like [`RequestContext::authorized_operations`], but for the cluster. The set is empty if the
+    /// client may not describe the cluster.
     pub(crate) fn operations_on_cluster(&self, broker: &Broker) -> i32 {
         match self.is_allowed_on_cluster(broker, Operation::Describe) {
             true => self.authorized_operations(broker, ResourceType::Cluster, CLUSTER_NAME),
@@ -96,7 +101,7 @@ impl RequestContext {
         }
     }
 
-    /// The topics that the client may describe, as of now.
+    /// Returns a filter for the topics that the client may describe under the current ACLs.
     pub(crate) fn visible_topics(&self, broker: &Broker) -> VisibleTopics {
         let Some(authorizer) = broker.permissions.authorizer() else {
             return VisibleTopics::default();

@@ -1,6 +1,8 @@
-//! The gate before the controller in this process: a client's request goes on without the parts that the client may
-//! not have decided. Requests come from this node's broker, in envelopes from others, or from the controller's
-//! listeners; the sender of each counts.
+//! Authorizes requests before they reach the controller in this process, and removes any
+//! unauthorized parts.
+//!
+//! Requests come from this node's broker, from other brokers in envelopes, or directly through a
+//! controller listener. In every case, the original client is the principal being authorized.
 
 use std::future::ready;
 use std::net::{IpAddr, Ipv4Addr};
@@ -21,28 +23,28 @@ use crate::api::cluster::described_acls;
 use crate::api::{has_no_time, refuse};
 use crate::forward::{ControllerAnswer, ControllerChannel, Requester};
 
-/// The committed metadata; `None` until this node has all of it.
+/// Returns the committed metadata, or `None` until this node has caught up.
 pub type CommittedMetadata = Box<dyn Fn() -> Option<Arc<MetadataImage>> + Send + Sync>;
 
-/// The controller in this process, behind the permissions of its clients.
+/// Wraps the controller in this process with authorization checks.
 pub struct Gate {
     controller: Arc<dyn ControllerChannel>,
     metadata: CommittedMetadata,
     permissions: Permissions,
     /// `delete.topic.enable`
     deletes_topics: bool,
-    /// Held while the permissions take over metadata.
+    /// Held while new metadata is published to `permissions`.
     publishing: Mutex<()>,
 }
 
-/// The checks of one request.
+/// Runs authorization checks for the sender of one request.
 pub(super) struct Sender<'a> {
     permissions: &'a Permissions,
     client: Client<'a>,
 }
 
 impl Gate {
-    /// A gate before `controller`, with the authorizer that the node's properties name.
+    /// Wraps `controller`, using the authorizer configured in the node's properties.
     #[must_use]
     pub fn new(
         controller: Arc<dyn ControllerChannel>,
@@ -57,7 +59,7 @@ impl Gate {
         Self { controller, metadata, permissions, deletes_topics, publishing }
     }
 
-    /// The response to a request that its sender may not make at all, `None` if it may.
+    /// Returns an error response if the sender may not use this API at all.
     #[must_use]
     pub fn refusal(
         &self,
@@ -78,7 +80,8 @@ impl Gate {
         Some(refusal.expect("every API that needs an operation has a response for errors"))
     }
 
-    /// The operations that a client may do to the cluster, for DescribeCluster; none if it may not describe it.
+    /// Returns a client's authorized operations on the cluster, for DescribeCluster. The set is
+    /// empty if the client may not describe the cluster.
     #[must_use]
     pub fn operations(&self, requester: Requester<'_>) -> i32 {
         let sender = self.sender(ApiKey::DescribeCluster, requester);
@@ -88,7 +91,7 @@ impl Gate {
         }
     }
 
-    /// The number of refused actions of clients; `None` without an authorizer.
+    /// Returns the number of denied client actions, or `None` if there is no authorizer.
     #[must_use]
     pub fn refusals(&self) -> Option<u64> {
         self.permissions.refusals()
@@ -101,8 +104,8 @@ impl Gate {
         }
     }
 
-    /// The error for a client that may not create, renew or expire a delegation token. Brokers check what they forward,
-    /// but a client may ask a controller itself.
+    /// Returns an error if the client may not create, renew or expire a delegation token. Brokers
+    /// check this before forwarding, but a client can also contact a controller directly.
     fn token_refusal(&self, request: &RequestBody, requester: Requester<'_>) -> Option<ErrorCode> {
         let created = match request {
             RequestBody::CreateDelegationToken(created) => Some(created),
@@ -122,7 +125,7 @@ impl Gate {
         (!is_allowed).then_some(ErrorCode::DelegationTokenAuthorizationFailed)
     }
 
-    /// Asks the controller, unless the client gives it no time.
+    /// Passes the request to the controller, unless its timeout has already expired.
     fn decide(
         &self,
         request: RequestBody,
@@ -165,7 +168,7 @@ impl ControllerChannel for Gate {
                 let authorizer = self.permissions.authorizer();
                 return answer(Ok(described_acls(authorizer.as_ref(), wanted).into()));
             }
-            // The controller refuses it to every client.
+            // The controller rejects this regardless of the client's permissions.
             RequestBody::DeleteTopics(_) if !self.deletes_topics => {
                 return self.controller.ask(request, version, requester);
             }
@@ -189,7 +192,7 @@ impl ControllerChannel for Gate {
 }
 
 impl Sender<'_> {
-    /// True if the sender may do that to a resource that it names.
+    /// Returns true if the sender may perform `operation` on a resource that it requested.
     pub(super) fn is_allowed(
         &self,
         operation: Operation,
@@ -199,7 +202,7 @@ impl Sender<'_> {
         self.allows(Action { operation, resource, name, count: 1, is_asked_for: true })
     }
 
-    /// True if the sender may do that. A refusal is not written to the audit log.
+    /// Like `is_allowed`, but a denial is not audited.
     pub(super) fn may(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
         self.allows(Action { operation, resource, name, count: 1, is_asked_for: false })
     }
@@ -209,7 +212,7 @@ impl Sender<'_> {
     }
 }
 
-/// The address that Kafka prints as `/127.0.0.1`.
+/// Parses an address in Kafka's format, such as `/127.0.0.1`.
 fn address(host: &str) -> IpAddr {
     let text = host.rsplit('/').next().unwrap_or_default();
     text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into())

@@ -1,13 +1,13 @@
-//! Pure. The APIs of a controller that a client may use as a whole or not at all.
+//! The controller APIs that are authorized as a whole by one cluster operation. Performs no I/O.
 
 use ottla_security::acl::Operation;
 use ottla_wire::ApiKey;
 
-/// The operation on the cluster that a request to a controller needs. `None` for APIs that are open to all, and for
-/// those whose resources are checked one by one.
+/// Returns the cluster operation that a controller API requires, or `None` if the API needs no
+/// authorization or is authorized per resource.
 pub(crate) const fn needed_on_cluster(api: ApiKey) -> Option<Operation> {
     Some(match api {
-        // The requests of nodes.
+        // Requests between nodes.
         ApiKey::Fetch
         | ApiKey::FetchSnapshot
         | ApiKey::Vote
@@ -34,7 +34,8 @@ pub(crate) const fn needed_on_cluster(api: ApiKey) -> Option<Operation> {
         | ApiKey::UnregisterController
         | ApiKey::AddRaftVoter
         | ApiKey::RemoveRaftVoter
-        // A broker describes the cluster to every client, a controller only to administrators.
+        // Any client may send this to a broker, but only administrators may send it to a
+        // controller.
         | ApiKey::DescribeCluster => Operation::Alter,
         ApiKey::AlterClientQuotas => Operation::AlterConfigs,
         _ => return None,

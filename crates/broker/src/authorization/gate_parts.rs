@@ -1,7 +1,8 @@
-//! Pure. Requests to a controller that may be permitted in part: each topic and each configured resource has
-//! permissions of its own. The refused ones are taken out, and their answers added to the controller's.
+//! Controller requests that are authorized per topic or per configuration resource. Unauthorized
+//! items are removed from the request, and their errors are merged into the controller's response.
+//! Performs no I/O.
 //!
-//! Names that come more than once are left to the controller, which refuses them, as in Kafka.
+//! As in Kafka, duplicate names are left for the controller to reject.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +26,7 @@ use crate::api::in_place;
 /// The name of the metadata log, which the controller refuses to create.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// The answers for the parts that were taken out of a request.
+/// The error results for the items that were removed from a request.
 #[derive(Debug)]
 pub(super) enum Refusals {
     CreateTopics {
@@ -35,12 +36,13 @@ pub(super) enum Refusals {
     },
     DeleteTopics(Vec<DeletableTopicResult>),
     CreatePartitions(Vec<CreatePartitionsTopicResult>),
-    /// Each with its place in the request.
+    /// Each result is paired with its index in the request.
     AlterConfigs(Vec<(usize, AlterConfigsResourceResponse)>),
     IncrementalAlterConfigs(Vec<(usize, IncrementalResponse)>),
 }
 
-/// Takes out of a request what its sender may not have decided. `None` for requests that are permitted as a whole.
+/// Removes unauthorized items from a request. Returns `None` for APIs that are not authorized per
+/// item.
 pub(super) fn take_refused(
     sender: &Sender<'_>,
     image: Option<&MetadataImage>,
@@ -59,7 +61,7 @@ pub(super) fn take_refused(
 }
 
 impl Refusals {
-    /// Adds the answers to the controller's response to the rest.
+    /// Merges the error results into the controller's response for the remaining items.
     pub(super) fn add_to(self, mut response: ResponseBody) -> ResponseBody {
         match (self, &mut response) {
             (
@@ -101,7 +103,7 @@ fn hide_configs(topic: &mut CreatableTopicResult) {
     topic.configs = Some(Vec::new());
 }
 
-/// The keys that occur just once.
+/// Returns the keys that occur exactly once.
 fn single<Key: Ord>(keys: impl Iterator<Item = Key>) -> impl Iterator<Item = Key> {
     let mut counts: BTreeMap<Key, usize> = BTreeMap::new();
     keys.for_each(|key| *counts.entry(key).or_default() += 1);
@@ -131,9 +133,9 @@ fn create_topics(sender: &Sender<'_>, request: &mut CreateTopicsRequest) -> Refu
     Refusals::CreateTopics { refused: refused.collect(), without_configs }
 }
 
-/// Takes out every topic that the sender may not delete, known or not: the controller decides on newer metadata, in which
-/// an unknown one may exist. Topics that the sender may not describe are refused whether they exist or not. The id of a
-/// topic is no secret, its name is.
+/// Removes every topic that the sender may not delete. This includes unknown topics, because they
+/// may exist in the controller's newer metadata. Topics that the sender may not describe get an
+/// authorization error whether or not they exist. Topic IDs are not secret, but topic names are.
 fn delete_topics(
     sender: &Sender<'_>,
     image: Option<&MetadataImage>,
@@ -143,7 +145,7 @@ fn delete_topics(
         return Vec::new();
     }
     let may = |operation, name: &str| sender.is_allowed(operation, ResourceType::Topic, name);
-    // Refusals of topics that do not exist are not written to the audit log.
+    // Denials for nonexistent topics are not audited.
     let can = |operation, name: &str| sender.may(operation, ResourceType::Topic, name);
     let has_topic = |name: &str| image.is_some_and(|image| image.topics.by_name(name).is_some());
     let refused = |name: Option<&str>, topic_id, code: ErrorCode| DeletableTopicResult {
@@ -237,7 +239,7 @@ fn incremental_alter_configs(
             allowed.push(resource);
             continue;
         };
-        // Apache Kafka refuses brokers elsewhere, without a message.
+        // Apache Kafka rejects broker resources on a different code path, which sets no message.
         let has_message = ConfigType::from_code(kind) != Some(ConfigType::Broker);
         let answer = IncrementalResponse {
             error_code: code.code(),
@@ -252,13 +254,14 @@ fn incremental_alter_configs(
     Refusals::IncrementalAlterConfigs(refused)
 }
 
-/// The error for a resource whose configuration the sender may not alter. Unknown types are the controller's to refuse.
+/// Returns an error if the sender may not alter a resource's configuration. Unknown resource types
+/// are left for the controller to reject.
 fn alteration_refusal(sender: &Sender<'_>, kind: i8, name: &str) -> Option<ErrorCode> {
     let (resource, name, code) = configured_resource(ConfigType::from_code(kind)?, name);
     (!sender.is_allowed(Operation::AlterConfigs, resource, name)).then_some(code)
 }
 
-/// The resource whose permissions count for a configuration, and the error of a refusal.
+/// Returns the ACL resource that governs a configuration resource, and the error code for a denial.
 pub(crate) fn configured_resource(kind: ConfigType, name: &str) -> (ResourceType, &str, ErrorCode) {
     match kind {
         ConfigType::Topic => (ResourceType::Topic, name, ErrorCode::TopicAuthorizationFailed),

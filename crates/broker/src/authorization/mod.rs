@@ -1,10 +1,13 @@
-//! Security of the broker: what clients may do.
+//! Authorization of client requests.
 //!
 //! # Layout
-//! - [`permissions`]: the authorizer beside the metadata; `remembered`: its latest decisions; `audit`: their log
-//! - `checks`: the checks that handlers make of a request
-//! - [`gate`]: requests for the controller, without the parts that their sender may not have decided;
-//!   `gate_parts`: those that are permitted in part; `gate_operations`: those that are permitted as a whole or not
+//! - [`permissions`]: the authorizer, kept in sync with the metadata
+//! - `remembered`: a cache of recently allowed actions
+//! - `audit`: the audit log
+//! - `checks`: authorization checks for request handlers
+//! - [`gate`]: authorizes requests to the controller
+//! - `gate_parts`: controller APIs that are authorized per item
+//! - `gate_operations`: controller APIs that are authorized as a whole
 mod audit;
 mod checks;
 pub mod gate;

@@ -1,6 +1,6 @@
-//! The permissions of clients: the configured authorizer beside the cluster's access control entries.
+//! Client permissions, as determined by the configured authorizer and the cluster's ACLs.
 //!
-//! Without an authorizer every client may do everything, and nothing is looked up.
+//! If there is no authorizer, every action is allowed without a lookup.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,50 +18,51 @@ use super::audit::{self, AuditLog};
 use super::remembered;
 use crate::activity::Activity;
 
-/// The client of a request.
+/// The client that sent a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Client<'a> {
-    /// `User:alice`.
+    /// For example, `User:alice`.
     pub principal: &'a str,
     pub address: IpAddr,
-    /// The API that it uses, for the audit log.
+    /// The request's API, for the audit log.
     pub api: ApiKey,
 }
 
-/// Something that a client wants to do.
+/// An operation on a resource.
 #[derive(Clone, Copy, Debug)]
 pub struct Action<'a> {
     pub operation: Operation,
     pub resource: ResourceType,
     pub name: &'a str,
-    /// The number of times that the request names the resource.
+    /// Number of times that the request references the resource.
     pub count: usize,
-    /// False where a refusal only shortens the answer: the client did not name this resource.
+    /// Whether the client requested this resource explicitly. If not, a denial only filters the
+    /// response.
     pub is_asked_for: bool,
 }
 
-/// The permissions of clients.
+/// Authorizes client actions.
 #[derive(Debug, Default)]
 pub struct Permissions {
-    /// `None` without an authorizer.
+    /// `None` if there is no authorizer.
     rules: Option<ArcSwap<Rules>>,
     audit: AuditLog,
 }
 
-/// The rules of one moment.
+/// An immutable snapshot of the authorization rules.
 #[derive(Debug)]
 struct Rules {
-    /// Distinguishes these rules from all others in the process.
+    /// Uniquely identifies this snapshot within the process.
     number: u64,
     authorizer: Authorizer,
     source: Source,
 }
 
-/// The source of an authorizer's entries.
+/// The source of an authorizer's ACLs.
 #[derive(Debug)]
 enum Source {
-    /// None yet. Until the metadata is there only super users are allowed anything; the authorizer that takes over
-    /// then may allow more.
+    /// The metadata has not been loaded yet, so only super users are allowed. Holds the authorizer
+    /// to use once it has been loaded, which may be more permissive.
     Awaited(Box<Authorizer>),
     Metadata(Security),
 }
@@ -74,10 +75,10 @@ impl Rules {
 }
 
 impl Permissions {
-    /// The permissions by a node's properties, without the cluster's entries.
+    /// Creates the permissions from a node's properties, without any ACLs yet.
     ///
     /// # Panics
-    /// The properties were not checked.
+    /// Panics if `super.users` is invalid. The properties must be validated first.
     #[must_use]
     pub fn new(properties: &Values) -> Self {
         let text = |name: &str| properties.get(name).map_or("", |value| value.trim());
@@ -94,19 +95,19 @@ impl Permissions {
         Self { rules: Some(ArcSwap::from_pointee(rules)), audit: AuditLog::default() }
     }
 
-    /// Has refusals noted in `activity`, too.
+    /// Also records denials in `activity`.
     pub(crate) fn noting(mut self, activity: Arc<Activity>) -> Self {
         self.audit.activity = Some(activity);
         self
     }
 
-    /// True if there is an authorizer.
+    /// Returns true if an authorizer is configured.
     #[must_use]
     pub fn are_checked(&self) -> bool {
         self.rules.is_some()
     }
 
-    /// Takes over the cluster's entries. Calls come one after the other.
+    /// Applies the cluster's current ACLs. Must not be called concurrently.
     pub fn publish(&self, security: &Security) {
         let Some(rules) = &self.rules else { return };
         let (known, nothing) = (rules.load_full(), Security::default());
@@ -127,7 +128,7 @@ impl Permissions {
         rules.store(Arc::new(Rules::new(authorizer, Source::Metadata(security.clone()))));
     }
 
-    /// Decides whether the client may do something, and writes the decision into the audit log.
+    /// Authorizes an action and writes the decision to the audit log.
     #[inline]
     #[must_use]
     pub fn allows(&self, client: Client<'_>, action: Action<'_>) -> bool {
@@ -137,13 +138,14 @@ impl Permissions {
         }
     }
 
-    /// The number of refused actions of clients; `None` without an authorizer.
+    /// Returns the number of denied client actions, or `None` if there is no authorizer.
     #[must_use]
     pub fn refusals(&self) -> Option<u64> {
         self.are_checked().then(|| self.audit.refusals())
     }
 
-    /// Decides whether there can be a resource of a type to which the client may do that.
+    /// Returns true if the client may perform `operation` on at least one possible resource of the
+    /// given type.
     #[must_use]
     pub fn allows_some(
         &self,
@@ -155,7 +157,8 @@ impl Permissions {
         rules.load().authorizer.authorize_by_resource_type(client.caller(), operation, resource)
     }
 
-    /// The operations that the client may do to a resource, one bit for each operation's code (KIP-430).
+    /// Returns the client's authorized operations on a resource, as a bit set indexed by operation
+    /// code (KIP-430).
     #[must_use]
     pub fn operations(&self, client: Client<'_>, resource: ResourceType, name: &str) -> i32 {
         match &self.rules {
@@ -166,7 +169,7 @@ impl Permissions {
         }
     }
 
-    /// The authorizer as it is now.
+    /// Returns a snapshot of the current authorizer.
     pub(crate) fn authorizer(&self) -> Option<Authorizer> {
         self.rules.as_ref().map(|rules| rules.load().authorizer.clone())
     }
@@ -194,13 +197,14 @@ impl<'a> Client<'a> {
     }
 }
 
-/// The entry of a record. One that only a newer version knows applies to nothing here, as in Kafka.
+/// Converts a metadata record to an ACL. As in Kafka, an ACL that only a newer version understands
+/// matches nothing.
 fn read(record: &AccessControlEntryRecord) -> Option<Acl> {
     let acl = Acl::from_record(record);
     if acl.is_none() {
         tracing::warn!(
             ?record,
-            "an ACL has codes that this version does not know: it has no effect here"
+            "ignoring an ACL with codes that this version does not recognize"
         );
     }
     acl
@@ -281,7 +285,7 @@ mod tests {
             (allow(3), true),
             (deny(2), false),
             (remove(Uuid::from_halves(1, 2)), true),
-            // The same entry with another effect.
+            // The same ACL ID with a different permission type.
             (allow(2), false),
             (allow(3), true),
             (remove(Uuid::ONE), false),

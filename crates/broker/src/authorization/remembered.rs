@@ -1,6 +1,7 @@
-//! The actions that were allowed lately, by thread: a busy client is not looked up among the entries for each request.
+//! A per-thread cache of recently allowed actions, which saves a busy client an ACL lookup on every
+//! request.
 //!
-//! An action is remembered with everything that the decision depends on, so it never needs to be forgotten.
+//! Each entry includes every input to the decision, so the cache never needs to be invalidated.
 
 use std::cell::RefCell;
 use std::hash::BuildHasher;
@@ -11,20 +12,20 @@ use ottla_security::acl::{Operation, ResourceType};
 
 use super::permissions::{Action, Client};
 
-/// Actions that a thread remembers.
+/// Number of cache entries per thread.
 const SLOTS: usize = 512;
 
-/// Longest principal and resource name together. Clients choose both.
+/// Maximum combined length of a cached principal and resource name. Both are client-controlled.
 const TEXT_BYTES_MAX: usize = 300;
 
 /// An allowed action.
 struct Allowed {
-    /// The rules that have allowed it.
+    /// Number of the rules snapshot that allowed the action.
     rules: u64,
     address: IpAddr,
     operation: Operation,
     resource: ResourceType,
-    /// Principal and resource name.
+    /// The principal followed by the resource name.
     text: Box<str>,
     principal_bytes: usize,
 }
@@ -33,7 +34,7 @@ thread_local! {
     static LATEST: RefCell<Vec<Option<Allowed>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// True if the action was allowed by the same rules before.
+/// Returns true if the same rules have already allowed this action.
 pub(super) fn is_allowed(rules: u64, client: Client<'_>, action: Action<'_>) -> bool {
     LATEST.with_borrow(|latest| {
         let known = latest.get(slot(client, action)).and_then(Option::as_ref);
@@ -49,7 +50,7 @@ pub(super) fn is_allowed(rules: u64, client: Client<'_>, action: Action<'_>) -> 
     })
 }
 
-/// Remembers an allowed action in place of another one.
+/// Caches an allowed action, replacing whatever was in its slot.
 pub(super) fn remember(rules: u64, client: Client<'_>, action: Action<'_>) {
     if client.principal.len() + action.name.len() > TEXT_BYTES_MAX {
         return;

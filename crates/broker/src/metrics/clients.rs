@@ -1,14 +1,16 @@
-//! Metrics that clients push (KIP-714), on their way to the metrics page and to a collector.
+//! Receives client metrics (KIP-714) and exports them to the metrics page and to an OTLP collector.
 //!
-//! A push is decompressed and read outside the lock, and so is the page written. Nothing here outlasts the process: a client
-//! that a broker does not know is taken in with its next request.
+//! Decompressing and parsing a push, and rendering the page, all happen outside the lock. Nothing
+//! is persisted: an unknown client is registered on its next request.
 //!
 //! # Layout
-//! - `client`: the sender of a request; `subscriptions`: the ones that it matches
-//! - `instances`: decisions about both APIs, and the instances that are remembered
+//! - `client`: the identity of a request's sender
+//! - `subscriptions`: matches clients against subscriptions
+//! - `instances`: tracks client instances and validates their requests
 //! - `protobuf`, `otlp`: the format of a push
-//! - `series`: the values of one client; `page`: those of all clients as families
-//! - `queue`: pushes that wait for the collector
+//! - `series`: the time series of one client
+//! - `page`: renders all clients' series as metric families
+//! - `queue`: pushes waiting to be sent to the collector
 
 mod client;
 mod instances;
@@ -44,10 +46,10 @@ use protobuf::Malformed;
 use series::Update;
 use subscriptions::Subscriptions;
 
-/// Bytes by which a push may grow through the attributes of its client.
+/// Maximum growth of a push when its client's attributes are added.
 const GROWTH_BYTES_MAX: usize = 1 << 20;
 
-/// The clients of one broker that push their metrics.
+/// The client telemetry state of one broker.
 pub struct ClientMetrics {
     /// `telemetry.max.bytes`.
     pub(crate) push_bytes_max: usize,
@@ -79,18 +81,19 @@ impl ClientMetrics {
         }
     }
 
-    /// True if pushes have a place to go. Only then are their APIs served.
+    /// Returns true if pushes can be exported anywhere. The telemetry APIs are enabled only in that
+    /// case.
     pub(crate) fn has_exporter(&self) -> bool {
         self.has_page || self.queue.is_some()
     }
 
-    /// The pushes that wait for the collector; `None` without one.
+    /// Returns the queue of pushes for the collector, or `None` if no collector is configured.
     #[must_use]
     pub fn queue(&self) -> Option<&Arc<ExportQueue>> {
         self.queue.as_ref()
     }
 
-    /// Takes the subscriptions of `image`, after one of them has changed.
+    /// Reloads the subscriptions from `image` after a change.
     pub(crate) fn publish(&self, image: &MetadataImage) {
         if self.has_exporter() {
             let subscriptions = Subscriptions::new(Subscription::all(image));
@@ -98,7 +101,7 @@ impl ClientMetrics {
         }
     }
 
-    /// Tells a client which metrics to push.
+    /// Returns the metrics that a client should push.
     pub(crate) fn subscribe(
         &self,
         client: &Client,
@@ -108,7 +111,7 @@ impl ClientMetrics {
         requested.inspect_err(|code| self.count_refusal(*code))
     }
 
-    /// Takes a push.
+    /// Validates and exports a push.
     pub(crate) fn push(
         &self,
         client: Client,
@@ -120,7 +123,7 @@ impl ClientMetrics {
         let mut update = Update::default();
         if !request.metrics.is_empty() {
             if self.export(&client, &admitted, &request.metrics, &mut update).is_err() {
-                tracing::debug!(client = ?client.id, "metrics refused: unreadable, or too large once decompressed");
+                tracing::debug!(client = ?client.id, "rejected client metrics: malformed, or too large once decompressed");
                 self.counters.unreadable.fetch_add(1, Ordering::Relaxed);
                 return Err(ErrorCode::InvalidRecord);
             }
@@ -131,8 +134,9 @@ impl ClientMetrics {
         Ok(())
     }
 
-    /// Reads a push into an update of the page, and queues it for the collector. Metrics that were not asked for stay off
-    /// the page, and nothing is forwarded of a client that was asked for none.
+    /// Parses a push into an update for the metrics page, and queues it for the collector.
+    /// Unrequested metrics are kept off the page. Nothing is forwarded if no metrics were requested
+    /// from the client.
     fn export(
         &self,
         client: &Client,
@@ -165,34 +169,34 @@ impl ClientMetrics {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Forgets the instance that came over a connection which has ended.
+    /// Removes the client instance of a closed connection.
     pub fn disconnected(&self, connection: u64) {
         if self.has_exporter() {
             self.instances.lock().disconnected(connection);
         }
     }
 
-    /// Writes Kafka's `client-metrics`, and the values of each client.
+    /// Writes Kafka's `client-metrics` group and each client's values.
     pub(crate) fn write(&self, metrics: &mut Families<'_>, now: Duration) -> fmt::Result {
         const PREFIX: &str = "kafka_server_client_metrics_";
         let (count, shown) = self.instances.lock().snapshot(millis(now));
-        let help = "Client instances that have asked for their subscription or pushed lately";
+        let help = "Client instances that recently requested a subscription or pushed metrics";
         metrics.gauge(&format!("{PREFIX}instance_count"), help, count)?;
         let Counters { throttled, unknown_subscriptions, exported, unreadable, left_out } =
             &self.counters;
         for (name, help, counter) in [
-            ("throttle", "Requests that came before their interval had passed", throttled),
+            ("throttle", "Requests throttled because the push interval had not elapsed", throttled),
             (
                 "unknown_subscription_request",
-                "Pushes for an old subscription",
+                "Pushes with a stale subscription ID",
                 unknown_subscriptions,
             ),
-            ("plugin_export", "Pushes that were taken", exported),
+            ("plugin_export", "Pushes accepted", exported),
             ("plugin_error", "Pushes that could not be read", unreadable),
         ] {
             metrics.counter(&format!("{PREFIX}{name}"), help, counter.load(Ordering::Relaxed))?;
         }
-        let help = "Pushed values for which this page had no room";
+        let help = "Pushed values omitted from this page because of size limits";
         metrics.counter("ottla_client_metrics_left_out", help, left_out.load(Ordering::Relaxed))?;
         if let Some(queue) = &self.queue {
             queue.write(metrics)?;
@@ -201,7 +205,7 @@ impl ClientMetrics {
     }
 }
 
-/// Whole milliseconds, in which Kafka and its clients compare intervals.
+/// Converts to whole milliseconds, the precision at which Kafka and its clients compare intervals.
 fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }

@@ -1,4 +1,4 @@
-//! Metrics of groups and transactions, gathered from their coordinators.
+//! Group and transaction metrics, collected from the coordinators.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use ottla_coordinator_runtime::metrics::Families;
 use ottla_coordinator_runtime::{GroupsSnapshot as Look, OffsetSnapshot, lag_behind};
 use ottla_replicas::ReplicaManager;
 
-/// States of each type of group, which have a metric also while no group is in them.
+/// For each group type, the states that are reported even when their count is zero.
 const GROUP_STATES: [(&str, &[&str]); 4] = [
     ("classic", &[]),
     ("consumer", &["empty", "assigning", "reconciling", "stable"]),
@@ -15,7 +15,7 @@ const GROUP_STATES: [(&str, &[&str]); 4] = [
     ("streams", &["empty", "notready", "assigning", "reconciling", "stable"]),
 ];
 
-/// Writes the numbers of groups and of their operations, and the lag of each group.
+/// Writes the group counts, the operation counts and each group's lag.
 pub(crate) fn groups(
     metrics: &mut Families<'_>,
     looks: &[Look],
@@ -58,7 +58,7 @@ fn counts(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
         .map(|(group_type, states)| ([("protocol", *group_type)], states.values().sum::<usize>()));
     metrics.gauges(&format!("{METRICS}group_count"), help, protocols)?;
     for (group_type, help) in [
-        ("consumer", "Groups of the consumer protocol by state"),
+        ("consumer", "Consumer protocol groups by state"),
         ("share", "Share groups by state"),
         ("streams", "Streams groups by state"),
     ] {
@@ -69,21 +69,21 @@ fn counts(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
     metrics.gauge(&format!("{PREFIX}numoffsets"), "Committed offsets", offsets)
 }
 
-/// Kafka has these as rates and counts; a rate is the growth of a counter.
+/// Writes the operation counters. Kafka also exposes rates, which can be derived from these.
 fn work(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
     let sum = |count: fn(&Look) -> u64| looks.iter().map(count).sum::<u64>();
     for (name, help, count) in [
         ("offset_commit", "Offsets committed", sum(|look| look.work.offset_commits)),
         ("offset_expiration", "Offsets expired", sum(|look| look.work.offset_expirations)),
-        ("offset_deletion", "Offsets deleted by hand", sum(|look| look.work.offset_deletions)),
+        ("offset_deletion", "Offsets deleted by an administrator", sum(|look| look.work.offset_deletions)),
         (
             "group_completed_rebalance",
-            "Rebalances of classic groups that were completed",
+            "Completed rebalances of classic groups",
             sum(|look| look.work.classic_rebalances),
         ),
         (
             "consumer_group_rebalance",
-            "Rebalances of groups of the consumer protocol",
+            "Rebalances of consumer protocol groups",
             sum(|look| look.work.consumer_rebalances),
         ),
         (
@@ -122,12 +122,12 @@ fn lag(metrics: &mut Families<'_>, looks: &[Look], partitions: &ReplicaManager) 
     });
     let help = "Records between a group's committed offset and the end of the partition";
     metrics.gauges("kafka_consumergroup_lag", help, lags)?;
-    let help = "Records that a group has not consumed of a topic";
+    let help = "Total lag of a group on a topic, in records";
     let lags = sums
         .iter()
         .map(|((group, topic), (lag, _))| ([("group", *group), ("topic", *topic)], *lag));
     metrics.gauges("kafka_consumergroup_lag_sum", help, lags)?;
-    let help = "Records a second that a group has consumed of a topic in the last minute";
+    let help = "Records per second that a group consumed from a topic over the last minute";
     let rates = sums.iter().map(|((group, topic), (_, millis))| {
         ([("group", *group), ("topic", *topic)], *millis as f64 / 1e3)
     });

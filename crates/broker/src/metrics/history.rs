@@ -1,4 +1,5 @@
-//! The broker's report of itself: a point a minute from its own counters, and notes for a person.
+//! The broker's self-report: one data point per minute from its own counters, plus notices for
+//! operators.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -14,23 +15,23 @@ use ottla_wire::additions::{Certificate, NodeReport, Point, ThrottledClient};
 use crate::broker::Broker;
 use crate::request::shortened;
 
-/// Interval of [`Broker::mark_traffic`]. Every second mark adds a point.
+/// Interval between calls to [`Broker::mark_traffic`]. Every other call adds a data point.
 pub const MARK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A day and two hours: the last two hours stand beside yesterday's.
+/// 26 hours, so that the last two hours can be compared with the same period yesterday.
 const POINTS_MAX: usize = 26 * 60;
-/// Notes of one kind in a report.
+/// Maximum number of notices of each kind in a report.
 const NOTES_MAX: usize = 50;
-/// Share of produce requests that are faster than a slow one.
+/// The reported quantile of produce latency.
 const SLOW_SHARE: f64 = 0.99;
 
-/// Looks up the certificates that the node's listeners show now.
+/// Returns the certificates that the node's listeners currently present.
 pub type CertificateSource = Box<dyn Fn() -> Vec<Certificate> + Send + Sync>;
 
-/// The points of a broker, and the marks from which the next one is counted.
+/// A broker's data points, and the baselines from which the next point is computed.
 #[derive(Debug)]
 pub(crate) struct History {
-    /// The older one first.
+    /// Oldest first.
     marks: [Mark; 2],
     is_point_due: bool,
     points: VecDeque<Point>,
@@ -38,7 +39,7 @@ pub(crate) struct History {
 
 #[derive(Debug)]
 struct Mark {
-    /// On the monotonic clock.
+    /// Monotonic time.
     at: Duration,
     write_times: Histogram,
 }
@@ -61,8 +62,8 @@ impl History {
 }
 
 impl Broker {
-    /// Sets the marks from which rates are counted, and every second time adds a point to the history. It may wait for
-    /// a disk.
+    /// Records the baselines for computing rates, and adds a data point to the history on every
+    /// other call. May block on disk I/O.
     pub fn mark_traffic(&self, now_ms: i64) {
         let is_point_due = self.history.lock().is_point_due;
         let point = is_point_due.then(|| {
@@ -76,7 +77,7 @@ impl Broker {
         self.history.lock().mark(Mark { at: self.monotonic(), write_times }, point);
     }
 
-    /// The history up to now, and the notes.
+    /// Returns the history and the current notices.
     pub(crate) fn node_report(&self) -> NodeReport {
         let history: Vec<Point> = self.history.lock().points.iter().copied().collect();
         let (stored_bytes, free_bytes) =
@@ -93,7 +94,8 @@ impl Broker {
         }
     }
 
-    /// Traffic since the older mark, without sizes.
+    /// Computes a data point from the traffic since the older baseline. The storage sizes are left
+    /// unset.
     fn point(&self, at_ms: i64) -> Point {
         let mut traffic = Traffic::default();
         for partition in self.replicas.all() {

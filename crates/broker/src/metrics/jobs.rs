@@ -1,20 +1,20 @@
-//! Background jobs that keep failing, in the form that clients and other nodes receive.
+//! Converts failing background jobs to the form that is sent to clients and other nodes.
 
 use ottla_supervision::{FailingJob, JobMonitor};
 use ottla_wire::additions::{JobFailure, JobFailures};
 
 use crate::broker::Broker;
 
-/// Subjects of one job that are named in a response.
+/// Maximum number of subjects listed per job in a response.
 const SUBJECTS_MAX: usize = 10;
 
-/// Longest name of a subject, in bytes. Clients choose the names of groups.
+/// Maximum length of a subject's name. Group names are client-controlled.
 const SUBJECT_BYTES_MAX: usize = 300;
 
 /// Looks up the failing jobs that the active controller reported in its last heartbeat response.
 pub type ControllerJobs = Box<dyn Fn() -> Vec<JobFailure> + Send + Sync>;
 
-/// The failing jobs of one node.
+/// Returns the failing jobs of one node.
 #[must_use]
 pub fn job_failures(monitor: &JobMonitor, node_id: i32) -> JobFailures {
     let jobs = monitor.failing().into_iter().map(|job| describe(job, node_id));
@@ -37,7 +37,8 @@ fn describe(job: FailingJob, node_id: i32) -> JobFailure {
 }
 
 impl Broker {
-    /// The failing jobs of this node and of the active controller, which clients cannot ask themselves.
+    /// Returns the failing jobs of this node and of the active controller, which clients cannot
+    /// query directly.
     pub(crate) fn job_failures(&self) -> JobFailures {
         let mut failures = job_failures(self.replicas.jobs(), self.node_id);
         if let Some(of_controller) = self.controller_jobs.get() {

@@ -1,4 +1,4 @@
-//! Metrics of snapshots and diskless topics, on a broker that has a store.
+//! Snapshot and diskless topic metrics, for brokers that have object storage.
 
 use std::fmt;
 
@@ -9,32 +9,32 @@ use super::partitions::by_topic_and_total;
 use super::remote::Family;
 
 const COUNTERS: [Family<LogStoreCounts>; 7] = [
-    ("ottla_remote_snapshots", "Snapshots of partitions written", |all| all.snapshots),
+    ("ottla_remote_snapshots", "Partition snapshots written", |all| all.snapshots),
     ("ottla_remote_snapshot_bytes", "Bytes uploaded for snapshots", |all| all.snapshot_bytes),
     ("ottla_remote_snapshot_errors", "Snapshots that failed", |all| all.snapshot_errors),
-    ("ottla_diskless_uploads", "Objects of the journal written", |all| all.uploads),
+    ("ottla_diskless_uploads", "Journal objects written", |all| all.uploads),
     ("ottla_diskless_upload_bytes", "Bytes uploaded for the journal", |all| all.upload_bytes),
-    ("ottla_diskless_upload_errors", "Uploads of the journal that failed", |all| all.upload_errors),
-    ("ottla_diskless_claim_errors", "Take-overs and claims that failed", |all| all.claim_errors),
+    ("ottla_diskless_upload_errors", "Journal uploads that failed", |all| all.upload_errors),
+    ("ottla_diskless_claim_errors", "Failovers and claims that failed", |all| all.claim_errors),
 ];
 
 /// Sums over the partitions that this broker leads.
 const TOPIC_GAUGES: [Family<StoredTopicReport>; 4] = [
-    ("partitions_taking_over", "Partitions that wait for their take-over", |one| one.taking_over),
-    ("partitions_unclaimed", "Diskless partitions that are not in the store yet", |one| {
+    ("partitions_taking_over", "Partitions waiting for failover to complete", |one| one.taking_over),
+    ("partitions_unclaimed", "Diskless partitions that are not in object storage yet", |one| {
         one.unclaimed
     }),
-    ("partitions_claimed", "Diskless partitions that are in the store", |one| one.claimed),
-    ("unjournaled_bytes", "Bytes that wait for the journal", |one| one.unjournaled_bytes),
+    ("partitions_claimed", "Diskless partitions that are in object storage", |one| one.claimed),
+    ("unjournaled_bytes", "Bytes waiting to be uploaded to the journal", |one| one.unjournaled_bytes),
 ];
 
-/// Writes the metrics of the work on the store, and of the topics that wait for it.
+/// Writes the object storage counters and the per-topic backlog gauges.
 pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fmt::Result {
     let Some(report) = replicas.log_store_report() else { return Ok(()) };
     for (name, help, count) in COUNTERS {
         metrics.counter(name, help, count(&report.counts))?;
     }
-    let (help, time) = ("Time that uploads of the journal took", report.counts.upload_time);
+    let (help, time) = ("Time spent on journal uploads", report.counts.upload_time);
     metrics.counter("ottla_diskless_upload_seconds", help, time.as_secs_f64())?;
     let values = |value: fn(&StoredTopicReport) -> u64| {
         report.by_topic.iter().map(move |(topic, one)| (&**topic, value(one)))
@@ -45,6 +45,6 @@ pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fm
     }
     let lags = || values(|one| one.snapshot_lag.as_secs());
     let series = by_topic_and_total(lags(), lags().map(|(_, lag)| lag).max().unwrap_or(0));
-    let help = "Greatest age that a change may have which the snapshots lack";
+    let help = "Upper bound on the age of any change that is not in a snapshot yet";
     metrics.gauges("ottla_remote_snapshot_lag_seconds", help, series)
 }

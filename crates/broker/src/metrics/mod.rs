@@ -1,18 +1,22 @@
-//! Metrics of this broker, with Kafka's meanings and the names that its JMX exporters give.
+//! Broker metrics, with Kafka's semantics and the names that its JMX exporters produce.
 //!
-//! Nothing is counted twice and nothing is locked on the hot path: partitions have their own counters,
-//! and a scrape adds them up. Series without a topic are the broker's totals, as in Kafka's
-//! `BrokerTopicMetrics`.
+//! The hot path counts each event once and takes no locks. Each partition has its own counters, and
+//! a scrape sums them. As in Kafka's `BrokerTopicMetrics`, series without a topic label are broker
+//! totals.
 //!
 //! # Layout
-//! - `partitions`: counters of partitions and fetch sessions
-//! - `remote`: tiered storage; `log_store`: snapshots and diskless topics
-//! - [`requests`]: requests of each API, and the time of their phases
-//! - `coordinators`: groups and transactions; `shares`: share groups; `quotas`: clients that have one
+//! - `partitions`: partitions and fetch sessions
+//! - `remote`: tiered storage
+//! - `log_store`: snapshots and diskless topics
+//! - [`requests`]: request counts and phase latencies per API
+//! - `coordinators`: groups and transactions
+//! - `shares`: share groups
+//! - `quotas`: clients that have a quota
 //! - [`clients`]: metrics that clients push
-//! - [`history`]: a point a minute, and notes for a person
+//! - [`history`]: one data point per minute, plus notices for operators
 //! - [`jobs`]: background jobs that keep failing
-//! - `text`: metrics that are gathered for a scrape; `per_thread`: counters that all requests share
+//! - `text`: the log cleaner, write-ahead logs and log loading
+//! - `per_thread`: counters sharded by thread
 pub mod clients;
 pub(crate) mod coordinators;
 pub mod history;

@@ -1,4 +1,4 @@
-//! Metrics of partitions and fetch sessions, added up for a scrape.
+//! Partition and fetch session metrics, summed at scrape time.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use ottla_coordinator_runtime::metrics::Families;
 use ottla_replicas::fetch_session::FetchSessions;
 use ottla_replicas::{Counts, ReplicaManager, Usage};
 
-/// One family of `BrokerTopicMetrics`: name, help, and the count it shows.
+/// A `BrokerTopicMetrics` family: name, help text and value accessor.
 type TopicFamily = (&'static str, &'static str, fn(&Counts) -> u64);
 
 const TOPIC_FAMILIES: [TopicFamily; 11] = [
@@ -29,7 +29,7 @@ const TOPIC_FAMILIES: [TopicFamily; 11] = [
     ("invalidmagicnumberrecords", "Batches of an unknown format", |counts| counts.invalid_magic),
 ];
 
-/// One gauge a partition: name, help, value.
+/// A per-partition gauge: name, help text and value accessor.
 type LogFamily = (&'static str, &'static str, fn(&Usage) -> i64);
 
 const LOG_FAMILIES: [LogFamily; 4] = [
@@ -41,7 +41,7 @@ const LOG_FAMILIES: [LogFamily; 4] = [
     }),
 ];
 
-/// A partition and its log's state when the scrape came by.
+/// A partition and the state of its log at scrape time.
 struct Seen {
     topic: Arc<str>,
     index: i32,
@@ -87,7 +87,8 @@ fn topics(
     Ok(())
 }
 
-/// The series of a family of `BrokerTopicMetrics`: the total has no label.
+/// Returns the series of a `BrokerTopicMetrics` family: an unlabeled total and one series per
+/// topic.
 pub(super) fn by_topic_and_total<'a>(
     topics: impl IntoIterator<Item = (&'a str, u64)>,
     total: u64,
@@ -117,17 +118,17 @@ fn replicas(metrics: &mut Families<'_>, partitions: &ReplicaManager, seen: &[See
         ("leadercount", "Partitions led", count(|usage| usage.is_leader)),
         (
             "underreplicatedpartitions",
-            "Led partitions with replicas out of sync",
+            "Leader partitions with out-of-sync replicas",
             count(|usage| usage.is_under_replicated),
         ),
         (
             "underminisrpartitioncount",
-            "Led partitions with fewer replicas in sync than min.insync.replicas",
+            "Leader partitions with fewer in-sync replicas than min.insync.replicas",
             count(|usage| usage.is_under_min_isr),
         ),
         (
             "atminisrpartitioncount",
-            "Led partitions that refuse producers once another replica leaves the in-sync set",
+            "Leader partitions with exactly min.insync.replicas in-sync replicas",
             count(|usage| usage.is_at_min_isr),
         ),
         ("offlinereplicacount", "Partitions whose log failed", partitions.offline_count()),
@@ -137,22 +138,22 @@ fn replicas(metrics: &mut Families<'_>, partitions: &ReplicaManager, seen: &[See
     }
     let (joined, left) = partitions.in_sync_changes();
     for (name, help, value) in [
-        ("isrexpands", "Replicas that joined in-sync sets of led partitions", joined),
-        ("isrshrinks", "Replicas that left in-sync sets of led partitions", left),
+        ("isrexpands", "Replicas that joined the ISR of partitions that this broker leads", joined),
+        ("isrshrinks", "Replicas that left the ISR of partitions that this broker leads", left),
     ] {
         metrics.counter(&format!("kafka_server_replicamanager_{name}"), help, value)?;
     }
     let lags = || seen.iter().filter_map(|each| Some((each, each.usage.lag?)));
     let most = lags().map(|(_, lag)| lag).max().unwrap_or(0).max(0);
-    let help = "Committed records that the most lagging replica here lacks";
+    let help = "Maximum lag of any follower replica on this broker, in committed records";
     metrics.gauge("kafka_server_replicafetchermanager_maxlag", help, most)?;
-    let help = "Committed records that a replica here lacks";
+    let help = "Lag of a follower replica on this broker, in committed records";
     let lags = lags().map(|(one, lag)| (one.labels(), lag));
     metrics.gauges("kafka_server_fetcherlagmetrics_consumerlag", help, lags)?;
     let offline = partitions.offline_directory_count();
     let help = "Log directories that can't be used";
     metrics.gauge("kafka_log_logmanager_offlinelogdirectorycount", help, offline)?;
-    // One gauge a directory, as Kafka's `LogDirectoryOffline`.
+    // One gauge per directory, like Kafka's `LogDirectoryOffline`.
     let help = "Whether a log directory can't be used";
     let offline = partitions.directory_conditions().map(|(path, is_offline)| {
         ([("logDirectory", path.display().to_string())], i64::from(is_offline))
@@ -168,5 +169,5 @@ fn sessions(metrics: &mut Families<'_>, fetch_sessions: &FetchSessions) -> fmt::
     let name = format!("{PREFIX}numincrementalfetchpartitionscached");
     metrics.gauge(&name, "Partitions of incremental fetch sessions", counts.partitions)?;
     let name = format!("{PREFIX}incrementalfetchsessionevictions");
-    metrics.counter(&name, "Sessions that gave way to others", counts.evictions)
+    metrics.counter(&name, "Incremental fetch sessions evicted", counts.evictions)
 }

@@ -1,9 +1,9 @@
-//! Counters that each thread has a copy of: threads that write to one copy wait for each other's caches.
+//! Counters that are sharded by thread to avoid cache line contention.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// The most copies of a value; more threads than this share them.
+/// Maximum number of copies of a value. Additional threads share the existing copies.
 const COPIES_MAX: usize = 8;
 
 static THREADS: AtomicUsize = AtomicUsize::new(0);
@@ -12,11 +12,11 @@ thread_local! {
     static OWN_COPY: usize = THREADS.fetch_add(1, Ordering::Relaxed) % COPIES_MAX;
 }
 
-/// A copy of a value for each thread that writes, made when it first does.
+/// One copy of a value per writing thread, allocated on first use.
 #[derive(Debug)]
 pub(super) struct PerThread<Value>([OnceLock<Box<CacheLines<Value>>>; COPIES_MAX]);
 
-/// A value that shares no line of the cache, nor the one that is fetched along with it.
+/// Pads a value so that it shares neither its cache line nor the adjacent prefetched line.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct CacheLines<Value>(Value);
@@ -28,18 +28,18 @@ impl<Value> Default for PerThread<Value> {
 }
 
 impl<Value: Default> PerThread<Value> {
-    /// The copy that this thread writes to.
+    /// Returns the current thread's copy.
     pub(super) fn own(&self) -> &Value {
         &self.0[OWN_COPY.with(|copy| *copy)].get_or_init(Box::default).0
     }
 
-    /// The copies of all threads.
+    /// Iterates over all threads' copies.
     pub(super) fn each(&self) -> impl Iterator<Item = &Value> {
         self.0.iter().filter_map(|copy| Some(&copy.get()?.0))
     }
 }
 
-/// A count that goes up in one thread and down perhaps in another.
+/// A count that can be incremented on one thread and decremented on another.
 #[derive(Debug, Default)]
 pub(crate) struct Gauge(PerThread<AtomicU64>);
 
@@ -52,7 +52,8 @@ impl Gauge {
         self.0.own().fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// The current count. One copy may be below zero; the sum only for a moment, while others count.
+    /// Returns the current count. An individual copy can be negative. The sum is negative only
+    /// briefly during concurrent updates, and is then reported as zero.
     pub(super) fn value(&self) -> u64 {
         let sum =
             self.0.each().fold(0u64, |sum, copy| sum.wrapping_add(copy.load(Ordering::Relaxed)));

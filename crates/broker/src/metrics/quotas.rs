@@ -1,4 +1,4 @@
-//! Metrics of clients that have a quota, as Kafka's `ClientQuotaManager` has them.
+//! Metrics for clients that have a quota, matching Kafka's `ClientQuotaManager`.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,16 +8,16 @@ use ottla_security::quota::ClientReport;
 
 use crate::quotas::Quotas;
 
-/// Writes the rates and delays of the clients that were counted lately.
+/// Writes the rates and throttle times of recently active clients.
 pub(crate) fn write(metrics: &mut Families<'_>, quotas: &Quotas, now: Duration) -> fmt::Result {
     type Value = fn(&ClientReport) -> f64;
     let produced = ("Produce", quotas.produced_bytes.report(now));
     let fetched = ("Fetch", quotas.fetched_bytes.report(now));
     let requested = ("Request", quotas.request_time.report(now));
-    let delay = "Delay after a client's last request, in ms";
+    let delay = "Throttle time after a client's last request, in ms";
     let families: [(&str, &str, &[_], Value); 3] = [
-        ("byte_rate", "Bytes a second of a client", &[&produced, &fetched], |one| one.rate),
-        ("request_time", "Share of a processor, in percent", &[&requested], |one| one.rate),
+        ("byte_rate", "A client's throughput, in bytes per second", &[&produced, &fetched], |one| one.rate),
+        ("request_time", "A client's request handling time, as a percentage of one CPU", &[&requested], |one| one.rate),
         ("throttle_time", delay, &[&produced, &fetched, &requested], |one| one.delay_ms as f64),
     ];
     for (name, help, kinds, value) in families {

@@ -1,4 +1,4 @@
-//! Metrics of tiered storage, on a broker that has it.
+//! Tiered storage metrics, for brokers that have it enabled.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,43 +11,43 @@ use super::partitions::by_topic_and_total;
 const TOPICS: &str = "kafka_server_brokertopicmetrics_";
 const MANAGER: &str = "kafka_log_remote_remotelogmanager_";
 
-/// One family: name, help, and the value that it shows.
+/// A metric family: name, help text and value accessor.
 pub(super) type Family<Source> = (&'static str, &'static str, fn(&Source) -> u64);
 
 const TOPIC_COUNTERS: [Family<RemoteCounts>; 10] = [
     ("remotefetchrequests", "Reads from remote storage", |counts| counts.fetch_requests),
     ("remotefetchbytes", "Bytes read from remote storage", |counts| counts.fetch_bytes),
     ("remotefetcherrors", "Reads from remote storage that failed", |counts| counts.fetch_errors),
-    ("remotecopyrequests", "Tries to copy a segment", |counts| counts.copy_requests),
+    ("remotecopyrequests", "Attempts to copy a segment", |counts| counts.copy_requests),
     ("remotecopybytes", "Bytes copied to remote storage", |counts| counts.copy_bytes),
     ("remotecopyerrors", "Copies that failed", |counts| counts.copy_errors),
-    ("remotedeleterequests", "Tries to delete a remote segment", |counts| counts.delete_requests),
+    ("remotedeleterequests", "Attempts to delete a remote segment", |counts| counts.delete_requests),
     ("remotedeleteerrors", "Deletions that failed", |counts| counts.delete_errors),
-    ("buildremotelogauxstaterequests", "Tries of followers to begin from the store", |counts| {
+    ("buildremotelogauxstaterequests", "Attempts by followers to bootstrap from remote storage", |counts| {
         counts.start_requests
     }),
-    ("buildremotelogauxstateerrors", "Starts from the store that failed", |counts| {
+    ("buildremotelogauxstateerrors", "Failed attempts to bootstrap from remote storage", |counts| {
         counts.start_errors
     }),
 ];
 
 /// Sums over the partitions that this broker leads.
 const TOPIC_GAUGES: [Family<RemotePartitionReport>; 7] = [
-    ("remotecopylagbytes", "Bytes of closed segments that are not remote", |one| {
+    ("remotecopylagbytes", "Bytes of closed segments not yet copied to remote storage", |one| {
         one.status.copy_lag_bytes
     }),
-    ("remotecopylagsegments", "Closed segments that are not remote", |one| {
+    ("remotecopylagsegments", "Closed segments not yet copied to remote storage", |one| {
         one.status.copy_lag_segments
     }),
-    ("remotedeletelagbytes", "Bytes of remote segments that are to be deleted", |one| {
+    ("remotedeletelagbytes", "Bytes of remote segments awaiting deletion", |one| {
         one.status.delete_lag_bytes
     }),
-    ("remotedeletelagsegments", "Remote segments that are to be deleted", |one| {
+    ("remotedeletelagsegments", "Remote segments awaiting deletion", |one| {
         one.status.delete_lag_segments
     }),
     ("remotelogmetadatacount", "Remote segments", |one| one.status.segments),
     ("remotelogsizebytes", "Bytes of remote segments", |one| one.status.remote_bytes),
-    ("remotelogsizecomputationtime", "Nanoseconds that it took to add them up", |one| {
+    ("remotelogsizecomputationtime", "Time taken to compute the remote log size, in nanoseconds", |one| {
         one.status_time.as_nanos() as u64
     }),
 ];
@@ -55,12 +55,12 @@ const TOPIC_GAUGES: [Family<RemotePartitionReport>; 7] = [
 const PARTITION_GAUGES: [Family<RemotePartitionReport>; 3] = [
     (
         "kafka_log_remote_remotelogmanager_retentionsizeinpercent",
-        "Size of a tiered log in percent of retention.bytes",
+        "Size of a tiered log as a percentage of retention.bytes",
         |one| one.retention_percent,
     ),
     (
         "kafka_log_remote_remotelogmanager_localretentionsizeinpercent",
-        "Size of a tiered log on the disk in percent of local.retention.bytes",
+        "Local size of a tiered log as a percentage of local.retention.bytes",
         |one| one.local_retention_percent,
     ),
     (
@@ -70,7 +70,7 @@ const PARTITION_GAUGES: [Family<RemotePartitionReport>; 3] = [
     ),
 ];
 
-/// Writes the metrics of topics and partitions in remote storage, and of the work on them.
+/// Writes the tiered storage metrics for topics, partitions and background tasks.
 pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fmt::Result {
     let Some(report) = replicas.remote_report() else { return Ok(()) };
     for (name, help, count) in TOPIC_COUNTERS {
@@ -97,15 +97,15 @@ pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fm
 
 fn work(metrics: &mut Families<'_>, report: &RemoteReport) -> fmt::Result {
     const READERS: &str = "kafka_log_remote_remotestoragethreadpool_remotelogreader";
-    let help = "Share of the places for copying and expiry that are free, from 0 to 1";
+    let help = "Fraction of copy and expiration task slots that are idle, from 0 to 1";
     let name = format!("{MANAGER}remotelogmanagertasksavgidlepercent");
     metrics.gauge(&name, help, report.tasks_idle)?;
-    let help = "Share of the places for remote reads that are free, from 0 to 1";
+    let help = "Fraction of remote read slots that are idle, from 0 to 1";
     metrics.gauge(&format!("{READERS}avgidlepercent"), help, report.readers_idle)?;
-    let help = "Remote reads that wait for their turn";
+    let help = "Queued remote reads";
     metrics.gauge(&format!("{READERS}taskqueuesize"), help, report.waiting_reads)?;
     for (name, help, time) in [
-        ("remotelogreaderfetch", "Time that remote reads took", report.read_time),
+        ("remotelogreaderfetch", "Time spent on remote reads", report.read_time),
         ("remote_fetch_throttle", "Time that reads waited for their quota", report.fetch_throttled),
         ("remote_copy_throttle", "Time that copies waited for their quota", report.copy_throttled),
     ] {

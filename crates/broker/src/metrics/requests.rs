@@ -1,8 +1,9 @@
-//! Metrics of requests, by API: counts, the time of each phase, closed connections.
+//! Request metrics per API: counts, phase latencies and closed connections.
 //!
-//! Kafka's phases: *queue* until a request's turn, *local* while the broker works on it, *remote* while
-//! it waits (a long poll, a commit), *throttle* while it is held back, *response queue* and *send* on its
-//! way out. Plain counters, each with a copy a thread: a phase costs a few relaxed additions.
+//! The phases are Kafka's: *queue* until processing starts, *local* while the broker processes the
+//! request, *remote* while it waits for a long poll or a commit, *throttle* while a quota delays
+//! it, and finally *response queue* and *send*. The counters are sharded by thread, so recording a
+//! phase costs a few relaxed atomic additions.
 
 use std::fmt;
 use std::future::Future;
@@ -42,7 +43,7 @@ impl Phase {
         Self::Send,
     ];
 
-    /// The metric's name, after Kafka's `RequestMetrics`.
+    /// Returns the metric name, modeled on Kafka's `RequestMetrics`.
     const fn name(self) -> &'static str {
         match self {
             Self::Total => "kafka_network_request_total_time_seconds",
@@ -57,13 +58,13 @@ impl Phase {
 
     const fn help(self) -> &'static str {
         match self {
-            Self::Total => "Time from a request's turn to its answer, waiting included.",
-            Self::Queue => "Time from a request's arrival to its turn.",
+            Self::Total => "Time from the start of processing to the response, including waits.",
+            Self::Queue => "Time from a request's arrival to the start of processing.",
             Self::Local => "Time the broker worked on a request.",
             Self::Remote => "Time a request waited for records, members or replicas.",
-            Self::Throttle => "Time a request was held back for a quota.",
-            Self::ResponseQueue => "Time from an answer to its turn to be sent.",
-            Self::Send => "Time an answer took to be sent.",
+            Self::Throttle => "Time a request was throttled by a quota.",
+            Self::ResponseQueue => "Time a response was queued before being sent.",
+            Self::Send => "Time taken to send a response.",
         }
     }
 }
@@ -117,7 +118,7 @@ impl Default for RequestMetrics {
     }
 }
 
-/// Counts a request as in progress, until it is dropped.
+/// A guard that counts a request as in progress until the guard is dropped.
 #[derive(Debug)]
 pub(crate) struct InProgress<Counter: Deref<Target = Gauge> = Arc<Gauge>>(Counter);
 
@@ -134,19 +135,21 @@ impl<Counter: Deref<Target = Gauge>> Drop for InProgress<Counter> {
     }
 }
 
-/// The time that a request has taken before its response was known.
+/// The timing of a request whose response is not ready yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spent {
-    /// The time at which its turn came.
+    /// Monotonic time at which processing started.
     begun: Duration,
-    /// The time that the broker worked on it.
+    /// Processing time, excluding waits.
     local: Duration,
 }
 
-/// The time that the broker has worked on a request, known while it still does. Waits are left out.
+/// A request's processing time so far, excluding waits. It can be read while the handler is
+/// running.
 #[derive(Debug, Default)]
 pub(crate) struct WorkTime {
-    /// Nanoseconds on the monotonic clock at which the work would have begun, had it not been interrupted.
+    /// Monotonic time, in nanoseconds, at which processing would have started if it had never been
+    /// interrupted.
     since: AtomicU64,
 }
 
@@ -157,20 +160,20 @@ impl Clone for WorkTime {
 }
 
 impl WorkTime {
-    /// Goes on at `now` after so much work.
+    /// Resumes timing at `now`, with `worked` already accumulated.
     fn resume(&self, now: Duration, worked: Duration) {
         let since = now.saturating_sub(worked);
         self.since.store(u64::try_from(since.as_nanos()).unwrap_or(0), Ordering::Relaxed);
     }
 
-    /// The time up to `now`, at which the broker works on the request.
+    /// Returns the processing time up to `now`. Valid only while the handler is running.
     pub fn until(&self, now: Duration) -> Duration {
         now.saturating_sub(Duration::from_nanos(self.since.load(Ordering::Relaxed)))
     }
 }
 
 impl RequestMetrics {
-    /// Runs a request, and measures how long it was worked on and how long it waited.
+    /// Runs a request handler and measures its processing time and wait time.
     pub(crate) async fn timed(
         &self,
         api: ApiKey,
@@ -207,7 +210,7 @@ impl RequestMetrics {
         answer
     }
 
-    /// Notes a request whose answer is known, at `now`.
+    /// Records a request that completed at `now`.
     pub(crate) fn answered(&self, api: ApiKey, spent: Spent, now: Duration, outcome: &Outcome) {
         let Some(meter) = self.meter(api.number()) else { return };
         let total = now.saturating_sub(spent.begun);
@@ -226,14 +229,14 @@ impl RequestMetrics {
         }
     }
 
-    /// Adds a phase of a request, by its API's number. Unknown numbers are ignored.
+    /// Records the duration of a request phase. Unknown API keys are ignored.
     pub fn add(&self, api: i16, phase: Phase, took: Duration) {
         if let Some(meter) = self.meter(api) {
             meter.note(phase, took);
         }
     }
 
-    /// A copy of the total times of an API's requests so far.
+    /// Returns a snapshot of an API's total time histogram.
     pub(crate) fn total_times(&self, api: ApiKey) -> Histogram {
         let sum = Histogram::default();
         let copies = usize::try_from(api.number()).ok().and_then(|at| self.meters.get(at));
@@ -248,7 +251,7 @@ impl RequestMetrics {
         Some(meters.own())
     }
 
-    /// Writes the counters, APIs without requests left out.
+    /// Writes the metrics, omitting APIs that have had no requests.
     pub fn write(&self, metrics: &mut Families<'_>) -> fmt::Result {
         let sum = |api: &ApiKey| {
             let shards = self.meters.get(usize::try_from(api.number()).ok()?)?;
@@ -258,14 +261,15 @@ impl RequestMetrics {
         let seen: Vec<(ApiKey, Meter)> =
             sums.filter(|(_, meter)| meter.count.load(Ordering::Relaxed) > 0).collect();
         for (_, meter) in &seen {
-            // Most requests are not held back, and do not pay for that metric.
+            // Unthrottled requests skip this histogram to save time, so add their zero samples
+            // here.
             let throttled = &meter.phases[Phase::Throttle as usize];
             let count = meter.count.load(Ordering::Relaxed);
             throttled.add_nothing(count.saturating_sub(throttled.count()));
         }
         let counters: [(&str, &str, fn(&Meter) -> &AtomicU64); 3] = [
             ("kafka_network_requests", "Requests answered.", |meter| &meter.count),
-            ("kafka_network_requests_closed", "Requests that ended their connection.", |meter| {
+            ("kafka_network_requests_closed", "Requests that caused their connection to be closed.", |meter| {
                 &meter.closed
             }),
             ("kafka_network_response_bytes", "Bytes of responses.", |meter| &meter.response_bytes),
@@ -278,7 +282,7 @@ impl RequestMetrics {
             metrics.counters(name, help, seen.iter().map(count))?;
         }
         let name = "kafka_network_requestchannel_requestqueuesize";
-        metrics.gauge(name, "Requests that are being answered.", self.in_progress.value())?;
+        metrics.gauge(name, "Requests in progress.", self.in_progress.value())?;
         for phase in Phase::ALL {
             let times =
                 seen.iter().map(|(api, meter)| (labels(api), &meter.phases[phase as usize]));

@@ -1,4 +1,4 @@
-//! Metrics of share groups on the leaders of their partitions.
+//! Share group metrics on the partition leader.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use ottla_coordinator_runtime::metrics::Families;
 
 use crate::shares::{DeadLetterWriter, ShareGroups};
 
-/// Writes the numbers of sessions, of acknowledgements, of records in flight and of dead letters.
+/// Writes the counts of sessions, acknowledgments, in-flight records and dead-letter records.
 pub(crate) fn write(
     metrics: &mut Families<'_>,
     groups: &ShareGroups,
@@ -24,14 +24,14 @@ pub(crate) fn write(
     )?;
     let (written, failed) = dead_letters.counts();
     let name = format!("{GROUPS}deadletterqueuerecordcount");
-    metrics.counter(&name, "Dead letters that this broker has written", written)?;
+    metrics.counter(&name, "Dead-letter records that this broker has written", written)?;
     let name = format!("{GROUPS}deadletterqueuefailedrecordcount");
-    metrics.counter(&name, "Records that were archived without their dead letter", failed)?;
+    metrics.counter(&name, "Records archived without being written to the dead-letter queue", failed)?;
     let (sessions, partitions) = groups.session_counts();
     let name = format!("{SESSIONS}sharesessionscount");
     metrics.gauge(&name, "Members of share groups that fetch from this broker", sessions)?;
     let name = format!("{SESSIONS}sharepartitionscount");
-    metrics.gauge(&name, "Partitions that those members fetch", partitions)?;
+    metrics.gauge(&name, "Partitions in share sessions", partitions)?;
     let counts = groups.in_flight().into_iter().map(|(leader, count)| {
         let partition = leader.partition();
         let labels = [

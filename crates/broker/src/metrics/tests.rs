@@ -1,4 +1,4 @@
-//! The page of metrics.
+//! Tests of the metrics page.
 
 use ottla_wire::codec::Message as _;
 use ottla_wire::messages::OffsetCommitRequest;
@@ -46,7 +46,7 @@ async fn the_page_has_metrics_of_requests_groups_and_the_cleaner() {
     fixture.create("a", 1, &[]);
     fixture.create("__consumer_offsets", 1, &[]);
     fixture.partition("a", 0).append(batch(&["x", "y", "z"]), append(1)).expect("appended");
-    // An offset commit of group "g" for a-0 at 1, version 8, as it comes over the wire.
+    // A version 8 request in which group "g" commits offset 1 for a-0.
     let request = OffsetCommitRequest {
         group_id: "g".to_owned(),
         generation_id_or_member_epoch: -1,
@@ -68,7 +68,7 @@ async fn the_page_has_metrics_of_requests_groups_and_the_cleaner() {
         let outcome = fixture.broker.handle(&connection, frame.clone().freeze()).await;
         assert!(matches!(outcome, crate::Answer::Now(crate::Outcome::Reply { .. })), "{outcome:?}");
         let page = crate::fixture::metrics(&fixture).await;
-        // The coordinator loads first.
+        // The coordinator has to load first.
         if !page.contains("kafka_consumergroup_lag{") {
             tokio::task::yield_now().await;
             continue;

@@ -1,4 +1,4 @@
-//! Metrics that are gathered for a scrape: the cleaner, the journals, logs that are being opened.
+//! Metrics collected at scrape time for the log cleaner, the write-ahead logs and log loading.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,12 +14,12 @@ pub(crate) fn cleaner(metrics: &mut Families<'_>, report: &Report) -> fmt::Resul
     let mut one = |name: &str, help: &str, value: i64| metrics.gauge(name, help, value);
     one(
         &format!("{CLEANER}max_buffer_utilization_percent"),
-        "The fullest map of keys in the cleaner threads' last runs",
+        "Highest offset map utilization in the cleaner threads' last runs",
         report.buffer_utilization_percent,
     )?;
     one(
         &format!("{CLEANER}cleaner_recopy_percent"),
-        "Bytes written for a hundred read in the cleaner threads' last runs",
+        "Bytes written as a percentage of bytes read in the cleaner threads' last runs",
         report.recopy_percent,
     )?;
     one(
@@ -29,19 +29,19 @@ pub(crate) fn cleaner(metrics: &mut Families<'_>, report: &Report) -> fmt::Resul
     )?;
     one(
         &format!("{CLEANER}max_compaction_delay_secs"),
-        "By how much max.compaction.lag.ms is missed",
+        "Longest compaction delay beyond max.compaction.lag.ms",
         report.compaction_delay_secs,
     )?;
     let dead = i64::try_from(report.dead_threads).unwrap_or(i64::MAX);
     one(&format!("{CLEANER}deadthreadcount"), "Cleaner threads that have died", dead)?;
     one(
         &format!("{KEEPER}max_dirty_percent"),
-        "The largest share of a log that is not cleaned",
+        "Highest dirty percentage of any log",
         report.dirty_percent,
     )?;
     one(
         &format!("{KEEPER}time_since_last_run_ms"),
-        "Time since the cleaner last looked at the logs",
+        "Time since the cleaner last ran",
         report.since_last_run_ms,
     )?;
     let all = || report.uncleanable.iter().map(|(path, one)| ([("logDirectory", &**path)], one));
@@ -53,7 +53,7 @@ pub(crate) fn cleaner(metrics: &mut Families<'_>, report: &Report) -> fmt::Resul
     metrics.gauges(&name, "Bytes of logs that can't be cleaned", bytes)
 }
 
-/// Writes the metrics of the journals behind `ottla.durability=fsync`.
+/// Writes the metrics of the write-ahead logs used by `ottla.durability=fsync`.
 pub(crate) fn journals(metrics: &mut Families<'_>, partitions: &ReplicaManager) -> fmt::Result {
     let all = || {
         partitions.journal_stats().map(|(directory, stats, took)| {
@@ -65,21 +65,21 @@ pub(crate) fn journals(metrics: &mut Families<'_>, partitions: &ReplicaManager) 
         let series = all().map(|(labels, stats, took)| (labels, value(&stats, took)));
         metrics.counters(&format!("ottla_log_journal_{name}"), help, series)
     };
-    let help = "Commits to the journal, each of which waited for the disk once";
+    let help = "Write-ahead log commits, each with one disk sync";
     counter("commits", help, &|stats, _| stats.commits as f64)?;
-    let help = "Appends and other changes of logs in those commits";
+    let help = "Appends and other log changes committed to the write-ahead log";
     counter("entries", help, &|stats, _| stats.entries as f64)?;
-    counter("bytes", "Bytes written to the journal", &|stats, _| stats.bytes as f64)?;
-    let help = "Time that commits took, most of it waiting for the disk";
+    counter("bytes", "Bytes written to the write-ahead log", &|stats, _| stats.bytes as f64)?;
+    let help = "Time spent on write-ahead log commits, mostly waiting for the disk";
     counter("commit_seconds", help, &|_, took| took.as_secs_f64())?;
-    let help = "How often every file was needed, so that commits waited for segments";
+    let help = "Times that the write-ahead log was full and commits waited for segment flushes";
     counter("full_waits", help, &|stats, _| stats.waits as f64)?;
-    let help = "Files with records that their segments may not have on disk";
+    let help = "Write-ahead log files with records that may not be flushed to their segments yet";
     let needed = all().map(|(labels, stats, _)| (labels, stats.files_needed as f64));
     metrics.gauges("ottla_log_journal_files_needed", help, needed)
 }
 
-/// Writes the numbers of logs and segments that are still to be opened since the start.
+/// Writes the number of logs and segments that remain to be loaded after startup.
 pub(crate) fn loading(metrics: &mut Families<'_>, partitions: &ReplicaManager) -> fmt::Result {
     const PREFIX: &str = "kafka_log_logmanager_";
     let all = || {
@@ -90,7 +90,7 @@ pub(crate) fn loading(metrics: &mut Families<'_>, partitions: &ReplicaManager) -
     let logs = all().map(|(dir, progress)| ([dir], progress.remaining_logs));
     metrics.gauges(&name, "Logs that are not open yet", logs)?;
     let name = format!("{PREFIX}remainingsegmentstorecover");
-    let help = "Segments that a thread has still to scan of the log that it opens";
+    let help = "Segments that a thread has left to scan in the log that it is opening";
     let segments = all().flat_map(|(dir, progress)| {
         let threads = progress.remaining_segments.into_iter().enumerate();
         threads.map(move |(thread, left)| ([dir.clone(), ("threadnum", thread.to_string())], left))

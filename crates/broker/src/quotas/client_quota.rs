@@ -1,4 +1,4 @@
-//! The quotas of one kind, with a counter for each client.
+//! Enforces one type of quota, tracking usage per client.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use super::DelayMs;
 use crate::request::RequestContext;
 
-/// Quotas under one key.
+/// The limits and usage for one quota type.
 #[derive(Debug)]
 pub(crate) struct ClientQuota {
     key: QuotaKey,
-    /// False while no client has such a quota.
+    /// Whether any client has a quota of this type.
     is_set: AtomicBool,
     clients: Mutex<ClientQuotas>,
 }
@@ -34,30 +34,30 @@ impl ClientQuota {
         self.is_set.store(is_set, Ordering::Relaxed);
     }
 
-    /// True if any client has such a quota. All other calls are for that case.
+    /// Returns true if any client has a quota of this type. Check this before recording usage.
     pub fn is_set(&self) -> bool {
         self.is_set.load(Ordering::Relaxed)
     }
 
-    /// Counts a value for the client of a request, and returns its delay.
+    /// Records usage for a request's client and returns the throttle time.
     pub fn record(&self, context: &RequestContext, value: f64, now: Duration) -> DelayMs {
         let (user, client_id) = names(context);
         self.clients.lock().record(user, client_id, value, millis(now))
     }
 
-    /// Takes a value back.
+    /// Reverses a previous `record`.
     pub fn unrecord(&self, context: &RequestContext, value: f64, now: Duration) {
         let (user, client_id) = names(context);
         self.clients.lock().unrecord(user, client_id, value, millis(now));
     }
 
-    /// The most that one response may hold for the client of a request; `None` without a quota.
+    /// Returns the largest response that fits the client's quota, or `None` if it has no quota.
     pub fn burst(&self, context: &RequestContext) -> Option<f64> {
         let (user, client_id) = names(context);
         self.clients.lock().burst(user, client_id)
     }
 
-    /// The clients that were counted lately.
+    /// Returns the usage of recently active clients.
     pub fn report(&self, now: Duration) -> Vec<ClientReport> {
         if self.is_set() { self.clients.lock().report(millis(now)) } else { Vec::new() }
     }

@@ -1,11 +1,12 @@
-//! Quotas of clients on this broker: bytes that they produce and fetch, and time for their requests.
+//! Client quotas on produced bytes, fetched bytes and request time.
 //!
-//! A client over its quota is answered at once, with the delay for its next request, and its connection is not read
-//! for so long. While there are no quotas of a kind, a request costs one relaxed load for it.
+//! A client that exceeds its quota gets an immediate response with a throttle time, and its
+//! connection is muted for that long. A quota type that is not in use costs one relaxed atomic load
+//! per request.
 //!
 //! # Layout
-//! - [`client_quota`]: the quotas of one kind, with a counter for each client
-//! - `throttle_time`: the field ThrottleTimeMs of any response
+//! - [`client_quota`]: one type of quota, with usage per client
+//! - `throttle_time`: access to the `ThrottleTimeMs` field of any response
 mod client_quota;
 #[cfg(test)]
 mod tests;
@@ -25,7 +26,7 @@ use crate::request::RequestContext;
 pub(crate) use client_quota::ClientQuota;
 pub(crate) use throttle_time::throttle_time_mut;
 
-/// The quotas that a broker keeps.
+/// The quotas that a broker enforces.
 #[derive(Debug)]
 pub(crate) struct Quotas {
     pub produced_bytes: ClientQuota,
@@ -34,7 +35,8 @@ pub(crate) struct Quotas {
 }
 
 impl Quotas {
-    /// Quotas over the windows that the configuration gives. There are none until metadata comes.
+    /// Creates the quotas with the configured sample windows. No limits apply until metadata is
+    /// published.
     pub fn new(values: &BrokerValues) -> Self {
         let windows = windows(values, "quota.window.num", "quota.window.size.seconds");
         let of_bytes = || ClientQuotas::of_bytes(windows);
@@ -48,7 +50,7 @@ impl Quotas {
         }
     }
 
-    /// Takes over the quotas of the cluster.
+    /// Applies the quotas in the cluster metadata.
     pub fn publish(&self, image: &MetadataImage) {
         for quota in [&self.produced_bytes, &self.fetched_bytes, &self.request_time] {
             quota.publish(image);
@@ -56,7 +58,7 @@ impl Quotas {
     }
 }
 
-/// Windows by the names of two keys: their number and their length.
+/// Reads the window count and window size from the two named settings.
 fn windows(values: &BrokerValues, count: &str, seconds: &str) -> Windows {
     let default = Windows::default();
     let number = |name| values.number(name);
@@ -66,11 +68,11 @@ fn windows(values: &BrokerValues, count: &str, seconds: &str) -> Windows {
     }
 }
 
-/// The delay for a client's next request, in milliseconds.
+/// A throttle time, in milliseconds.
 pub(crate) type DelayMs = i64;
 
 impl Broker {
-    /// Counts the time that a request has taken so far, and returns the client's delay.
+    /// Records a request's processing time so far and returns the client's throttle time.
     pub(crate) fn count_request_time(&self, context: &RequestContext) -> DelayMs {
         let quota = &self.quotas.request_time;
         if !quota.is_set() {
@@ -81,7 +83,7 @@ impl Broker {
         quota.record(context, percent, now)
     }
 
-    /// Mutes the client's connection for a delay, and returns it as responses have it.
+    /// Mutes the client's connection for `delay` and returns the value for `ThrottleTimeMs`.
     pub(crate) fn throttle(&self, context: &RequestContext, api: ApiKey, delay: DelayMs) -> i32 {
         if delay <= 0 {
             return 0;

@@ -1,4 +1,4 @@
-//! Delays of clients that are over a quota, in their responses and for their connections.
+//! Tests of throttle times and connection muting for clients that exceed a quota.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use ottla_wire::{Message, Reader, Records, Writer};
 use crate::fixture::{Fixture, append, batch, context};
 use crate::request::{Answer, Connection, Outcome, Piece};
 
-/// Sets or removes a quota of every user.
+/// Sets or removes the default user quota.
 fn quota(key: &str, value: Option<f64>) -> MetadataRecord {
     let user =
         EntityData { entity_type: "user".to_owned(), entity_name: None, ..EntityData::default() };
@@ -38,7 +38,7 @@ fn frame<R: Request>(request: &R, version: i16) -> Bytes {
     writer.into_bytes()
 }
 
-/// Sends a request and returns its response; `None` if there is none.
+/// Sends a request and returns its response, if any.
 async fn ask<R: Request>(
     fixture: &Fixture,
     connection: &Arc<Connection>,
@@ -92,7 +92,7 @@ async fn producers_over_their_quota_are_told_and_muted() {
         response.throttle_time_ms
     };
     assert_eq!(throttled(&fixture).await, 0);
-    // A fresh client may send ten seconds' worth at once: one request.
+    // A new client may burst ten seconds' worth of data, which here is one request.
     fixture.apply([quota("producer_byte_rate", Some(size / 10.0))]);
     assert_eq!(throttled(&fixture).await, 0);
     assert_eq!(muted_ms(&fixture, &connection), 0);
@@ -135,15 +135,15 @@ async fn consumers_over_their_quota_get_no_records() {
         (answer.slices.len(), throttle_time_ms > 0, session_id != 0, responses.len())
     };
     assert_eq!(fetch_once(&fixture, 0).await, (1, false, true, 1));
-    // Two responses fit the ten seconds that a fresh client has.
+    // Two responses fit in a new client's ten-second burst.
     fixture.apply([quota("consumer_byte_rate", Some(2500.0))]);
     assert_eq!(fetch_once(&fixture, -1).await, (1, false, false, 1));
     assert_eq!(fetch_once(&fixture, -1).await, (1, false, false, 1));
     assert_eq!(fetch_once(&fixture, 0).await, (0, true, false, 0), "and no session");
     let delay = muted_ms(&fixture, &context.connection);
-    // 5,000 bytes and a little more than the quota allows.
+    // The quota is exceeded by slightly more than 5,000 bytes.
     assert!((2000..3000).contains(&delay), "{delay}");
-    // What was not sent does not count, and old windows end.
+    // Unsent bytes are not counted, and old windows expire.
     fixture.clock.advance(Duration::from_secs(12));
     assert_eq!(fetch_once(&fixture, -1).await, (1, false, false, 1));
 }
@@ -171,7 +171,7 @@ async fn time_of_requests_is_a_quota_of_its_own() {
     };
     assert_eq!(throttled(&fixture).await, 0);
     fixture.apply([quota("request_percentage", Some(1e-9))]);
-    // The clock stands still, and any time at all is too much.
+    // The clock only moves manually, and any processing time exceeds the quota.
     let context = context(4);
     fixture.clock.advance(Duration::from_millis(3));
     assert!(fixture.broker.count_request_time(&context) > 0);

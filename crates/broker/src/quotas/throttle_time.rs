@@ -1,8 +1,8 @@
-//! The field ThrottleTimeMs of any response that a broker gives.
+//! Access to the `ThrottleTimeMs` field of any broker response.
 
 use ottla_wire::messages::ResponseBody;
 
-/// The throttle time in a response; `None` for responses without the field.
+/// Returns a response's throttle time field, or `None` if it has none.
 pub(crate) fn throttle_time_mut(response: &mut ResponseBody) -> Option<&mut i32> {
     use ResponseBody as R;
     Some(match response {
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn served_responses_have_the_field_or_none() {
-        // These have none in the protocol.
+        // These responses have no throttle time field.
         let without = [
             ApiKey::WriteTxnMarkers,
             ApiKey::DescribeQuorum,
@@ -111,7 +111,7 @@ mod tests {
             ApiKey::ReadShareGroupStateSummary,
         ];
         for api in SERVED {
-            // Empty lists are zeros in old versions, and ones in flexible ones.
+            // An empty list is encoded as 0 in old versions and as 1 in flexible versions.
             let decode = |byte, version| {
                 let bytes = bytes::Bytes::from(vec![byte; 256]);
                 ResponseBody::decode(*api, &mut Reader::new(&bytes), version).ok()

@@ -1,7 +1,10 @@
-//! Deletes the objects of topics that are gone. The leader of a partition of `__remote_log_metadata` does it for the segments
-//! that are listed there, so no replica of such a topic has to outlive it.
+//! Deletes the remote segments of deleted topics. The leader of each `__remote_log_metadata`
+//! partition deletes the segments listed in that partition, so no replica has to outlive its topic.
 //!
-//! A topic that this broker's metadata lacks may be a new one. Only the active controller can say that it is gone.
+//! A topic that is missing from this broker's metadata might just be new. Nothing is deleted until
+//! the active controller confirms that the topic ID is unknown. A deposed controller could respond
+//! from stale metadata, so the broker first makes the controller commit a record to prove that it
+//! is still active.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +21,7 @@ use crate::api::transactions::allocate_producer_ids;
 use crate::broker::Broker;
 use crate::forward::Requester;
 
-/// A version of AlterPartition in which topics have ids.
+/// An AlterPartition version that identifies topics by ID.
 const ALTER_PARTITION_VERSION: i16 = 3;
 
 const DELETED_TOPICS: JobKind = JobKind {
@@ -29,7 +32,7 @@ const DELETED_TOPICS: JobKind = JobKind {
     grace: Duration::from_secs(40),
 };
 
-/// Runs until it is dropped.
+/// Runs the deletion loop until the future is dropped.
 pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
     let interval =
         broker.values().duration("remote.log.manager.task.interval.ms").unwrap_or_default();
@@ -68,7 +71,8 @@ pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
     }
 }
 
-/// The partitions whose topics this broker does not know, among those that it is to look after.
+/// Returns the partitions that this broker is responsible for and whose topics are not in its
+/// metadata.
 fn of_unknown_topics(broker: &Broker, storage: &RemoteStorage) -> BTreeSet<PartitionId> {
     let Some(count) = current(broker).map(|topic| partition_count(&topic)) else {
         return BTreeSet::new();
@@ -85,15 +89,18 @@ fn of_unknown_topics(broker: &Broker, storage: &RemoteStorage) -> BTreeSet<Parti
     unknown.filter(|partition| catalogue.is_loaded(partition) && is_led_here(partition)).collect()
 }
 
-/// The topics among these that are deleted for certain. Each of them has existed before this call.
+/// Returns the topics that are confirmed to be deleted. Every topic must have existed before this
+/// call.
 async fn gone(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<BTreeSet<Uuid>, ErrorCode> {
     if topic_ids.is_empty() {
         return Ok(topic_ids);
     }
-    // A controller that was deposed and has not noticed would answer from old metadata. It cannot commit a record, and the
-    // grant of producer ids is one without another effect.
+    // A controller that does not know it was deposed would respond from stale metadata, but it
+    // cannot commit a record. Allocating producer IDs commits a record and has no other side
+    // effects.
     allocate_producer_ids(broker).await?;
-    // No topic has this partition, so nothing changes; the error says whether the topic is known.
+    // Partition -1 never exists, so nothing changes. The error code reveals whether the topic is
+    // known.
     let partitions = vec![PartitionData { partition_index: -1, ..Default::default() }];
     let topic =
         |topic_id| TopicData { topic_id, partitions: partitions.clone(), ..Default::default() };

@@ -1,4 +1,4 @@
-//! Follows all partitions of `__remote_log_metadata`, with one fetch for each of their leaders.
+//! Consumes all partitions of `__remote_log_metadata`, with one fetch loop per leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,13 +19,14 @@ use super::snapshot::SnapshotFile;
 use crate::broker::Broker;
 use crate::forward::Requester;
 
-/// Interval at which the metadata is looked at for other leaders, and pause after a failed fetch.
+/// Interval for polling the metadata for leader changes, and backoff after a failed fetch.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Pause between two attempts to create the topic.
+/// Backoff between attempts to create the topic.
 const CREATION_PAUSE: Duration = Duration::from_secs(1);
 
-/// Time for which the topic may be missing or unreadable before the log says so, and says it again.
+/// How long the topic may be missing or unreadable before a warning is logged, and the interval
+/// between warnings.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 const REMOTE_METADATA: JobKind = JobKind {
@@ -36,14 +37,15 @@ const REMOTE_METADATA: JobKind = JobKind {
     grace: PATIENCE,
 };
 
-/// Runs until it is dropped.
+/// Consumes the topic until the future is dropped.
 pub(super) async fn run(
     broker: Arc<Broker>,
     progress: Arc<Progress>,
     snapshots: Arc<SnapshotFile>,
 ) {
     let mut known_id = None;
-    // The followers are replaced at every change of the topic, and their failures outlast that.
+    // The fetch tasks are replaced whenever the topic changes, but their failure history must
+    // persist.
     let job = Arc::new(broker.replicas.jobs().job(&REMOTE_METADATA));
     loop {
         let topic = created(&broker).await;
@@ -72,7 +74,8 @@ pub(super) async fn run(
             && has_tiered_topics(&broker.image())
         {
             tracing::error!(
-                "{METADATA_TOPIC} was deleted: segments that are only in remote storage can't be read after the next start"
+                "{METADATA_TOPIC} was deleted: segments that are only in remote storage can't \
+                 be read after the next restart"
             );
         }
     }
@@ -86,10 +89,10 @@ pub(super) fn partition_count(topic: &TopicImage) -> i32 {
     i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1)
 }
 
-/// Waits for the topic, and creates it once another one is tiered.
+/// Waits until the topic exists, creating it once any topic has tiered storage enabled.
 async fn created(broker: &Broker) -> Arc<TopicImage> {
     let (mut trouble, mut attempt_due) = (Trouble::default(), Instant::now());
-    // The offset of the last metadata without a tiered topic.
+    // Offset of the last metadata image that had no tiered topics.
     let mut untiered_at = None;
     let job = broker.replicas.jobs().job(&REMOTE_METADATA);
     loop {
@@ -104,8 +107,9 @@ async fn created(broker: &Broker) -> Arc<TopicImage> {
                 job.failed("", format_args!("{METADATA_TOPIC} could not be created"));
                 if trouble.has_lasted() {
                     tracing::warn!(
-                        "cannot create {METADATA_TOPIC}, so no segment is copied to remote storage; hint: the cluster \
-                         needs as many brokers as rlmm.config.remote.log.metadata.topic.replication.factor, 3 unless set"
+                        "cannot create {METADATA_TOPIC}, so no segment is copied to remote \
+                         storage; hint: the cluster needs at least as many brokers as \
+                         rlmm.config.remote.log.metadata.topic.replication.factor (default 3)"
                     );
                 }
             } else {
@@ -132,7 +136,7 @@ fn by_leader(topic: &TopicImage) -> BTreeMap<i32, Vec<Led>> {
     led
 }
 
-/// The job monitor's name for the partitions of one leader.
+/// Returns the job monitor subject for one leader's partitions.
 fn subject(leader: i32) -> String {
     if leader < 0 {
         "partitions without a leader".to_owned()
@@ -152,7 +156,8 @@ struct Follower {
 
 impl Follower {
     async fn run(self, partitions: Vec<Led>) {
-        // The partitions that are not read to their end yet, with that end once the leader has told it.
+        // The partitions that are still catching up, each with its end offset once the leader has
+        // reported it.
         let mut loading: Vec<(Led, Option<i64>)> =
             partitions.iter().map(|led| (*led, None)).collect();
         let mut trouble = Trouble::default();
@@ -169,14 +174,14 @@ impl Follower {
                 tracing::warn!(
                     leader = self.leader,
                     code = code.name(),
-                    "cannot read {METADATA_TOPIC}: tiered partitions wait for it"
+                    "cannot read {METADATA_TOPIC}: tiered partitions are waiting for it"
                 );
             }
             sleep(PAUSE).await;
         }
     }
 
-    /// Reads each partition once. The error is that of the last one that failed.
+    /// Fetches each partition once. If several fail, returns the last error.
     async fn fetch(&self, partitions: &[Led]) -> Result<(), ErrorCode> {
         let asked: Vec<(Led, Position)> =
             partitions.iter().map(|led| (*led, self.progress.position(led.index))).collect();
@@ -209,18 +214,21 @@ impl Follower {
             partition = led.index,
             from = from.offset,
             to = to.offset,
-            "{METADATA_TOPIC} has lost the events between two offsets, and their segments may stay in the store unread; \
-             hint: its retention.ms and retention.bytes are to be -1, and its elections clean"
+            "{METADATA_TOPIC} has lost the events between two offsets, so their segments may \
+             be orphaned in object storage; hint: set its retention.ms and retention.bytes to \
+             -1 and disable unclean leader election"
         );
         self.progress.seek(led.index, to);
         Ok(())
     }
 
-    /// Tells the catalogue of the partitions that are read to their ends, and keeps the others.
+    /// Marks partitions that have caught up as loaded in the catalog, and removes them from
+    /// `loading`.
     async fn note_loaded(&self, loading: &mut Vec<(Led, Option<i64>)>) -> Result<(), ErrorCode> {
         let mut outcome = Ok(());
         for (led, end) in loading.iter_mut().filter(|(_, end)| end.is_none()) {
-            // The high watermark in a fetch is no end: that of a new leader may be behind.
+            // The high watermark in a fetch response cannot serve as the end offset, because a new
+            // leader's may be stale.
             match Leader::new(&self.broker, self.leader).offset(*led, timestamp::LATEST).await {
                 Ok(offset) => *end = Some(offset),
                 Err(code @ ErrorCode::NetworkException) => return Err(code),
@@ -238,14 +246,14 @@ impl Follower {
     }
 }
 
-/// Failures in a row.
+/// Tracks a run of consecutive failures.
 #[derive(Default)]
 struct Trouble {
     since: Option<Instant>,
 }
 
 impl Trouble {
-    /// Counts one; true once in every [`PATIENCE`].
+    /// Records a failure. Returns true once per [`PATIENCE`] while the failures continue.
     fn has_lasted(&mut self) -> bool {
         let has_lasted = self.since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE;
         if has_lasted {

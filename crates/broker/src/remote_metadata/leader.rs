@@ -1,4 +1,5 @@
-//! Requests to one leader of partitions of `__remote_log_metadata`: this broker, or another one of Ottla or Apache Kafka.
+//! Sends requests to a leader of `__remote_log_metadata` partitions. The leader can be this broker,
+//! another Ottla broker or an Apache Kafka broker.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -17,33 +18,33 @@ use ottla_wire::{ErrorCode, Records};
 use super::progress::Position;
 use crate::broker::Broker;
 
-/// Time for which a fetch waits for events.
+/// Maximum time that a fetch waits for events.
 const FETCH_WAIT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const PARTITION_BYTES_MAX: i32 = 256 << 10;
 const FETCH_BYTES_MAX: i32 = 16 << 20;
 
-/// Versions in which a new leader says that it does not know its high watermark yet.
+/// The versions in which a new leader reports that its high watermark is not known yet.
 const LIST_OFFSETS_VERSIONS: RangeInclusive<i16> = 5..=9;
-/// The version that has both names of topics and diverging epochs.
+/// The only version with both topic names and diverging epochs.
 const FETCH_VERSIONS: RangeInclusive<i16> = 12..=12;
 
-/// A partition of the topic, in the leader epoch that this broker knows.
+/// A partition of the topic, with the leader epoch known to this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Led {
     pub index: i32,
     pub leader_epoch: i32,
 }
 
-/// The outcome of a fetch in one partition.
+/// The fetch result for one partition.
 pub(super) enum Found {
-    /// Committed batches, or none.
+    /// Committed batches, possibly empty.
     Batches(Bytes),
-    /// The leader's log lacks events that were read, from this position on.
+    /// The leader's log diverges at this position from the events already read.
     Diverged(Position),
 }
 
-/// One broker, as a leader.
+/// A handle for sending requests to one leader.
 #[derive(Clone, Copy)]
 pub(super) struct Leader<'a> {
     broker: &'a Broker,
@@ -55,7 +56,7 @@ impl<'a> Leader<'a> {
         Self { broker, id }
     }
 
-    /// The start or the committed end of a partition, by one of the special timestamps.
+    /// Returns a partition's log start offset or high watermark, selected by a special timestamp.
     pub async fn offset(self, partition: Led, timestamp: i64) -> Result<i64, ErrorCode> {
         if self.id == self.broker.node_id {
             let query = OffsetQuery {
@@ -85,8 +86,8 @@ impl<'a> Leader<'a> {
         succeeded(found.error_code).map(|()| found.offset)
     }
 
-    /// Reads from these positions, and waits a while if no partition has events or an error. The outcomes have the order
-    /// of `asked`.
+    /// Fetches from the given positions, waiting briefly if no partition has events or an error.
+    /// The results are in the order of `asked`.
     pub async fn fetch(self, asked: &[(Led, Position)]) -> Vec<Result<Found, ErrorCode>> {
         if self.id == self.broker.node_id {
             return self.fetch_here(asked).await;
@@ -114,7 +115,7 @@ impl<'a> Leader<'a> {
         let found = read();
         if !found.iter().all(|found| matches!(found, Ok(Found::Batches(bytes)) if bytes.is_empty()))
         {
-            // A long topic leaves the thread to others between two reads.
+            // Yield between reads, so that a long topic does not monopolize the thread.
             tokio::task::yield_now().await;
             return found;
         }
@@ -148,7 +149,7 @@ impl<'a> Leader<'a> {
         Ok(Found::Batches(bytes.map_err(|_| ErrorCode::KafkaStorageError)?.unwrap_or_default()))
     }
 
-    /// Sends a request on the connection for its purpose.
+    /// Sends a request on the connection dedicated to `purpose`.
     async fn call<R: Request>(
         self,
         purpose: &'static str,
@@ -158,7 +159,7 @@ impl<'a> Leader<'a> {
         let connections = self.broker.replicas.broker_connections().filter(|_| self.id >= 0);
         let connections = connections.ok_or(ErrorCode::LeaderNotAvailable)?;
         let failed = |error: &dyn std::fmt::Display| {
-            tracing::debug!(broker = self.id, %error, "a leader of {METADATA_TOPIC} does not answer");
+            tracing::debug!(broker = self.id, %error, "a leader of {METADATA_TOPIC} is not responding");
             ErrorCode::NetworkException
         };
         let connection =

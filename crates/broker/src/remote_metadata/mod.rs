@@ -1,13 +1,18 @@
-//! `__remote_log_metadata`, the topic that lists remote segments: every broker with tiering writes it and follows all of it.
+//! `__remote_log_metadata`, the topic that lists remote segments. Every broker with tiered storage
+//! writes to it and consumes all of its partitions.
 //!
-//! The topic is created when it is first needed, and is never taken for absent: metadata that lags would make a log without
-//! its remote records look whole.
+//! The topic is created when it is first needed. A missing topic is never interpreted as "no remote
+//! segments", because stale metadata would then make a log look complete without its remote
+//! records.
 //!
 //! # Layout
-//! - `running`: the tasks, from their start to their stop
-//! - `topic`: its creation, appends, and waits for its end; `leader`: requests to its leaders, here or elsewhere
-//! - `follow`: one fetch for each leader; `progress`: the events that the catalogue has taken; `snapshot`: those in a file
-//! - `deleted_topics`: the objects of topics that are gone
+//! - `running`: starts and stops the background tasks
+//! - `topic`: creates the topic, appends to it, and waits to catch up with it
+//! - `leader`: requests to the topic's leaders, local or remote
+//! - `follow`: one fetch loop per leader
+//! - `progress`: tracks which events have been applied to the catalog
+//! - `snapshot`: saves the catalog to a file
+//! - `deleted_topics`: deletes the remote segments of deleted topics
 mod deleted_topics;
 mod follow;
 mod leader;

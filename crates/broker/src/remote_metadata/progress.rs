@@ -1,4 +1,5 @@
-//! The events that the catalogue has taken: a position in each partition of the topic.
+//! Tracks which events have been applied to the catalog, as a position in each partition of the
+//! topic.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,14 +10,14 @@ use ottla_wire::Uuid;
 use ottla_wire::records::{Batch, BatchError, Batches, Record};
 use tokio::sync::watch;
 
-/// The size of a batch's records, unpacked, beyond which they count as unreadable.
+/// Maximum decompressed size of a batch. Larger batches are treated as unreadable.
 const UNPACKED_BYTES_MAX: usize = 64 << 20;
 
-/// The place behind the last event that was read from a partition.
+/// The position after the last event read from a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Position {
     pub offset: i64,
-    /// Leader epoch of that event; −1 before the first.
+    /// Leader epoch of the last event, or −1 if none has been read.
     pub last_epoch: i32,
 }
 
@@ -26,7 +27,7 @@ impl Position {
     }
 }
 
-/// Positions in the topic with one id.
+/// The positions in all partitions, valid only for one topic ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Positions {
     pub topic_id: Uuid,
@@ -38,13 +39,13 @@ impl Positions {
         self.by_partition.get(&partition).copied().unwrap_or(Position::at(0))
     }
 
-    /// Number of the events before them.
+    /// Returns the total number of events before these positions.
     pub fn event_count(&self) -> i64 {
         self.by_partition.values().map(|position| position.offset).sum()
     }
 }
 
-/// The catalogue and its positions, which change together.
+/// The catalog and its positions, which are updated together.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub catalogue: Arc<Catalogue>,
@@ -52,7 +53,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Begins with a topic at these positions, behind which `events` lead.
+    /// Starts from the given positions. `events` must rebuild the catalog as of those positions.
     pub fn begin(&self, positions: Positions, events: &[Event]) {
         self.positions.send_modify(|known| {
             events.iter().for_each(|event| self.catalogue.apply(event));
@@ -60,7 +61,7 @@ impl Progress {
         });
     }
 
-    /// The positions, and events that rebuild the catalogue as it is there.
+    /// Returns the positions, and the events that rebuild the catalog as of those positions.
     pub fn snapshot(&self) -> (Positions, Vec<Event>) {
         let positions = self.positions.borrow();
         (positions.clone(), self.catalogue.events())
@@ -74,17 +75,19 @@ impl Progress {
         self.positions.borrow().get(partition)
     }
 
-    /// Goes on reading a partition at another place.
+    /// Moves a partition's read position.
     pub fn seek(&self, partition: i32, position: Position) {
         self.positions.send_modify(|positions| {
             positions.by_partition.insert(partition, position);
         });
     }
 
-    /// Applies the events in these batches that are new. A record that is no event is passed over, by every broker alike.
+    /// Applies the new events in these batches. Every broker skips records that are not valid
+    /// events.
     ///
     /// # Errors
-    /// A batch is damaged. The position stays before it: another replica may have it whole.
+    /// Fails if a batch is corrupt. The position stays before that batch, because another replica
+    /// may have an intact copy.
     pub fn apply(&self, partition: i32, batches: Bytes) -> Result<(), BatchError> {
         for batch in Batches::new(batches) {
             let batch = batch?;
@@ -114,7 +117,7 @@ impl Progress {
                     partition,
                     offset,
                     reason,
-                    "a record of {METADATA_TOPIC} is no event, and is passed over"
+                    "skipping a record in {METADATA_TOPIC} that is not a valid event"
                 );
             }
         }
@@ -125,12 +128,12 @@ impl Progress {
         let mut changes = self.positions.subscribe();
         let is_there =
             |now: &Positions| now.topic_id == topic_id && now.get(partition).offset >= offset;
-        // The sender is a part of `self`, so it is not dropped meanwhile.
+        // `self` owns the sender, so the channel cannot close.
         let _ = changes.wait_for(is_there).await;
     }
 }
 
-/// The records of a batch that is whole.
+/// Verifies a batch's CRC and returns its records.
 pub(super) fn records_of(batch: &Batch) -> Result<Vec<Record>, BatchError> {
     batch.check_crc()?;
     batch.records(UNPACKED_BYTES_MAX)?.iter().collect()

@@ -1,4 +1,4 @@
-//! The tasks around `__remote_log_metadata`, from their start to their stop.
+//! Starts and stops the background tasks for `__remote_log_metadata`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,16 +13,16 @@ use super::topic::{MetadataTopic, MetadataTopicShape};
 use super::{deleted_topics, follow};
 use crate::broker::Broker;
 
-/// The surroundings of [`RemoteMetadata`].
+/// The inputs for starting [`RemoteMetadata`].
 #[derive(Clone)]
 pub struct RemoteMetadataParts {
     pub shape: MetadataTopicShape,
     pub disk: Arc<dyn Disk>,
-    /// The file that keeps starts short. It may be lost at any time.
+    /// The snapshot file that speeds up startup. Losing it is harmless.
     pub snapshot_file: PathBuf,
 }
 
-/// The list of remote segments on one broker. Its tasks end with this value.
+/// One broker's view of the remote segments. Dropping it stops its tasks.
 pub struct RemoteMetadata {
     broker: Arc<Broker>,
     progress: Arc<Progress>,
@@ -31,10 +31,10 @@ pub struct RemoteMetadata {
 }
 
 impl RemoteMetadata {
-    /// Begins to follow the topic, on the present runtime.
+    /// Starts consuming the topic on the current runtime.
     #[must_use]
     pub fn start(broker: &Arc<Broker>, parts: RemoteMetadataParts) -> Self {
-        // A broker starts tiering once.
+        // A broker starts tiered storage only once.
         let _ = broker.topics.remote_metadata.set(parts.shape);
         let progress = Arc::new(Progress::default());
         let snapshots =
@@ -45,24 +45,24 @@ impl RemoteMetadata {
         Self { broker: Arc::clone(broker), progress, snapshots, tasks }
     }
 
-    /// The segments, as far as the topic was read.
+    /// Returns the catalog of the segments read from the topic so far.
     #[must_use]
     pub fn catalogue(&self) -> Arc<Catalogue> {
         Arc::clone(&self.progress.catalogue)
     }
 
-    /// The way to write the topic.
+    /// Returns a handle for writing to the topic.
     #[must_use]
     pub fn log(&self) -> Arc<dyn MetadataLog> {
         Arc::new(MetadataTopic::new(&self.broker, Arc::clone(&self.progress)))
     }
 
-    /// Begins to delete the objects of deleted topics from this storage.
+    /// Starts the task that removes deleted topics' segments from `storage`.
     pub fn delete_for_deleted_topics(&mut self, storage: Arc<RemoteStorage>) {
         self.tasks.spawn(deleted_topics::run(Arc::clone(&self.broker), storage));
     }
 
-    /// Ends the tasks, and writes a snapshot.
+    /// Stops the tasks and writes a snapshot.
     pub async fn stop(mut self) {
         self.tasks.shutdown().await;
         self.snapshots.write_if_behind().await;

@@ -1,7 +1,8 @@
-//! The catalogue in a file, so that a start reads only the events since. The topic has all that the file has.
+//! Saves the catalog to a file, so that a restart only has to read newer events. The file is just a
+//! cache of the topic.
 //!
-//! The file is record batches with one event in each record. Its last record has the id of the topic as its key and the
-//! positions as its value, so a file that was cut is known.
+//! The file consists of record batches with one event per record. The final record has the topic ID
+//! as its key and the positions as its value, which makes a truncated file detectable.
 
 use std::error::Error;
 use std::io::ErrorKind;
@@ -19,7 +20,7 @@ use parking_lot::Mutex;
 
 use super::progress::{Position, Positions, Progress, records_of};
 
-/// New events that are worth a snapshot while the broker runs.
+/// Minimum number of new events that triggers a periodic snapshot.
 const NEW_EVENTS_MIN: i64 = 100_000;
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
 const EVENTS_PER_BATCH: usize = 1_000;
@@ -32,7 +33,7 @@ pub(super) struct SnapshotFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     progress: Arc<Progress>,
-    /// Number of the topic's events that the file stands for. Held while the file is used.
+    /// Number of events that the file covers. The lock also guards access to the file.
     written: Mutex<i64>,
 }
 
@@ -41,12 +42,13 @@ impl SnapshotFile {
         Self { disk, path, progress, written: Mutex::new(0) }
     }
 
-    /// Begins with the topic of this id: from the file if that is of this topic, else from nothing.
+    /// Initializes the catalog from the file if its topic ID matches, and otherwise starts from the
+    /// beginning of the topic.
     pub async fn load(self: &Arc<Self>, topic_id: Uuid) {
         self.blocking(move |file, written| {
             let found = file.read().unwrap_or_else(|error| {
                 let path = file.path.display();
-                tracing::warn!(%path, %error, "cannot use a snapshot: {METADATA_TOPIC} is read from its beginning");
+                tracing::warn!(%path, %error, "cannot use a snapshot: reading {METADATA_TOPIC} from the beginning");
                 None
             });
             let own = found.filter(|(positions, _)| positions.topic_id == topic_id);
@@ -57,7 +59,7 @@ impl SnapshotFile {
         .await;
     }
 
-    /// Writes the file whenever many events have come. Runs until it is dropped.
+    /// Rewrites the file whenever enough new events have arrived, until the future is dropped.
     pub async fn keep_current(self: Arc<Self>) {
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
@@ -65,7 +67,7 @@ impl SnapshotFile {
         }
     }
 
-    /// Writes the file if it lacks events.
+    /// Rewrites the file if there are any new events.
     pub async fn write_if_behind(self: &Arc<Self>) {
         self.write_after(1).await;
     }
@@ -81,7 +83,8 @@ impl SnapshotFile {
                 Ok(()) => *written = positions.event_count(),
                 Err(error) => {
                     let path = file.path.display();
-                    tracing::warn!(%path, %error, "cannot write a snapshot of {METADATA_TOPIC}: the next start takes longer");
+                    tracing::warn!(%path, %error, "cannot write a snapshot of {METADATA_TOPIC}: the next startup will take \
+                         longer");
                 }
             }
         })
@@ -147,7 +150,7 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<Event>), Failure> {
             return Ok((positions, events));
         }
     }
-    Err("its end is missing".into())
+    Err("the file is truncated".into())
 }
 
 #[cfg(test)]
@@ -163,7 +166,7 @@ mod tests {
         PartitionId { topic_id: Uuid::from_bytes([2; 16]), partition: 0, topic: "a".to_owned() }
     }
 
-    /// The events of a segment up to a state.
+    /// Returns a segment's events up to the state `last`.
     fn events(number: u8, last: SegmentState, leader_epoch: i32) -> Vec<Event> {
         use SegmentState::{CopyFinished, DeleteFinished, DeleteStarted};
         let (segment_id, offset) = (Uuid::from_bytes([number; 16]), i64::from(number));
@@ -222,7 +225,7 @@ mod tests {
         first.write_if_behind().await;
         let second = started(&disk, TOPIC_ID).await;
         assert_eq!(second.progress.snapshot(), first.progress.snapshot());
-        // The deletion by a deposed leader stays ignored.
+        // A deletion by a deposed leader is still ignored.
         append(&second.progress, &events(2, DeleteStarted, 4)[2..]);
         let segments = second.progress.catalogue.segments(&partition());
         let states: Vec<SegmentState> = segments.into_iter().map(|(_, state)| state).collect();

@@ -1,4 +1,4 @@
-//! Creation of `__remote_log_metadata`, appends, and waits for its end.
+//! Creates `__remote_log_metadata`, appends events to it, and waits to catch up with it.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -17,32 +17,33 @@ use crate::broker::Broker;
 use crate::forward::Requester;
 use crate::producer::{Parcel, Producer};
 
-/// Time for which a request is tried again, as long as an election may take. Rounds try again later.
+/// How long a request is retried, which is enough to cover a leader election. After that, the next
+/// tiering round tries again.
 const RETRY_TIME: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 const CONNECTION: &str = "events of remote segments";
 
-/// The size with which the topic is created.
+/// The partition count and replication settings for creating the topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MetadataTopicShape {
     pub partitions: i32,
-    /// `None`: as for the offsets topic.
+    /// `None` uses the same default as the offsets topic.
     pub replication: Option<i16>,
-    /// `None`: as for transactions.
+    /// `None` uses the same default as the transaction state topic.
     pub min_isr: Option<i32>,
 }
 
-/// The topic as rounds use it.
+/// The topic's interface for the copy and expiration tasks.
 pub(super) struct MetadataTopic {
-    /// The broker's partitions own this value.
+    /// Weak because the broker's replica manager owns this value.
     broker: Weak<Broker>,
     producer: Producer,
     progress: Arc<Progress>,
 }
 
-/// The partition of the topic that has the events of one tiered partition.
+/// The metadata partition that holds the events of one tiered partition.
 struct Place {
     topic_id: Uuid,
     leader: i32,
@@ -53,7 +54,7 @@ struct Place {
 impl MetadataLog for MetadataTopic {
     async fn append(&self, event: &Event) -> Result<(), MetadataError> {
         let batch = batch_of(event).map_err(|error| MetadataError(error.to_string()))?;
-        // An event that is appended twice has its effect once.
+        // Events are idempotent, so a duplicate append is harmless.
         retried(|| self.send(event, &batch)).await?;
         self.catch_up(&event.partition).await
     }
@@ -79,7 +80,8 @@ impl MetadataTopic {
         self.producer.send(place.leader, parcel, broker.clock.now_ms()).await
     }
 
-    /// The offset behind the committed events of a partition.
+    /// Returns a tiered partition's metadata partition and the offset after its last committed
+    /// event.
     async fn end(&self, partition: &PartitionId) -> Result<(Place, i64), ErrorCode> {
         let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
         let place = place_of(&broker, partition).await?;

@@ -1,4 +1,4 @@
-//! The context of a request: its connection, and what its header says.
+//! The context of a request: its connection and its header fields.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,35 +14,38 @@ use crate::broker::Broker;
 use crate::forward::Requester;
 use crate::metrics::requests::WorkTime;
 
-/// Longest name of a client that is kept beyond its request.
+/// Maximum length of a client-supplied name that is retained after its request.
 const NAME_BYTES_MAX: usize = 512;
 
 /// One connection's identity, shared by all its requests.
 #[derive(Clone, Debug)]
 pub struct Connection {
-    /// Unique while the process lives.
+    /// Unique for the lifetime of the process.
     pub id: u64,
     pub peer: IpAddr,
-    /// The peer as Kafka prints it: `/127.0.0.1`.
+    /// The peer address in Kafka's format, such as `/127.0.0.1`.
     pub host: String,
     pub peer_port: u16,
-    /// The listener of the connection, upper case, as in `listeners`. Metadata and FindCoordinator answer
-    /// with the endpoints that brokers advertise on it.
+    /// The listener name from `listeners`, in uppercase. Metadata and FindCoordinator return the
+    /// endpoints that brokers advertise for this listener.
     pub listener: String,
     /// `User:ANONYMOUS` without authentication.
     pub principal: Principal,
-    /// True after a login by delegation token, which can't create further tokens.
+    /// Whether the client authenticated with a delegation token. Such a client cannot create
+    /// tokens.
     pub is_delegated: bool,
-    /// True on a controller listener, which serves the controller's APIs and not the broker's.
+    /// Whether this is a controller listener, which supports the controller's APIs instead of the
+    /// broker's.
     pub is_controller_listener: bool,
     /// Set while the client is over a quota.
     pub mute: Mute,
-    /// Set by ApiVersions, on a broker that takes the metrics of clients.
+    /// Set by ApiVersions if client telemetry is enabled.
     pub software: OnceLock<ClientSoftware>,
 }
 
 impl Connection {
-    /// The sender of a request on this connection. An empty `client_id` is none.
+    /// Returns the sender of a request on this connection. `client_id` is empty if the request has
+    /// none.
     #[must_use]
     pub fn requester<'a>(&'a self, client_id: &'a str) -> Requester<'a> {
         Requester {
@@ -55,7 +58,7 @@ impl Connection {
     }
 }
 
-/// The library that a client names in ApiVersions (KIP-511).
+/// The client library reported in ApiVersions (KIP-511).
 #[derive(Clone, Debug)]
 pub struct ClientSoftware {
     pub(crate) name: String,
@@ -68,26 +71,28 @@ impl ClientSoftware {
     }
 }
 
-/// The start of a name that a client has chosen, as far as it is kept.
+/// Truncates a client-supplied name to `NAME_BYTES_MAX`.
 pub(crate) fn shortened(name: &str) -> String {
     name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned()
 }
 
-/// Time until which no request is read from a connection. Clones share it.
+/// The time until which no requests are read from a connection. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Mute {
-    /// Nanoseconds on the clock of [`Broker::monotonic`](crate::Broker::monotonic); 0: never muted.
+    /// In nanoseconds on the [`Broker::monotonic`](crate::Broker::monotonic) clock, or 0 if the
+    /// connection was never muted.
     until: Arc<AtomicU64>,
 }
 
 impl Mute {
-    /// Mutes the connection until then, or for as long as it is muted already.
+    /// Mutes the connection until at least `until`.
     pub fn extend(&self, until: Duration) {
         let until = u64::try_from(until.as_nanos()).unwrap_or(u64::MAX);
         self.until.fetch_max(until, Ordering::Relaxed);
     }
 
-    /// The time for which the connection is still muted. `now` is asked for only if it ever was.
+    /// Returns the remaining mute time, if any. Calls `now` only if the connection has ever been
+    /// muted.
     #[must_use]
     pub fn left(&self, now: impl FnOnce() -> Duration) -> Option<Duration> {
         let until = match self.until.load(Ordering::Relaxed) {
@@ -98,7 +103,7 @@ impl Mute {
     }
 }
 
-/// The context that goes with a request to its handler.
+/// The context passed to a request's handler.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     pub connection: Arc<Connection>,
@@ -106,23 +111,23 @@ pub struct RequestContext {
     pub api: ApiKey,
     /// The request's API version.
     pub version: i16,
-    /// For the quotas on time.
+    /// Used for the request time quota.
     pub(crate) work_time: WorkTime,
 }
 
 impl RequestContext {
-    /// The client id as coordinators record it: empty when the client gave none.
+    /// Returns the client ID as coordinators store it, which is empty if the client sent none.
     #[must_use]
     pub fn client_id(&self) -> &str {
         self.client_id.as_deref().unwrap_or_default()
     }
 
-    /// The sender, for requests that are forwarded to the controller.
+    /// Returns the sender's identity for forwarding to the controller.
     pub(crate) fn requester(&self) -> Requester<'_> {
         self.connection.requester(self.client_id())
     }
 
-    /// Asks the coordinator of a group.
+    /// Sends a request to a group's coordinator.
     pub(crate) async fn ask_group(
         &self,
         broker: &Broker,
@@ -132,7 +137,7 @@ impl RequestContext {
         broker.groups.ask(group_id, self.group_request(broker, body)).await
     }
 
-    /// As [`RequestContext::ask_group`], for a client that may do `operation` to the group.
+    /// Like [`RequestContext::ask_group`], but first authorizes `operation` on the group.
     pub(crate) async fn ask_group_if_allowed(
         &self,
         broker: &Broker,
@@ -146,7 +151,7 @@ impl RequestContext {
         self.ask_group(broker, group_id, body).await
     }
 
-    /// A request to a group coordinator, with the client's identity.
+    /// Builds a group coordinator request that carries the client's identity.
     pub(crate) fn group_request(&self, broker: &Broker, body: Body) -> Request {
         let mut random = [0; 16];
         broker.random.fill(&mut random);

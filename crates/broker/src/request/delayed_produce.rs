@@ -1,4 +1,4 @@
-//! A produce request that is answered later, while its connection goes on with further requests.
+//! A produce request whose response is delayed while its connection processes further requests.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::api::records::produce_appended::PendingProduce;
 use crate::broker::Broker;
 use crate::metrics::requests::{InProgress, Spent};
 
-/// A produce request whose records are in the log and not durable yet.
+/// A produce request whose records are appended but not yet durable.
 #[derive(Debug)]
 pub struct DelayedProduce {
     address: Address,
@@ -27,25 +27,26 @@ impl DelayedProduce {
         DelayedProduce { address, connection, appended, spent: Spent::default(), in_progress: None }
     }
 
-    /// Takes over the time that the request has taken so far. It counts as in progress until it is answered.
+    /// Carries over the request's timing so far. The request counts as in progress until it has a
+    /// response.
     pub(crate) fn continue_timing(&mut self, spent: Spent, in_progress: InProgress) {
         self.spent = spent;
         self.in_progress = Some(in_progress);
     }
 
-    /// True when the connection's next request may be appended before this one is answered. While the
-    /// disk is behind, each connection has one request that waits for it, and no more.
+    /// Returns true if the connection may append its next request before this request completes.
+    /// While the disk is lagging, each connection is limited to one pending request.
     #[must_use]
     pub fn may_be_followed(&self) -> bool {
         !self.appended.is_behind()
     }
 
-    /// The response, if it is known by now. It is given once.
+    /// Returns the response if it is ready. The response can be taken only once.
     pub fn try_answer(&mut self, broker: &Broker) -> Option<Outcome> {
         self.appended.settle().then(|| self.outcome(broker))
     }
 
-    /// Waits for the response. May be dropped and called again; the response is given once.
+    /// Waits for the response. The future is cancel-safe, but the response can be taken only once.
     pub async fn answer(&mut self, broker: &Broker) -> Outcome {
         self.appended.settled().await;
         self.outcome(broker)

@@ -1,9 +1,10 @@
-//! A request on its way through the broker.
+//! The path of a request through the broker.
 //!
 //! # Layout
-//! - [`context`]: connection, client id and version
-//! - `router`: one `match` from API to handler
-//! - [`reply`]: the response; [`delayed_produce`]: one that waits for disks or replicas
+//! - [`context`]: the connection, client ID and API version
+//! - `router`: a single `match` from API to handler
+//! - [`reply`]: encoded responses
+//! - [`delayed_produce`]: produce responses that wait for disks or replicas
 pub mod context;
 pub mod delayed_produce;
 pub mod reply;

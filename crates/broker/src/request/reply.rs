@@ -1,4 +1,4 @@
-//! Responses: encoded chunks, and the file slices that fill their gaps.
+//! Encoded responses, which consist of byte chunks interleaved with file slices.
 
 use bytes::Bytes;
 use ottla_log::FileSlice;
@@ -10,7 +10,7 @@ use ottla_wire::header::encode_response_header;
 use super::delayed_produce::DelayedProduce;
 use crate::api::records::produce_appended::ProduceAnswer;
 
-/// One piece of a response, in order.
+/// One piece of a response.
 #[derive(Debug)]
 pub enum Piece {
     Bytes(Bytes),
@@ -21,19 +21,21 @@ pub enum Piece {
 /// The outcome of a request.
 #[derive(Debug)]
 pub enum Outcome {
-    /// A response: its size in bytes, the length prefix not counted, and its pieces.
+    /// A response. `size` is in bytes and excludes the length prefix.
     Reply { size: u32, pieces: Vec<Piece> },
-    /// No response is due (`acks=0`).
+    /// No response is sent (`acks=0`).
     Silent,
-    /// The connection is closed: the request is malformed or not allowed, or one with `acks=0` failed.
+    /// Close the connection, because the request is malformed or not allowed, or because an
+    /// `acks=0` request failed.
     Close(String),
 }
 
-/// The outcome of a request, known now or later.
+/// The immediate or delayed outcome of a request.
 #[derive(Debug)]
 pub enum Answer {
     Now(Outcome),
-    /// The order of the request's records is fixed: the connection may go on to the next one.
+    /// The records are appended, so their order is fixed and the connection can process its next
+    /// request.
     Later(Box<DelayedProduce>),
 }
 
@@ -74,7 +76,7 @@ impl Address {
         let written = encode_response_header(&mut writer, api, version, correlation_id)
             .and_then(|()| body(&mut writer));
         if let Err(error) = written {
-            tracing::error!(%api, version, %error, "cannot encode a response: the connection is closed");
+            tracing::error!(%api, version, %error, "cannot encode a response: closing the connection");
             return Outcome::Close(format!("the response to {api} can't be encoded"));
         }
         let Ok(size) = u32::try_from(writer.len()) else {

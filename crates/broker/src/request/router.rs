@@ -1,7 +1,7 @@
-//! From a frame to its response: one `match` from API to handler.
+//! Routes a request frame to its handler with a single `match` on the API key.
 //!
-//! A request that can't be understood ends the connection, as in Kafka: an unknown API, a version that is
-//! not served, a malformed body. ApiVersions alone answers any version.
+//! As in Kafka, an unknown API, an unsupported version or a malformed body closes the connection.
+//! Only ApiVersions responds to unsupported versions.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -34,11 +34,12 @@ use crate::broker::Broker;
 use crate::metrics::requests::WorkTime;
 use crate::quotas::throttle_time_mut;
 
-/// The memory that the elements of one request's arrays may take: most of a million partitions.
+/// Memory limit for the decoded array elements of one request, enough for nearly a million
+/// partitions.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
 
 impl Broker {
-    /// Answers one request frame (header and body, without the length prefix).
+    /// Handles one request frame (header and body, without the length prefix).
     pub async fn handle(&self, connection: &Arc<Connection>, frame: Bytes) -> Answer {
         let mut reader = Reader::bounded(&frame, REQUEST_ELEMENT_BYTES_MAX);
         let start = match decode_request_header(&mut reader) {
@@ -57,7 +58,7 @@ impl Broker {
         let address = Address { api, version: context.version, correlation_id };
         let served = if connection.is_controller_listener { SERVED_BY_CONTROLLER } else { SERVED };
         if !served.contains(&api) || !is_served(self, api) {
-            return Answer::close(format!("{api} is not served on {}", connection.listener));
+            return Answer::close(format!("{api} is not supported on {}", connection.listener));
         }
         if !cluster::api_versions::versions(self, api).contains(&context.version) {
             if api == ApiKey::ApiVersions {
@@ -65,7 +66,7 @@ impl Broker {
                 return Answer::Now(address.reply(&cluster::api_versions::unsupported()));
             }
             let version = context.version;
-            return Answer::close(format!("version {version} of {api} is not served"));
+            return Answer::close(format!("version {version} of {api} is not supported"));
         }
         let call = Call { broker: self, context: &context, api, address, frame_bytes: frame.len() };
         let answer = pin!(async { call.route(&mut reader).await.unwrap_or_else(Answer::close) });
@@ -73,18 +74,18 @@ impl Broker {
     }
 }
 
-/// One request on its way to its handler.
+/// A request being dispatched to its handler.
 struct Call<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
     api: ApiKey,
     address: Address,
-    /// Size of the request with its header.
+    /// Size of the request, including its header.
     frame_bytes: usize,
 }
 
 impl Call<'_> {
-    /// Has the request handled. An error is the reason why the connection ends.
+    /// Dispatches the request. An error is the reason for closing the connection.
     async fn route(&self, reader: &mut Reader<'_>) -> Result<Answer, String> {
         let (broker, context) = (self.broker, self.context);
         Ok(Answer::Now(match self.api {
@@ -324,7 +325,7 @@ impl Call<'_> {
                 self.reply(&access::describe_delegation_token(broker, context, &request))
             }
 
-            // Every other API that is served is the controller's.
+            // Every other supported API is forwarded to the controller.
             _ => Box::pin(self.forward(reader)).await?,
         }))
     }
@@ -343,7 +344,8 @@ impl Call<'_> {
         Ok(self.throttled(response))
     }
 
-    /// Counts a produce request, and returns the delay for the next one. Without acknowledgements its time is free.
+    /// Records a produce request against its quotas and returns the throttle time. `acks=0`
+    /// requests are exempt from the request time quota.
     fn throttle_producer(&self, is_acknowledged: bool) -> i32 {
         let (broker, context) = (self.broker, self.context);
         let of_time = if is_acknowledged { broker.count_request_time(context) } else { 0 };
@@ -355,7 +357,8 @@ impl Call<'_> {
         broker.throttle(context, self.api, of_time.max(of_bytes))
     }
 
-    /// A response with the longer of two delays: its own, which the controller has set, and that for request time.
+    /// Encodes a response with the larger of two throttle times: the controller's and that of the
+    /// request time quota.
     fn throttled(&self, mut response: ResponseBody) -> Outcome {
         let of_time = self.broker.count_request_time(self.context);
         let field = throttle_time_mut(&mut response);
@@ -376,15 +379,15 @@ impl Call<'_> {
     }
 
     fn reply(&self, response: &(impl Message + Into<ResponseBody>)) -> Outcome {
-        // What brokers ask of each other is not throttled.
+        // Inter-broker marker requests are exempt from throttling.
         if self.api == ApiKey::WriteTxnMarkers || !self.broker.quotas.request_time.is_set() {
             return self.address.reply(response);
         }
         self.throttled(response.clone().into())
     }
 
-    /// Awaits the response of a rarer API in memory of its own. A future is as large as the largest that it
-    /// may have to hold, and every connection has one.
+    /// Boxes the future of a less frequent API. Every connection holds the router's future, which
+    /// would otherwise be as large as the largest handler.
     fn boxed<'a>(
         &'a self,
         response: impl Future<Output = impl Message + Into<ResponseBody>> + Send + 'a,

@@ -1,4 +1,4 @@
-//! Records of the log for a member of a share group.
+//! Reads records from the log and acquires them for a share group member.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,27 +13,29 @@ use super::keys::read_keys;
 use super::leader::{AcquiredRecords, ShareFetch, ShareLeader};
 use super::unpack::unreadable;
 
-/// Reads of the log for one fetch: each that finds no record passes a range without any.
+/// Maximum number of log reads per fetch. Each read that acquires nothing skips a range with no
+/// deliverable records.
 const READS_MAX: usize = 16;
 
-/// Batches whose headers are read at once, so that a large read of tiny batches costs little when few are wanted.
+/// Maximum number of batch headers parsed per read. This keeps a large read of tiny batches cheap
+/// when few records are needed.
 const BATCHES_MAX: usize = 10_000;
 
-/// The limits of one read of the log.
+/// The limits for one log read.
 #[derive(Clone, Copy)]
 pub(super) struct Extent {
     pub bytes_max: usize,
     pub records_max: i64,
 }
 
-/// Batches of the log, at least one.
+/// One or more batches read from the log.
 pub(super) struct LogBatches {
     pub slice: FileSlice,
     pub borders: Vec<LogBatch>,
     pub places: Vec<SliceBatch>,
 }
 
-/// Acquires records for a member. `None` when there are none now.
+/// Acquires records for a member. Returns `None` if none are currently available.
 pub(super) fn acquire(
     leader: &ShareLeader,
     records: &mut SharePartition,
@@ -74,13 +76,14 @@ pub(super) fn acquire(
             return Ok(Some(AcquiredRecords { slice, ranges }));
         }
     }
-    // There is more to pass: the fetch looks again, and others get their turn before.
+    // There is more to skip. Wake the fetch to continue later, so that other requests can run
+    // first.
     leader.waiters().changed();
     Ok(None)
 }
 
-/// Finds the batches from an offset on, and tells the share partition where the log starts. `None` at the end of the log,
-/// before its start, and until remote records are here.
+/// Reads the batches starting at `offset` and updates the share partition's log start offset.
+/// Returns `None` at the end of the log, before its start, or while a remote read is pending.
 pub(super) fn read_batches(
     leader: &ShareLeader,
     records: &mut SharePartition,
@@ -102,7 +105,7 @@ pub(super) fn read_batches(
     Ok((!borders.is_empty()).then_some(LogBatches { slice, borders, places }))
 }
 
-/// Finds the log's records from an offset on. There are none while they are awaited from remote storage.
+/// Reads the log starting at `fetch_offset`. The result is empty while a remote read is pending.
 pub(super) fn read(
     leader: &ShareLeader,
     fetch_offset: i64,
@@ -127,7 +130,7 @@ pub(super) fn read(
     leader.partition().fetch_any_tier(&request, &fetch)
 }
 
-/// The borders of the batches that hold as many records as are wanted, and their places in the slice.
+/// Returns the offset ranges and slice positions of enough batches to supply `records_max` records.
 fn batches(
     slice: &FileSlice,
     fetch_offset: i64,
@@ -149,7 +152,7 @@ fn batches(
         if has_records {
             found += last_offset - first_offset.max(fetch_offset) + 1;
         }
-        // Records in flight lie between: twice as many are enough to go on with.
+        // Some of these records may already be in flight, so collect twice as many as requested.
         if found >= records_max.saturating_mul(2) {
             break;
         }
@@ -157,9 +160,9 @@ fn batches(
     Ok((borders, places))
 }
 
-/// The aborted transactions that are open while batches are passed in order.
+/// Tracks which aborted transactions are open while batches are scanned in offset order.
 struct Transactions {
-    /// By first offset, the last one first.
+    /// Sorted by first offset, descending.
     coming: Vec<AbortedTransaction>,
     open: HashSet<i64>,
 }
@@ -170,7 +173,7 @@ impl Transactions {
         Self { coming: aborted, open: HashSet::new() }
     }
 
-    /// True for batches without records for members: markers, and those of aborted transactions.
+    /// Returns true for batches that are not delivered: transaction markers and aborted batches.
     fn hide(&mut self, batch: &SliceBatch) -> bool {
         let header = &batch.header;
         while let Some(next) = self.coming.pop_if(|next| next.first_offset <= header.last_offset())
@@ -178,7 +181,7 @@ impl Transactions {
             self.open.insert(next.producer_id);
         }
         if header.is_control() {
-            // The first marker after an aborted transaction began is the one that ends it.
+            // An aborted transaction ends at its producer's next marker.
             self.open.remove(&header.producer_id);
             return true;
         }

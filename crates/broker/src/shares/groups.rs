@@ -1,7 +1,7 @@
-//! The share groups whose partitions this broker leads.
+//! The registry of share sessions and of the share partitions that this broker leads.
 //!
-//! A group is here while a member has a session, and until the last change is stored after that. Without share groups
-//! a connection that ends costs one relaxed load.
+//! A group stays registered while any member has a session, and afterward until its last change is
+//! persisted. If share groups are unused, closing a connection costs one relaxed atomic load.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::sessions::{Member, OpenedSession, PartitionId, SessionRequest, Sessio
 use super::terms::{Term, Terms};
 use crate::broker::Broker;
 
-/// The kinds of acknowledgements that are counted, with Kafka's names.
+/// The acknowledgment types that are counted in metrics, with Kafka's names.
 const COUNTED: [(AcknowledgeType, &str); 4] = [
     (AcknowledgeType::Accept, "Accept"),
     (AcknowledgeType::Release, "Release"),
@@ -32,11 +32,11 @@ const COUNTED: [(AcknowledgeType, &str); 4] = [
 /// Sessions and share partitions on this broker.
 #[derive(Debug, Default)]
 pub(crate) struct ShareGroups {
-    /// True once there was a session.
+    /// Whether a share session has ever been opened.
     is_used: AtomicBool,
     registry: CriticalMutex<Registry>,
     terms: Mutex<Terms>,
-    /// Records by the kind of their acknowledgement.
+    /// Record counts by acknowledgment type.
     acknowledged: [AtomicU64; COUNTED.len()],
 }
 
@@ -44,19 +44,20 @@ pub(crate) struct ShareGroups {
 struct Registry {
     sessions: Sessions,
     groups: HashMap<Arc<str>, Group>,
-    /// Pauses of groups without members: a record that has crashed the only member must not come back at once.
+    /// Retry backoffs of groups that have no members. A record that crashed the only member must
+    /// not be redelivered immediately.
     pauses: HashMap<(Arc<str>, PartitionId), LeftPauses>,
 }
 
 #[derive(Debug, Default)]
 struct Group {
     leaders: HashMap<PartitionId, Arc<ShareLeader>>,
-    /// The configuration, and the offset of the metadata that it comes from.
+    /// The cached configuration and the metadata offset that it was read at.
     config: Option<(i64, Arc<ShareGroupConfig>)>,
 }
 
 impl ShareGroups {
-    /// Opens the session of a fetch, or goes on with it.
+    /// Opens or advances the session for a ShareFetch request.
     pub fn fetch(
         &self,
         member: &Member,
@@ -68,28 +69,29 @@ impl ShareGroups {
         Ok(opened)
     }
 
-    /// Goes on with the session of a request that only acknowledges.
+    /// Advances the session for a ShareAcknowledge request.
     pub fn acknowledge(&self, member: &Member, epoch: i32) -> Result<(), ErrorCode> {
         self.registry.lock().sessions.acknowledge(member, epoch)
     }
 
-    /// Closes a member's session, and gives back what it has not acknowledged.
+    /// Closes a member's session and releases its unacknowledged records.
     pub fn close(&self, member: &Member) {
         self.registry.lock().sessions.remove(member);
         self.release(member, SessionEnd::Closed);
     }
 
-    /// Closes the sessions of a connection that has ended.
+    /// Closes the sessions of a closed connection.
     pub fn disconnected(&self, connection: u64) {
         if !self.is_used.load(Ordering::Relaxed) {
             return;
         }
-        // Not closed once more by member: it may have a new session on another connection by now.
+        // Do not call `close` here, because the member may already have a new session on another
+        // connection.
         let members = self.registry.lock().sessions.disconnected(connection);
         members.iter().for_each(|member| self.release(member, SessionEnd::Disconnected));
     }
 
-    /// Gives back what a member has not acknowledged.
+    /// Releases a member's unacknowledged records.
     fn release(&self, member: &Member, end: SessionEnd) {
         let leaders = self.registry.lock().leaders_of(&member.group_id);
         for leader in leaders {
@@ -97,7 +99,7 @@ impl ShareGroups {
         }
     }
 
-    /// Ends the share partitions of partitions that this broker has ceased to lead.
+    /// Closes the share partitions that this broker no longer leads.
     fn leadership_changed(&self, node_id: i32, changes: &Changes, image: &MetadataImage) {
         self.terms.lock().update(node_id, changes, image);
         if !self.is_used.load(Ordering::Relaxed) {
@@ -108,12 +110,12 @@ impl ShareGroups {
         }
     }
 
-    /// The leader of a share partition that has been fetched from before.
+    /// Returns a share partition if an earlier fetch has created it.
     pub fn find(&self, group_id: &str, id: PartitionId) -> Option<Arc<ShareLeader>> {
         self.registry.lock().groups.get(group_id)?.leaders.get(&id).map(Arc::clone)
     }
 
-    /// Counts acknowledgements that a share partition has taken.
+    /// Counts acknowledgments that a share partition has accepted.
     pub fn count(&self, given: &[Acknowledgement]) {
         for Acknowledgement { first_offset, last_offset, kind } in given {
             if let Some(at) = COUNTED.iter().position(|(counted, _)| counted == kind) {
@@ -123,18 +125,19 @@ impl ShareGroups {
         }
     }
 
-    /// The number of records for each kind of acknowledgement.
+    /// Returns the record count for each acknowledgment type.
     pub fn acknowledged(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let counts = self.acknowledged.iter().map(|count| count.load(Ordering::Relaxed));
         COUNTED.iter().map(|(_, name)| *name).zip(counts)
     }
 
-    /// The number of sessions, and that of the partitions in them.
+    /// Returns the number of sessions and the total number of partitions in them.
     pub fn session_counts(&self) -> (usize, usize) {
         self.registry.lock().sessions.counts()
     }
 
-    /// The share partitions with the number of their offsets in flight, in order.
+    /// Returns each share partition with its number of in-flight offsets, sorted by group and
+    /// partition.
     pub fn in_flight(&self) -> Vec<(Arc<ShareLeader>, i64)> {
         let mut leaders = self.leaders();
         leaders
@@ -148,12 +151,12 @@ impl ShareGroups {
         leaders.map(Arc::clone).collect()
     }
 
-    /// True while a member of the group has a session.
+    /// Returns true if any member of the group has a session.
     pub(super) fn has_members(&self, group_id: &str) -> bool {
         self.registry.lock().sessions.has_members(group_id)
     }
 
-    /// Forgets a share partition that has ended, and the group with its last one.
+    /// Removes a closed share partition, and also its group if no partitions remain.
     pub(super) fn remove(&self, leader: &Arc<ShareLeader>) {
         let mut registry = self.registry.lock();
         let Some(group) = registry.groups.get_mut(leader.group_id()) else { return };
@@ -166,7 +169,8 @@ impl ShareGroups {
         }
     }
 
-    /// Ends a share partition whose state is stored if no member of its group is left. Returns true if it has ended.
+    /// Closes a share partition if its state is persisted and its group has no sessions left.
+    /// Returns true if it was closed.
     pub(super) fn end_if_unused(&self, leader: &Arc<ShareLeader>) -> bool {
         let mut registry = self.registry.lock();
         if registry.sessions.has_members(leader.group_id()) {
@@ -182,7 +186,7 @@ impl ShareGroups {
         true
     }
 
-    /// Accesses the term in which a share partition is led.
+    /// Calls `access` with the share partition's leadership term.
     pub(super) fn in_term<T>(
         &self,
         leader: &ShareLeader,
@@ -191,7 +195,7 @@ impl ShareGroups {
         access(self.terms.lock().term(leader.id(), leader.leader_epoch()))
     }
 
-    /// Takes the pauses that an earlier leader of a share partition has left on this broker.
+    /// Takes the retry backoffs left by an earlier instance of the share partition on this broker.
     pub(super) fn take_pauses(&self, leader: &ShareLeader) -> Option<LeftPauses> {
         self.registry.lock().pauses.remove(&(Arc::clone(leader.group_id()), leader.id()))
     }
@@ -205,12 +209,13 @@ impl Registry {
 }
 
 impl Broker {
-    /// Ends what a connection has left behind.
+    /// Cleans up after a closed connection.
     pub fn disconnected(&self, connection: u64) {
         self.share_groups.disconnected(connection);
     }
 
-    /// Applies a change of the metadata to the share partitions, once handlers see the new image.
+    /// Applies a metadata change to the share partitions. Must be called after the new image is
+    /// visible to handlers.
     pub(crate) fn publish_to_share_groups(&self, changes: &Changes, image: &MetadataImage) {
         if !changes.topics.is_empty() {
             self.share_groups.leadership_changed(self.node_id, changes, image);
@@ -228,7 +233,7 @@ impl Broker {
         }
     }
 
-    /// The settings of a share group.
+    /// Returns a share group's settings.
     fn share_group_config(&self, group_id: &Arc<str>) -> Arc<ShareGroupConfig> {
         let image = self.image();
         let offset = image.provenance.offset;
@@ -241,27 +246,28 @@ impl Broker {
         }
         let settings = self.settings();
         let config = Arc::new(ShareGroupConfig::of(group_id, &image, settings.values.layers()));
-        // A group without share partitions is not kept for its configuration alone.
+        // Do not register a group just to cache its configuration.
         if let Some(group) = group {
             group.config = Some((offset, Arc::clone(&config)));
         }
         config
     }
 
-    /// The time that members of a share group have for a record, for responses.
+    /// Returns a share group's acquisition lock timeout, for use in responses.
     pub(crate) fn share_lock_ms(&self, group_id: &Arc<str>) -> i32 {
         let lock_duration = self.share_group_config(group_id).lock_duration;
         i32::try_from(lock_duration.as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// The leader of a share partition in the partition's leader epoch. One that is new begins to load its state.
+    /// Returns the share partition for the current leader epoch. If there is none, creates it and
+    /// starts loading its state.
     pub(crate) fn share_leader(
         &self,
         group_id: &Arc<str>,
         topic_id: Uuid,
         partition: &Arc<Partition>,
     ) -> Result<Arc<ShareLeader>, ErrorCode> {
-        // The partition was found by name, and its topic may have been created again since.
+        // The partition was looked up by name, and its topic may have been recreated since.
         if partition.topic_id() != topic_id {
             return Err(ErrorCode::UnknownTopicId);
         }
@@ -270,7 +276,8 @@ impl Broker {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let id = (topic_id, partition.index());
-        // A share partition may be reading from the disk: the others do not wait for it.
+        // Check outside the registry lock, so that a share partition that is reading from disk does
+        // not block the others.
         let known = self.share_groups.find(group_id, id);
         if let Some(known) = known.filter(|known| known.leads_in(leader_epoch)) {
             return Ok(known);
@@ -279,10 +286,11 @@ impl Broker {
         let group = registry.groups.entry(Arc::clone(group_id)).or_default();
         let known = group.leaders.get(&id);
         if let Some(known) = known.filter(|known| known.leads_in(leader_epoch)) {
-            // Another fetch was faster.
+            // A concurrent fetch created it first.
             return Ok(Arc::clone(known));
         }
-        // Read under the lock: a change of the settings is either in this image, or finds the leader in the registry.
+        // Read the settings under the lock, so that a concurrent change is either in this image or
+        // finds the new leader in the registry.
         let config = ShareGroupConfig::of(group_id, &self.image(), self.settings().values.layers());
         let leader = Arc::new(ShareLeader::new(LeaderParts {
             group_id: Arc::clone(group_id),

@@ -1,5 +1,5 @@
-//! Keeps the state of one share partition: loads it, stores what changes, checks that it was not reset, ends locks in
-//! time, and has dead letters written.
+//! The background task of one share partition. It loads the state, persists changes, detects offset
+//! resets, expires acquisition locks, and runs the dead-letter writer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::persister::is_retriable;
 use super::state_store::{StateStore, error_for_members};
 use super::{DeadLetterWriter, Persister, ShareGroups};
 
-/// Pause after a request to the share coordinator has failed.
+/// Backoff after a failed request to the share coordinator.
 const RETRY: Duration = Duration::from_secs(1);
 
 const SHARE_STATE: JobKind = JobKind {
@@ -26,7 +26,7 @@ const SHARE_STATE: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// The task of one share partition.
+/// The background task of one share partition.
 pub(super) struct Keeper {
     pub leader: Arc<ShareLeader>,
     pub groups: Arc<ShareGroups>,
@@ -37,11 +37,11 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// Serves the share partition until it ends, or no member of its group is left.
+    /// Runs until the share partition is closed or its group has no members left.
     pub async fn run(self) {
         match self.load().await {
             Err(code) => self.leader.end(code),
-            // Acknowledgements do not wait for dead letters.
+            // Run both concurrently, so that dead-letter writes do not delay acknowledgments.
             Ok(()) => tokio::select! {
                 () = self.serve() => {}
                 () = self.dead_letters.serve(&self.leader) => {}
@@ -54,7 +54,8 @@ impl Keeper {
         StateStore { leader: &self.leader, persister: &self.persister }
     }
 
-    /// Loads the state, and waits for an unavailable coordinator for as long as the group has members.
+    /// Loads the state. If the coordinator is unavailable, retries for as long as the group has
+    /// members.
     async fn load(&self) -> Result<(), ErrorCode> {
         let leader = &self.leader;
         let job = self.jobs.job(&SHARE_STATE);
@@ -78,7 +79,8 @@ impl Keeper {
         }
     }
 
-    /// Stores one change after the other, and compares the stored state with the leader's in between.
+    /// Persists changes one write at a time, and checks the persisted state against the leader's
+    /// between writes.
     async fn serve(&self) {
         let leader = &self.leader;
         // A successful read does not show that writes work again.
@@ -92,7 +94,8 @@ impl Keeper {
                         beside_locks(leader, self.store().write(state_epoch, &write)).await;
                     leader.written(write.number, written.map_err(error_for_members));
                     if written == Err(ErrorCode::InvalidRequest) {
-                        // The state is gone. The write must not be repeated for a new group of the same name.
+                        // The state was deleted. A retry could write to a new group with the same
+                        // name.
                         leader.end(ErrorCode::NotLeaderOrFollower);
                         return;
                     }
@@ -113,7 +116,8 @@ impl Keeper {
         }
     }
 
-    /// Reports the outcome of a request. After a failure, pauses or ends the share partition.
+    /// Reports a request's outcome to the job monitor. After a failure, either backs off or closes
+    /// the share partition.
     async fn after_request(&self, job: &Job, outcome: Result<(), ErrorCode>) {
         self.report(job, outcome);
         match outcome.map_err(error_for_members) {
@@ -133,7 +137,7 @@ impl Keeper {
     }
 }
 
-/// Waits for something while locks go on ending in time.
+/// Awaits a future while continuing to expire locks on time.
 async fn beside_locks<Outcome>(
     leader: &ShareLeader,
     waited_for: impl Future<Output = Outcome>,

@@ -1,4 +1,4 @@
-//! Keys of the log's records, for share groups with `share.ordering=key`.
+//! Reads record keys from the log for share groups with `share.ordering=key`.
 
 use std::hash::BuildHasher as _;
 
@@ -12,10 +12,10 @@ use super::acquire::{Extent, LogBatches, read_batches};
 use super::leader::ShareLeader;
 use super::unpack::unpack;
 
-/// Bytes of the log whose keys are read at once.
+/// Maximum number of log bytes scanned for keys in one read.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// Reads keys that a share partition lacks. Returns true if it knows more than before.
+/// Reads the keys that a share partition needs. Returns true if it made progress.
 pub(super) fn read_keys(
     leader: &ShareLeader,
     records: &mut SharePartition,
@@ -58,9 +58,11 @@ pub(super) fn read_keys(
     Ok(true)
 }
 
-/// Returns the offsets and keys of the wanted records that have a key, and the last error. The batch ends before `end`.
+/// Returns the offsets and keys of the requested records that have a key, and the last error. `end`
+/// is the offset after the batch.
 ///
-/// An oversized record has an unknown key. After any other error, so do all remaining offsets of the batch.
+/// An oversized record gets an unknown key. After any other error, all remaining offsets in the
+/// batch get unknown keys.
 fn batch_keys(
     records: Result<RecordReader, BatchError>,
     wanted: WantedKeys,

@@ -1,11 +1,14 @@
-//! A share partition on its leader: the records in flight, and the log that they come from.
+//! A share partition on its leader, which combines the in-flight record state with the partition's
+//! log.
 //!
-//! Handlers give out and take back records under one short lock; the share partition's `keeper` stores what they
-//! change, and ends locks in time.
+//! Handlers acquire and acknowledge records under a single, briefly held lock. The `keeper` task
+//! persists their changes and expires acquisition locks.
 //!
-//! Nothing tells a leader that the group's offsets were reset or deleted: that needs an empty group, but the session of a
-//! member that hangs outlives its membership. So a new session gets records only after the stored state was read again,
-//! and the state is also read periodically while members fetch.
+//! The leader is not notified when the group's offsets are reset or deleted. Those operations
+//! require an empty group, but a hung member's share session can outlive its membership and keep
+//! stale state loaded here. A new session therefore gets records only after the persisted state has
+//! been read again and checked against the leader's. The same check also runs periodically while
+//! members are fetching.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,10 +30,11 @@ use super::acquire::acquire;
 use super::sessions::PartitionId;
 use super::state_store::ReadState;
 
-/// Time after which a fetch causes the stored state to be read again. The fetch does not wait for that.
+/// Interval after which a fetch triggers another check of the persisted state. The fetch does not
+/// wait for the check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The parts of a [`ShareLeader`].
+/// The inputs for creating a [`ShareLeader`].
 pub(super) struct LeaderParts {
     pub group_id: Arc<str>,
     pub topic_id: Uuid,
@@ -39,7 +43,7 @@ pub(super) struct LeaderParts {
     pub config: Arc<ShareGroupConfig>,
 }
 
-/// A share partition that this broker leads, in one leader epoch.
+/// A share partition that this broker leads, valid for one leader epoch.
 #[derive(Debug)]
 pub(crate) struct ShareLeader {
     group_id: Arc<str>,
@@ -47,13 +51,13 @@ pub(crate) struct ShareLeader {
     partition: Arc<Partition>,
     leader_epoch: i32,
     phase: CriticalMutex<Phase>,
-    /// Fetches that wait for records to be given back, or for room in the window.
+    /// Fetches waiting for records to be released or for room in the in-flight window.
     waiters: Arc<Waiters>,
     /// Wakes the keeper.
     has_work: Notify,
-    /// Wakes the writer of dead letters.
+    /// Wakes the dead-letter writer.
     has_given_up: Notify,
-    /// The beginning of this share partition's time.
+    /// The origin of the times passed to `SharePartition`.
     since: Instant,
 }
 
@@ -69,17 +73,18 @@ struct Active {
     config: Arc<ShareGroupConfig>,
     records: SharePartition,
     state_epoch: i32,
-    /// The last time at which the stored state was known to be this leader's.
+    /// When the persisted state was last confirmed to match this leader's.
     checked_at: Instant,
-    /// The stored state is read again while this is later than `checked_at`.
+    /// A check is due whenever this is later than `checked_at`.
     check_wanted_at: Instant,
-    /// True when the last request was such a read. Reads that fail must not keep writes waiting.
+    /// Whether the last request was a check. This keeps failing checks from starving writes.
     has_just_checked: bool,
-    /// Acknowledgements whose write has not ended. Each is of records in flight, so they bound its length.
+    /// Acknowledgments waiting for their write to complete. The number of in-flight records bounds
+    /// the length.
     waiting: Vec<Waiting>,
-    /// The time until which the keeper sleeps, if it does.
+    /// When the keeper next wakes up, if it has a timer set.
     sleeps_until: Option<Duration>,
-    /// True while no member has fetched since one has left.
+    /// Set when a member leaves, and cleared by the next fetch.
     may_be_unused: bool,
 }
 
@@ -89,7 +94,8 @@ struct Waiting {
     answer: oneshot::Sender<ErrorCode>,
 }
 
-/// The pauses of a share partition that has ended with its group's last session.
+/// The retry backoffs saved from a share partition that was closed along with its group's last
+/// session.
 #[derive(Debug)]
 pub(super) struct LeftPauses {
     state_epoch: i32,
@@ -104,19 +110,19 @@ impl LeftPauses {
     }
 }
 
-/// The state with which a share partition begins.
+/// The initial state of a share partition.
 pub(super) enum Beginning {
-    /// The group has not read from the partition yet, and begins at this offset.
+    /// The group has never read this partition, and starts at this offset.
     At(i64),
     Stored {
         window: StoredWindow,
         pauses: Option<LeftPauses>,
-        /// The log end offset and the time at which this broker took the partition over from a former leader.
+        /// The log end offset and the time at which this broker took over from a previous leader.
         takeover: Option<(i64, Instant)>,
     },
 }
 
-/// A member's fetch in one share partition.
+/// The parameters of a member's fetch from one share partition.
 #[derive(Clone, Debug)]
 pub(crate) struct ShareFetch {
     pub member_id: Arc<str>,
@@ -124,45 +130,45 @@ pub(crate) struct ShareFetch {
     pub bytes_max: usize,
     pub records_max: i64,
     pub range_records: i64,
-    /// True when `records_max` holds to the record.
+    /// Whether `records_max` is a strict limit.
     pub is_exact: bool,
 }
 
 /// Records that a member has acquired.
 #[derive(Debug)]
 pub(crate) struct AcquiredRecords {
-    /// Whole log batches; the ranges say which of their records are the member's.
+    /// Complete log batches. `ranges` identifies the records that the member acquired.
     pub slice: FileSlice,
     pub ranges: Vec<AcquiredRange>,
 }
 
-/// The answer to an acknowledgement.
+/// The result of an acknowledgment.
 #[derive(Debug)]
 pub(crate) enum Acknowledged {
     Now,
-    /// Once it is stored.
+    /// The result arrives once the acknowledgment is persisted.
     Later(oneshot::Receiver<ErrorCode>),
     Refused(Refusal),
     Failed(ErrorCode),
 }
 
-/// The way in which a member's session has ended.
+/// How a member's session ended.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SessionEnd {
     Closed,
     Disconnected,
 }
 
-/// The next thing to do for a share partition's keeper.
+/// The keeper's next action.
 #[derive(Debug)]
 pub(super) enum Work {
     Write {
         state_epoch: i32,
         write: Write,
     },
-    /// Read the stored state, for [`ShareLeader::check`].
+    /// Read the persisted state for [`ShareLeader::check`].
     Check,
-    /// Until the time, or until there is more.
+    /// Sleep until the deadline or until there is more work.
     Sleep {
         until: Option<Instant>,
         may_be_unused: bool,
@@ -190,7 +196,7 @@ impl ShareLeader {
         &self.group_id
     }
 
-    /// The topic's id and the partition's index.
+    /// Returns the topic ID and the partition index.
     pub fn id(&self) -> PartitionId {
         (self.topic_id, self.partition.index())
     }
@@ -203,18 +209,18 @@ impl ShareLeader {
         self.leader_epoch
     }
 
-    /// Fetches that wait for this share partition.
+    /// Returns the fetches waiting on this share partition.
     pub fn waiters(&self) -> &Arc<Waiters> {
         &self.waiters
     }
 
-    /// True while that broker leads the partition in this leader epoch.
+    /// Returns true if `node_id` still leads the partition in this leader epoch.
     pub fn is_led_by(&self, node_id: i32) -> bool {
         self.partition.leader() == (node_id, self.leader_epoch)
             && self.partition.log_offsets().is_ok()
     }
 
-    /// True while it serves that leader epoch.
+    /// Returns true if this instance belongs to `leader_epoch` and is not closed.
     pub fn leads_in(&self, leader_epoch: i32) -> bool {
         self.leader_epoch == leader_epoch && !matches!(*self.phase.lock(), Phase::Ended(_))
     }
@@ -229,11 +235,11 @@ impl ShareLeader {
             }
             Phase::Active(_) | Phase::Ended(_) => return,
         }
-        // A larger window, or the end of the ordering, may free records.
+        // Enlarging the window or disabling key ordering can make more records available.
         self.waiters.changed();
     }
 
-    /// The configuration to load with; `None` once it has ended.
+    /// Returns the group's configuration, or `None` if the share partition is closed.
     pub fn config(&self) -> Option<Arc<ShareGroupConfig>> {
         match &*self.phase.lock() {
             Phase::Loading(config) => Some(Arc::clone(config)),
@@ -242,7 +248,8 @@ impl ShareLeader {
         }
     }
 
-    /// Begins to serve the stored state. Pauses go on unless the group's offsets were reset meanwhile.
+    /// Activates the share partition with its loaded state. Saved retry backoffs resume unless the
+    /// group's offsets were reset in the meantime.
     pub(super) fn loaded(&self, state_epoch: i32, read_at: Instant, beginning: Beginning) {
         let mut phase = self.phase.lock();
         let Phase::Loading(config) = &*phase else { return };
@@ -281,7 +288,7 @@ impl ShareLeader {
         self.waiters.changed();
     }
 
-    /// Ends it. Acknowledgements that wait get the error.
+    /// Closes the share partition and fails pending acknowledgments with `code`.
     pub fn end(&self, code: ErrorCode) {
         let former = std::mem::replace(&mut *self.phase.lock(), Phase::Ended(code));
         if let Phase::Active(active) = former {
@@ -291,7 +298,8 @@ impl ShareLeader {
         self.has_work.notify_one();
     }
 
-    /// Ends it unless something is left to store, or a record is locked. `None` if it goes on.
+    /// Closes the share partition and returns its retry backoffs. If it has unpersisted changes or
+    /// locked records, leaves it open and returns `None`.
     pub(super) fn end_if_stored(&self) -> Option<LeftPauses> {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &*phase else { return None };
@@ -304,7 +312,7 @@ impl ShareLeader {
         Some(left)
     }
 
-    /// Gives records to a member. `None` when there are none now.
+    /// Acquires records for a member. Returns `None` if none are currently available.
     pub fn fetch(&self, fetch: &ShareFetch) -> Result<Option<AcquiredRecords>, ErrorCode> {
         let mut phase = self.phase.lock();
         let active = match &mut *phase {
@@ -334,7 +342,7 @@ impl ShareLeader {
         found
     }
 
-    /// The number of offsets in flight.
+    /// Returns the number of in-flight offsets.
     pub fn in_flight(&self) -> i64 {
         match &*self.phase.lock() {
             Phase::Active(active) => active.records.in_flight(),
@@ -342,7 +350,7 @@ impl ShareLeader {
         }
     }
 
-    /// The number of bytes that a fetch could get now.
+    /// Returns the number of bytes currently available to a fetch.
     pub fn readable_bytes(&self, fetch: &ShareFetch) -> usize {
         let phase = self.phase.lock();
         let Phase::Active(active) = &*phase else { return 0 };
@@ -352,11 +360,11 @@ impl ShareLeader {
         found.map_or(0, |(found, _)| found.len())
     }
 
-    /// Takes a member's acknowledgements, all or none.
+    /// Applies a member's acknowledgments atomically.
     pub fn acknowledge(&self, member_id: &str, given: &[Acknowledgement]) -> Acknowledged {
         let mut phase = self.phase.lock();
         let active = match &mut *phase {
-            // Nothing was given out yet.
+            // No records have been acquired yet.
             Phase::Loading(_) => return Acknowledged::Refused(Refusal::NotFound),
             Phase::Active(active) => active,
             Phase::Ended(code) => return Acknowledged::Failed(*code),
@@ -373,7 +381,7 @@ impl ShareLeader {
         }
     }
 
-    /// Gives back what a member holds, after its session has ended.
+    /// Releases a member's records after its session ends.
     pub(super) fn release(&self, member_id: &str, end: SessionEnd) {
         let is_released = match &mut *self.phase.lock() {
             Phase::Active(active) => {
@@ -393,7 +401,7 @@ impl ShareLeader {
         self.has_work.notify_one();
     }
 
-    /// Ends what has run out, and returns what is next.
+    /// Expires locks and returns the keeper's next action.
     pub(super) fn next_work(&self) -> Work {
         let until = self.end_locks();
         let mut phase = self.phase.lock();
@@ -409,7 +417,7 @@ impl ShareLeader {
         }
     }
 
-    /// Ends the locks that have run out, and returns the time of the next one.
+    /// Expires overdue locks and returns the next expiration time.
     pub(super) fn end_locks(&self) -> Option<Instant> {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &mut *phase else { return None };
@@ -428,8 +436,8 @@ impl ShareLeader {
         self.has_work.notified().await;
     }
 
-    /// Compares the stored state with this leader's. If it was replaced, the share partition ends, and the next fetch loads
-    /// the new state.
+    /// Compares the persisted state with this leader's. If the state was replaced, closes the share
+    /// partition so that the next fetch reloads it.
     pub(super) fn check(&self, stored: &ReadState) {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &mut *phase else { return };
@@ -442,12 +450,12 @@ impl ShareLeader {
         drop(phase);
         tracing::info!(
             group = %self.group_id, topic = %self.partition.topic(), partition = self.partition.index(),
-            "the offsets of the share group were reset: the share partition is loaded again"
+            "the offsets of the share group were reset: reloading the share partition"
         );
         self.end(ErrorCode::NotLeaderOrFollower);
     }
 
-    /// Ends a write, and answers the acknowledgements in it.
+    /// Completes a write and the acknowledgments that it contained.
     pub(super) fn written(&self, write: u64, outcome: Result<(), ErrorCode>) {
         let ended: Vec<Waiting> = {
             let mut phase = self.phase.lock();
@@ -462,7 +470,8 @@ impl ShareLeader {
         self.waiters.changed();
     }
 
-    /// Waits until dead letters are due, and returns the first records that need one.
+    /// Waits until dead-letter records are due, and returns the first `ranges_max` ranges that need
+    /// them.
     pub(super) async fn given_up(
         &self,
         ranges_max: usize,
@@ -478,7 +487,7 @@ impl ShareLeader {
         }
     }
 
-    /// Ends the wait of records for their dead letters.
+    /// Archives records that were waiting for the dead-letter writer.
     pub(super) fn archive(&self, given_up: &[GivenUp]) {
         if let Phase::Active(active) = &mut *self.phase.lock() {
             given_up.iter().for_each(|range| active.records.archive(range));

@@ -1,8 +1,14 @@
-//! The beginning of a share partition on its leader: from the stored state, or from `share.auto.offset.reset`.
+//! Loads a share partition on its leader, from the persisted state or according to
+//! `share.auto.offset.reset`.
 //!
-//! A log can lose its end, in a power failure or an unclean election. New records then get offsets that the stored state
-//! calls finished, so a state that extends beyond the point of truncation is set back to that point. The log may have
-//! grown again by the time of the load; its leader epochs still show where the old records end.
+//! A power failure or an unclean leader election can truncate the log. New records then reuse
+//! offsets that the persisted state marks as finished, and would never be delivered. If the state
+//! extends beyond the truncation point, it is therefore reset to that point, or to its first
+//! unfinished offset if that is lower.
+//!
+//! The log end offset is not enough to detect this, because the log may have grown again before the
+//! state is loaded. The loader instead looks up the end offset of the leader epoch in which the
+//! state was last loaded, since the state cannot refer to any later record.
 
 use ottla_log::Isolation;
 use ottla_metadata::config::{ShareGroupConfig, ShareOffsetReset};
@@ -18,16 +24,17 @@ use super::state_store::ReadState;
 
 /// The reason why a share partition was not loaded.
 pub(super) enum LoadError {
-    /// An error of the share coordinator.
+    /// An error from the share coordinator.
     Coordinator(ErrorCode),
-    /// An error of the partition, which members see as it is.
+    /// An error from the partition, which is returned to members unchanged.
     Partition(ErrorCode),
 }
 
-/// The attempts to load one share partition.
+/// State carried across the attempts to load one share partition.
 pub(super) struct Loader<'a> {
     keeper: &'a Keeper,
-    /// The leader epoch in which the state was loaded before. It is read only once, because reading the state replaces it.
+    /// The leader epoch in which the state was previously loaded. It is fetched only once, because
+    /// reading the state overwrites it.
     last_leader_epoch: Option<i32>,
 }
 
@@ -36,7 +43,7 @@ impl<'a> Loader<'a> {
         Self { keeper, last_leader_epoch: None }
     }
 
-    /// Reads the state, and starts to serve it.
+    /// Reads the state and activates the share partition.
     pub async fn load(&mut self) -> Result<(), LoadError> {
         let Keeper { leader, groups, clock, .. } = self.keeper;
         let store = self.keeper.store();
@@ -65,7 +72,7 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Sets a state back that refers to records which the log has lost.
+    /// Rewinds the state if it refers to records that were truncated from the log.
     async fn fit_to_log(
         &self,
         state_epoch: i32,
@@ -83,27 +90,28 @@ impl<'a> Loader<'a> {
         initialized.map_err(LoadError::Coordinator)?;
         tracing::warn!(
             group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().1,
-            "the share group had reached offset {stored_end}, but the log no longer has its records from offset \
-             {known_end} on: the group continues at offset {start_offset}"
+            "the share group had reached offset {stored_end}, but the log was truncated to \
+             offset {known_end}: the group continues at offset {start_offset}"
         );
         Ok(StoredWindow { start_offset, batches: Vec::new() })
     }
 
-    /// The offset after the last record that the stored state can refer to.
+    /// Returns the offset after the last record that the persisted state can refer to.
     fn known_end(&self, stored: &StoredWindow) -> Result<i64, ErrorCode> {
         let Keeper { leader, groups, .. } = self.keeper;
         let was_loaded = || groups.in_term(leader, |term| term.may_have_loaded(leader.group_id()));
         let last_epoch = match self.last_leader_epoch {
             Some(epoch) if epoch > 0 => epoch,
-            // Epoch 0 may also stand for a reset of offsets in any later epoch. But only leaders write batches, and this
-            // leader has not written any.
+            // An offset reset in any later epoch also sets the epoch to 0. But only leaders write
+            // state batches, and this leader has written none, so they are from an earlier epoch.
             Some(_) if !stored.batches.is_empty() && !was_loaded() => leader.leader_epoch() - 1,
             _ => leader.leader_epoch(),
         };
         epoch_end(leader, last_epoch)
     }
 
-    /// The log end offset and the time at which this broker took the partition over. `None` for its first leader.
+    /// Returns the log end offset and the time at which this broker became leader, or `None` if it
+    /// is the partition's first leader.
     fn takeover(&self) -> Result<Option<(i64, Instant)>, ErrorCode> {
         let Keeper { leader, groups, .. } = self.keeper;
         if leader.leader_epoch() <= 0 {
@@ -114,7 +122,7 @@ impl<'a> Loader<'a> {
     }
 }
 
-/// The offset after the last record of a leader epoch and all earlier ones.
+/// Returns the offset after the last record written in or before `leader_epoch`.
 fn epoch_end(leader: &ShareLeader, leader_epoch: i32) -> Result<i64, ErrorCode> {
     match leader.partition().epoch_end(Some(leader.leader_epoch()), leader_epoch)? {
         Some(end) => Ok(end.end_offset),
@@ -122,7 +130,7 @@ fn epoch_end(leader: &ShareLeader, leader_epoch: i32) -> Result<i64, ErrorCode> 
     }
 }
 
-/// The offset at which a group begins that has not read from the partition yet.
+/// Returns the start offset for a group that has never read the partition.
 async fn first_offset(
     leader: &ShareLeader,
     config: &ShareGroupConfig,
@@ -142,9 +150,9 @@ async fn first_offset(
         only_from_leader: true,
     };
     let found = match leader.partition().offset_in_any_tier(&query(timestamp), None).await {
-        // No record is that young.
+        // No record is recent enough.
         Ok(None) => leader.partition().offset_for(&query(timestamp::LATEST))?,
-        // Members try again after this error.
+        // Use an error that members retry.
         Err(ErrorCode::RequestTimedOut) => return Err(ErrorCode::KafkaStorageError),
         found => found?,
     };

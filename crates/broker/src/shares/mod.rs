@@ -1,15 +1,19 @@
-//! Share groups (KIP-932): the part of them that leads partitions.
+//! The partition leader's side of share groups (KIP-932).
 //!
 //! # Layout
-//! - `groups`: the groups of this broker: sessions, and leaders of share partitions
+//! - `groups`: the registry of sessions and share partitions
 //! - `sessions`: the partitions that each member fetches
-//! - `leader`: one share partition: its records in flight; `acquire`: those of the log for a member;
-//!   `keys`: their keys, for groups that are ordered by them; `keeper`: the task that keeps its state; `loading`: its
-//!   beginning from the stored state; `state_store`: its requests to the share coordinator
-//! - `terms`: the time since which this broker leads each partition
-//! - `dead_letters`: records that are given up, for another topic
-//! - `unpack`: records out of the log's batches; `retries`: pauses between attempts
-//! - [`persister`]: the way to the share coordinators, which keep the state of share partitions
+//! - `leader`: one share partition and its in-flight records
+//! - `acquire`: reads and acquires records for a member
+//! - `keys`: reads record keys for groups with key ordering
+//! - `keeper`: a share partition's background task
+//! - `loading`: loads a share partition from its persisted state
+//! - `state_store`: a share partition's requests to its share coordinator
+//! - `terms`: when this broker became the leader of each partition
+//! - `dead_letters`: dead-letter queues
+//! - `unpack`: decodes records from log batches
+//! - `retries`: backoff between attempts
+//! - [`persister`]: the client for the share coordinators
 mod acquire;
 mod dead_letters;
 mod groups;

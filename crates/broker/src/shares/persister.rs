@@ -1,8 +1,9 @@
-//! The way to the state of share partitions, which their share coordinators keep.
+//! The client for the share coordinators, which persist share partition state.
 //!
-//! A partition's coordinator is the leader of its partition of `__share_group_state`: this broker or another one. Every
-//! partition of a request gets a result. A coordinator that can't be had is an error code there, as if it had answered
-//! so itself.
+//! A share partition's coordinator is the leader of the corresponding `__share_group_state`
+//! partition, and may be local or remote. Every partition in a request gets a result. An
+//! unreachable coordinator is reported as a per-partition error code, as if the coordinator had
+//! returned it.
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
@@ -27,11 +28,11 @@ use super::retries::Retries;
 use crate::forward::Requester;
 use crate::internal_topics::{SHARE_STATE_TOPIC, TopicCreator};
 
-/// Names of the connections to a broker. Its answers wait for replicas, and come one after the other on a connection, so
-/// the groups are spread over several.
+/// Names of the connections to each broker. Responses wait for replication and are serialized per
+/// connection, so groups are spread over several connections.
 const CONNECTIONS: [&str; 4] = ["share state 0", "share state 1", "share state 2", "share state 3"];
 
-/// The parts of a [`Persister`].
+/// The inputs for creating a [`Persister`].
 pub(crate) struct PersisterParts {
     pub node_id: i32,
     pub replicas: Arc<ReplicaManager>,
@@ -41,7 +42,7 @@ pub(crate) struct PersisterParts {
     pub random: Arc<dyn Random>,
 }
 
-/// Asks the share coordinators of the cluster.
+/// Sends requests to the cluster's share coordinators.
 pub(crate) struct Persister {
     parts: PersisterParts,
     initialize: Arc<GatheredRequests<OfStates<InitializeShareGroupStateRequest>>>,
@@ -51,7 +52,7 @@ pub(crate) struct Persister {
     read_summary: Arc<GatheredRequests<OfStates<ReadShareGroupStateSummaryRequest>>>,
 }
 
-/// Requests of one kind to other brokers. Those of a group share them.
+/// Batches one type of request to other brokers. Partitions of the same group share a request.
 struct OfStates<R>(PhantomData<R>);
 
 impl<R: StateRequest> GatheredRequest for OfStates<R> {
@@ -70,7 +71,7 @@ impl<R: StateRequest> GatheredRequest for OfStates<R> {
     }
 }
 
-/// A part of a request, with its place there.
+/// One partition of a request, with its index in the request.
 struct Asked<R: StateRequest> {
     at: usize,
     key: PartitionKey,
@@ -90,7 +91,7 @@ impl Persister {
         }
     }
 
-    /// Begins the state of partitions.
+    /// Initializes the state of share partitions.
     pub(crate) async fn initialize(
         &self,
         request: InitializeShareGroupStateRequest,
@@ -98,7 +99,7 @@ impl Persister {
         self.ask(&self.initialize, request).await
     }
 
-    /// Reads the state of partitions for their leaders.
+    /// Reads the state of share partitions on behalf of their leaders.
     pub(crate) async fn read(
         &self,
         request: ReadShareGroupStateRequest,
@@ -106,7 +107,7 @@ impl Persister {
         self.ask(&self.read, request).await
     }
 
-    /// Adds to the state of partitions.
+    /// Writes incremental updates to the state of share partitions.
     pub(crate) async fn write(
         &self,
         request: WriteShareGroupStateRequest,
@@ -114,7 +115,7 @@ impl Persister {
         self.ask(&self.write, request).await
     }
 
-    /// Removes the state of partitions. Those without any are a success.
+    /// Deletes the state of share partitions. Deleting nonexistent state succeeds.
     pub(crate) async fn delete(
         &self,
         request: DeleteShareGroupStateRequest,
@@ -122,7 +123,7 @@ impl Persister {
         self.ask(&self.delete, request).await
     }
 
-    /// Reads where partitions stand.
+    /// Reads a summary of each share partition's progress.
     pub(crate) async fn read_summary(
         &self,
         request: ReadShareGroupStateSummaryRequest,
@@ -130,7 +131,7 @@ impl Persister {
         self.ask(&self.read_summary, request).await
     }
 
-    /// Asks for all partitions at the same time, and again for those whose coordinator could not be had.
+    /// Sends all partitions concurrently, and retries those whose coordinator is unavailable.
     async fn ask<R: StateRequest>(
         &self,
         others: &Arc<GatheredRequests<OfStates<R>>>,
@@ -188,7 +189,7 @@ impl Persister {
         }
     }
 
-    /// The broker that coordinates a share partition, as far as the metadata tells.
+    /// Returns the broker that coordinates a share partition, according to the local metadata.
     fn coordinator_of(&self, key: &PartitionKey) -> Option<i32> {
         let image = self.parts.topics.image.load();
         let topic = image.topics.by_name(SHARE_STATE_TOPIC)?;
@@ -198,7 +199,7 @@ impl Persister {
     }
 }
 
-/// True for errors that say nothing of the state: another coordinator may answer, or the same one later.
+/// Returns true for errors about the coordinator's availability, as opposed to the state itself.
 pub(super) fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -282,7 +283,7 @@ mod tests {
         assert_eq!(persister.read(read).await.results[0].partitions[0].start_offset, 9);
     }
 
-    /// The controller of the fixture creates no topics, and other brokers are out of reach.
+    /// The fixture's controller creates no topics, and other brokers are unreachable.
     #[tokio::test(start_paused = true)]
     async fn every_partition_is_answered_without_a_coordinator() {
         let mut fixture = Fixture::new();

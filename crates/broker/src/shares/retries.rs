@@ -1,20 +1,21 @@
-//! Pauses between the attempts of a request to another broker, as Kafka's brokers keep them for share groups.
+//! Exponential backoff for requests to other brokers, with the timing that Kafka uses for share
+//! groups.
 
 use std::time::Duration;
 
 use ottla_world::Random;
 
-/// Pauses between five attempts.
+/// Maximum number of retries, for five attempts in total.
 const PAUSES_MAX: u32 = 4;
-/// Pause before the second attempt. Each later one is twice as long.
+/// Backoff before the first retry. It doubles for each further retry.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The pauses of one request so far.
+/// The number of retries of one request so far.
 #[derive(Default)]
 pub(super) struct Retries(u32);
 
 impl Retries {
-    /// Waits for the next attempt. False when there is none.
+    /// Backs off before the next attempt. Returns false if the retries are exhausted.
     pub async fn pause(&mut self, random: &dyn Random) -> bool {
         if self.0 == PAUSES_MAX {
             return false;
@@ -23,10 +24,11 @@ impl Retries {
         true
     }
 
-    /// Waits for the next attempt, however many there were. The pause stops growing after the fourth one.
+    /// Backs off without limiting the number of attempts. The backoff stops growing after the
+    /// fourth retry.
     pub async fn pause_without_limit(&mut self, random: &dyn Random) {
         let doublings = self.0.min(PAUSES_MAX - 1);
-        // Longer or shorter by a fifth at most, so that brokers do not come back together.
+        // Add up to 20% jitter either way, so that brokers do not retry in lockstep.
         let percent = u32::try_from(80 + random.below(41)).unwrap_or(100);
         tokio::time::sleep(FIRST_PAUSE * (1 << doublings) * percent / 100).await;
         self.0 = doublings + 1;

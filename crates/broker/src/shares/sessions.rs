@@ -1,7 +1,8 @@
-//! Share sessions: the partitions that each member of a share group fetches from this broker (KIP-932).
+//! Share sessions, which track the partitions that each share group member fetches from this broker
+//! (KIP-932).
 //!
-//! A session lives as long as its connection, and no one else ends it. It is in no log: after a restart members begin
-//! anew.
+//! A session lasts until its member closes it or disconnects, and is never evicted. Sessions are
+//! not persisted, so members open new sessions after a broker restart.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ pub(crate) const FIRST_EPOCH: i32 = 0;
 /// Epoch of the request that closes a session.
 pub(crate) const FINAL_EPOCH: i32 = -1;
 
-/// A partition by the id of its topic.
+/// A topic ID and a partition index.
 pub(crate) type PartitionId = (Uuid, i32);
 
 /// A member of a group.
@@ -26,7 +27,7 @@ pub(crate) struct Member {
     pub member_id: Arc<str>,
 }
 
-/// The part of a fetch that concerns its session.
+/// The session-related fields of a fetch request.
 #[derive(Debug, Default)]
 pub(crate) struct SessionRequest {
     pub epoch: i32,
@@ -36,12 +37,12 @@ pub(crate) struct SessionRequest {
     pub acknowledges: bool,
 }
 
-/// A session as a fetch uses it.
+/// A fetch request's view of its session.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct OpenedSession {
-    /// The partitions to fetch, in this request's order.
+    /// The partitions to fetch, in the order to use for this request.
     pub partitions: Vec<PartitionId>,
-    /// True when the request has opened the session: its response has every partition.
+    /// Whether this request opened the session, in which case the response lists every partition.
     pub is_new: bool,
     pub opened_at: Instant,
 }
@@ -61,7 +62,7 @@ struct Session {
 pub(super) struct Sessions(HashMap<Member, Session>);
 
 impl Sessions {
-    /// The number of sessions, and that of the partitions in them.
+    /// Returns the number of sessions and the total number of partitions in them.
     pub fn counts(&self) -> (usize, usize) {
         let partitions = self.0.values().map(|session| session.partitions.len());
         (self.0.len(), partitions.sum())
@@ -71,7 +72,7 @@ impl Sessions {
         self.0.keys().any(|member| *member.group_id == *group_id)
     }
 
-    /// Opens a session, or goes on with one.
+    /// Opens a new session or advances an existing session.
     pub fn fetch(
         &mut self,
         member: &Member,
@@ -92,7 +93,8 @@ impl Sessions {
                     session.partitions.shift_remove(partition);
                 }
                 session.partitions.extend(added);
-                // Each partition is the first one in turn: what comes first takes most of the response.
+                // Rotate the partitions for fairness, because the first partition can fill most of
+                // the response.
                 let mut partitions: Vec<PartitionId> = session.partitions.iter().copied().collect();
                 let first = epoch.unsigned_abs() as usize % partitions.len().max(1);
                 partitions.rotate_left(first);
@@ -101,7 +103,7 @@ impl Sessions {
         }
     }
 
-    /// Checks the epoch of a request that only acknowledges.
+    /// Validates and advances the session epoch for a ShareAcknowledge request.
     pub fn acknowledge(&mut self, member: &Member, epoch: i32) -> Result<(), ErrorCode> {
         match epoch {
             FIRST_EPOCH => Err(ErrorCode::InvalidShareSessionEpoch),
@@ -114,7 +116,8 @@ impl Sessions {
         self.0.remove(member).is_some()
     }
 
-    /// Removes the sessions of a connection that has ended. A member's newer session is on another one.
+    /// Removes a closed connection's sessions. A member's newer session on another connection is
+    /// unaffected.
     pub fn disconnected(&mut self, connection: u64) -> Vec<Member> {
         let ended = self.0.extract_if(|_, session| session.connection == connection);
         ended.map(|(member, _)| member).collect()

@@ -1,4 +1,5 @@
-//! The requests of one share partition's leader to its share coordinator. Errors are the coordinator's own codes.
+//! Requests from a share partition's leader to its share coordinator. The coordinator's error codes
+//! are returned unchanged.
 
 use ottla_share_partition::{StateBatch, StoredState, StoredWindow, Write};
 use ottla_wire::ErrorCode;
@@ -15,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{Persister, ShareLeader};
 
-/// The stored state of one share partition.
+/// Access to the persisted state of one share partition.
 #[derive(Clone, Copy)]
 pub(super) struct StateStore<'a> {
     pub leader: &'a ShareLeader,
@@ -75,7 +76,7 @@ impl StateStore<'_> {
         check(result.error_code).map(|()| result.leader_epoch)
     }
 
-    /// Adds to the state.
+    /// Writes an incremental update.
     pub async fn write(self, state_epoch: i32, write: &Write) -> Result<(), ErrorCode> {
         let (topic_id, partition) = self.leader.id();
         let batches =
@@ -105,7 +106,8 @@ impl StateStore<'_> {
         check(result.ok_or(ErrorCode::UnknownServerError)?.error_code)
     }
 
-    /// Replaces the state by a start offset. A write cannot lower the start offset.
+    /// Replaces the state with just a start offset. Unlike a write, this can lower the start
+    /// offset.
     pub async fn initialize(self, state_epoch: i32, start_offset: i64) -> Result<(), ErrorCode> {
         let (topic_id, partition) = self.leader.id();
         let part = initialize_share_group_state_request::PartitionData {
@@ -126,7 +128,7 @@ impl StateStore<'_> {
     }
 }
 
-/// The error that members see for an error of the share coordinator.
+/// Maps a share coordinator error to the error that members see.
 pub(super) fn error_for_members(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => code,

@@ -1,4 +1,4 @@
-//! The leader epochs in which this broker has taken partitions over, and the time at which each began.
+//! Tracks the leader epoch and the time at which this broker became the leader of each partition.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::sessions::PartitionId;
 
-/// The number of groups that a term remembers.
+/// Maximum number of groups tracked per term.
 const LOADED_GROUPS_MAX: usize = 1_000;
 
 /// The current term of each partition that this broker leads. Leader epoch 0 has no predecessor, and is left out.
@@ -38,7 +38,7 @@ impl Term {
 }
 
 impl Terms {
-    /// Follows a change of the metadata.
+    /// Applies a metadata change.
     pub fn update(&mut self, node_id: i32, changes: &Changes, image: &MetadataImage) {
         for (topic_id, change) in &changes.topics {
             let topic = image.topics.by_id(*topic_id);
@@ -58,7 +58,7 @@ impl Terms {
         }
     }
 
-    /// Returns the latest term of a partition. A leader epoch that is new begins now.
+    /// Returns a partition's latest term, starting a new term now if `leader_epoch` is newer.
     pub fn term(&mut self, id: PartitionId, leader_epoch: i32) -> &mut Term {
         let begin = || Term { leader_epoch, since: Instant::now(), loaded: HashSet::new() };
         let term = self.0.entry(id).or_insert_with(begin);

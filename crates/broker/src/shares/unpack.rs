@@ -1,13 +1,15 @@
-//! Records out of the log's batches, for order by key and for dead letters. No other group's batches are opened.
+//! Decodes records from log batches for key ordering and dead-letter queues. Other share groups
+//! never need their batches decoded.
 
 use ottla_log::{FileSlice, SliceBatch};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{Batch, BatchError, RecordReader};
 
-/// The decompressed size beyond which a record counts as unreadable.
+/// Maximum decompressed size of a record. Larger records are treated as unreadable.
 const RECORD_BYTES_MAX: usize = 64 << 20;
 
-/// Opens one batch of a slice. The outer error is the disk's, the inner one the batch's.
+/// Opens one batch in a slice. The outer error is a disk error, and the inner error is a decoding
+/// error.
 pub(super) fn unpack(
     slice: &FileSlice,
     place: &SliceBatch,
@@ -17,7 +19,7 @@ pub(super) fn unpack(
     Ok(reader.map(|reader| reader.with_record_limit(RECORD_BYTES_MAX)))
 }
 
-/// Logs a fault of the disk, and returns the error that members see.
+/// Logs a disk error and returns the error code that members see.
 pub(super) fn unreadable(error: impl std::fmt::Display) -> ErrorCode {
     tracing::error!(%error, "cannot read records for a share group");
     ErrorCode::KafkaStorageError

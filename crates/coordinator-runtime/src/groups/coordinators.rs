@@ -19,7 +19,7 @@ use crate::{CoordinatorLogConfig, CoordinatorRuntime, RuntimeParts};
 pub type GroupCoordinators = CoordinatorRuntime<GroupShard>;
 
 impl GroupCoordinators {
-    /// No shards yet; they run on `runtime`.
+    /// Creates the coordinators with no shards. Shards will be spawned on `runtime`.
     #[must_use]
     pub fn new(
         runtime: Handle,
@@ -30,10 +30,10 @@ impl GroupCoordinators {
         Self::of(GroupShard::new(config), RuntimeParts { runtime, clock, log_config })
     }
 
-    /// Has the coordinator of partition `index` write a transaction marker.
+    /// Writes a transaction marker through the coordinator of partition `index`.
     ///
     /// # Errors
-    /// As [`CoordinatorRuntime::ask_in_transaction`].
+    /// See [`CoordinatorRuntime::ask_in_transaction`].
     pub async fn end_transaction(
         &self,
         index: i32,
@@ -43,10 +43,11 @@ impl GroupCoordinators {
         answered.unwrap_or(Err(ErrorCode::NotCoordinator)).map(|_| ())
     }
 
-    /// As [`GroupCoordinators::end_transaction`], without waiting for the marker to be committed.
+    /// Like [`GroupCoordinators::end_transaction`], but does not wait for the marker to be
+    /// committed.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS`.
+    /// Returns `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS`.
     pub(crate) fn begin_to_end_transaction(
         &self,
         index: i32,
@@ -56,7 +57,7 @@ impl GroupCoordinators {
         self.at(index)?.send(request, Verification::NotRequired)
     }
 
-    /// Groups and offsets of all loaded shards.
+    /// Returns the groups and offsets of all loaded shards.
     pub async fn snapshots(&self) -> Vec<GroupsSnapshot> {
         let mut snapshots = vec![self.shard().retired()];
         let now_ms = self.parts().clock.now_ms();
@@ -73,7 +74,7 @@ impl GroupCoordinators {
         for queue in self.all() {
             let request = || internal(Body::MetadataChanged(metadata.clone()));
             if !queue.send_internal(request()) {
-                // Newer metadata may overtake it; it then changes nothing.
+                // If newer metadata arrives first, the shard ignores this update.
                 let request = request();
                 self.parts()
                     .runtime
@@ -91,7 +92,7 @@ impl GroupCoordinators {
     }
 }
 
-/// A request of the broker itself.
+/// Builds a request that originates from the broker itself.
 fn internal(body: Body) -> Request {
     Request { caller: Caller::default(), body }
 }

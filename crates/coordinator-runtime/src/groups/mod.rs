@@ -1,7 +1,8 @@
-//! Group coordinators of this broker: one shard for each partition of `__consumer_offsets` that it leads.
+//! This broker's group coordinators, with one shard for each `__consumer_offsets` partition that it
+//! leads.
 //!
 //! # Layout
-//! - [`coordinators`]: the requests that only groups have
+//! - [`coordinators`]: operations specific to groups
 //! - `shard`: the shard and its records
 //! - [`snapshot`]: groups and offsets for metrics
 mod coordinators;

@@ -1,5 +1,5 @@
-//! Shard of `__consumer_offsets`. Offsets committed in transactions are written in the batches of their producers, and
-//! the ends of transactions as control records.
+//! The shard for a `__consumer_offsets` partition. Transactional offset commits are written in
+//! batches with their producer's ID, and transaction outcomes are written as control records.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use parking_lot::Mutex;
 use super::snapshot::GroupsSnapshot;
 use crate::{BatchType, CoordinatorShard};
 
-/// Type of the group coordinators.
+/// The shard type for group coordinators.
 #[derive(Debug)]
 pub struct GroupShard {
     config: Config,
-    /// Initial metadata of shards that are loaded from now on.
+    /// The metadata that newly loaded shards start with.
     metadata: Mutex<Metadata>,
     /// Counters of shards that were dropped.
     retired: Mutex<GroupCounters>,
@@ -36,12 +36,12 @@ impl GroupShard {
         Self { config, metadata, retired: Mutex::new(GroupCounters::default()) }
     }
 
-    /// Counters of shards that were dropped.
+    /// Returns the counters of shards that were dropped.
     pub(super) fn retired(&self) -> GroupsSnapshot {
         GroupsSnapshot { work: *self.retired.lock(), ..GroupsSnapshot::default() }
     }
 
-    /// Metadata after a change, for the shards that are loaded already.
+    /// Stores a metadata change, and returns the new metadata for shards that are already loaded.
     pub(super) fn advance(&self, image: &Arc<MetadataImage>, topics: TopicChanges) -> Metadata {
         let mut metadata = self.metadata.lock();
         *metadata = metadata.next(Arc::clone(image), topics);
@@ -62,7 +62,7 @@ impl CoordinatorShard for GroupShard {
         GroupCoordinator::new(self.config.clone(), self.metadata.lock().clone())
     }
 
-    /// The batch header says which transaction the record belongs to.
+    /// The batch header identifies the record's transaction.
     fn decode(
         header: &BatchHeader,
         record: records::Record,
@@ -90,7 +90,7 @@ impl CoordinatorShard for GroupShard {
         record.encode()
     }
 
-    /// Kafka's group coordinator writes sequence 0 though it is no idempotent producer.
+    /// Kafka's group coordinator writes sequence 0 even though it is not an idempotent producer.
     const PLAIN: BatchType = BatchType::Plain { base_sequence: 0 };
 
     /// All records of a decision belong to one transaction, or to none.

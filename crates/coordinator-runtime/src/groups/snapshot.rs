@@ -1,4 +1,4 @@
-//! Groups and offsets of a shard at one moment, for metrics.
+//! A point-in-time copy of a shard's groups and offsets, for metrics.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub struct OffsetSnapshot {
     pub topic: String,
     pub partition: i32,
     pub offset: i64,
-    /// Consumption rate over the last minute, in thousandths of a record a second.
+    /// Consumption rate over the last minute, in thousandths of a record per second.
     pub rate_millis: i64,
 }
 
@@ -39,7 +39,8 @@ impl GroupsSnapshot {
     }
 }
 
-/// Records between a committed offset and the high watermark; `None` if this broker has no replica of the partition.
+/// Returns the lag between a committed offset and the high watermark, or `None` if this broker has
+/// no replica of the partition.
 pub fn lag_behind(
     partitions: &ReplicaManager,
     topic: &str,

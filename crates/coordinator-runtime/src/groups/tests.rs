@@ -1,4 +1,4 @@
-//! Group shards: loading in pieces, and sessions while the wall clock is stepped.
+//! Tests of group shards: incremental loading, and session timeouts when the wall clock jumps.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use super::shard::GroupShard;
 use crate::loading::{Loaded, Loader};
 use crate::{CoordinatorLogConfig, Linger, OFFSETS_TOPIC};
 
-/// A batch with the offsets that one consumer commits.
+/// Builds a batch with one consumer's offset commits.
 fn committed(group: i32, partitions: i32) -> bytes::Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for partition in 0..partitions {
@@ -64,7 +64,7 @@ async fn large_partition_loads_completely_in_pieces() {
     assert_eq!(i32::try_from(loaded), Ok(groups * partitions));
 }
 
-/// Heartbeat of the one member: its new epoch, or the error.
+/// Sends a heartbeat for the only member and returns its new epoch.
 async fn heartbeat(groups: &GroupCoordinators, member_epoch: i32) -> Result<i32, ErrorCode> {
     let joins = member_epoch == 0;
     let body = ConsumerGroupHeartbeatRequest {
@@ -110,7 +110,7 @@ async fn sessions_outlast_steps_of_the_wall_clock_and_end_in_time() {
         let duration = Duration::from_secs(seconds);
         fixture.clock.advance(duration);
         tokio::time::advance(duration).await;
-        // Each answer lets the shard look at its deadlines again.
+        // The shard rechecks its deadlines after each command.
         for _ in 0..3 {
             groups.snapshots().await;
         }

@@ -1,4 +1,4 @@
-//! Families of metrics in the OpenMetrics text format.
+//! Writes metric families in the OpenMetrics text format.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use prometheus_client::registry::Registry;
 
 use super::Histogram;
 
-/// Page of the metrics that `write` gives.
+/// Renders a metrics page from the families that `write` emits.
 pub fn page(write: impl Fn(&mut Families<'_>) -> fmt::Result + Send + Sync + 'static) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Page(write)));
@@ -21,7 +21,8 @@ pub fn page(write: impl Fn(&mut Families<'_>) -> fmt::Result + Send + Sync + 'st
     if text::encode(&mut page, &registry).is_err() {
         tracing::error!("cannot encode the metrics");
     }
-    // Whole numbers have no decimal point: dashboards name the bucket up to one second like this.
+    // Write whole numbers without a decimal point, because dashboards refer to the one-second
+    // bucket as `le="1"`.
     page.replace("le=\"1.0\"", "le=\"1\"").replace(".0\n", "\n")
 }
 
@@ -42,7 +43,7 @@ where
     }
 }
 
-/// A value of a gauge or a counter. Whole ones have no decimal point.
+/// A gauge or counter value. Whole numbers are written without a decimal point.
 #[derive(Clone, Copy, Debug)]
 pub enum Number {
     Whole(i64),
@@ -87,7 +88,7 @@ impl Number {
     }
 }
 
-/// The families of a page.
+/// A writer for the metric families on a page.
 pub struct Families<'a>(DescriptorEncoder<'a>);
 
 impl Families<'_> {
@@ -108,7 +109,7 @@ impl Families<'_> {
         value.encode(self.0.encode_descriptor(name, help, None, MetricType::Histogram)?)
     }
 
-    /// Writes gauges by their labels.
+    /// Writes a family of labeled gauges.
     pub fn gauges<Labels: EncodeLabelSet, Value: Into<Number>>(
         &mut self,
         name: &str,
@@ -121,7 +122,7 @@ impl Families<'_> {
         })
     }
 
-    /// Writes counters by their labels.
+    /// Writes a family of labeled counters.
     pub fn counters<Labels: EncodeLabelSet, Value: Into<Number>>(
         &mut self,
         name: &str,
@@ -134,7 +135,7 @@ impl Families<'_> {
         })
     }
 
-    /// Writes histograms by their labels.
+    /// Writes a family of labeled histograms.
     pub fn histograms<'h, Labels: EncodeLabelSet>(
         &mut self,
         name: &str,

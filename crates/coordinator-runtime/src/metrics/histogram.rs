@@ -1,4 +1,5 @@
-//! Histogram of durations made of plain counters, so that an observation costs a few relaxed additions.
+//! A duration histogram built from atomic counters, so that an observation costs a few relaxed
+//! additions.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +11,7 @@ use prometheus_client::encoding::{MetricEncoder, NoLabelSet};
 const BUCKETS_US: [u64; 12] =
     [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 100_000, 500_000, 1_000_000];
 
-/// Number of observations, their sum, and their number by upper bound.
+/// The count, sum and per-bucket counts of observed durations.
 #[derive(Debug, Default)]
 pub struct Histogram {
     count: AtomicU64,
@@ -29,7 +30,7 @@ impl Histogram {
         }
     }
 
-    /// The number of observations.
+    /// Returns the number of observations.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
@@ -53,8 +54,9 @@ impl Histogram {
         }
     }
 
-    /// The time within which lay a `share` of the observations since `earlier`, a copy of this histogram. Those of a
-    /// bucket are taken to be spread evenly. Zero without observations, and at most the last bound.
+    /// Estimates the quantile `share` (0 to 1) of the observations made since `earlier`, a snapshot
+    /// of this histogram. It interpolates linearly within a bucket. The result is zero if there are
+    /// no observations, and never exceeds the last bucket bound.
     #[must_use]
     pub fn quantile_since(&self, earlier: &Histogram, share: f64) -> Duration {
         let since = |now: &AtomicU64, then: &AtomicU64| {
@@ -79,7 +81,8 @@ impl Histogram {
         };
         let mut buckets: Vec<_> = BUCKETS_US.iter().zip(&self.buckets).map(bound).collect();
         let below = buckets.iter().map(|(_, count)| count).sum();
-        // Observations go on meanwhile, and the last bucket has to have them all.
+        // Observations can be added concurrently, and the `+Inf` bucket must still include them
+        // all.
         let count = self.count().max(below);
         buckets.push((f64::INFINITY, count - below));
         let total = self.total_us.load(Ordering::Relaxed) as f64 / 1e6;

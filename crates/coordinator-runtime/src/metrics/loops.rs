@@ -1,4 +1,4 @@
-//! Metrics of the shards: time in the queue, processing time, time until the commit, time to load. Names follow Kafka's
+//! Shard metrics: queue time, processing time, commit wait and load time. The names follow Kafka's
 //! `group-coordinator-metrics`.
 
 use std::fmt;
@@ -15,11 +15,12 @@ use super::{Families, Histogram};
 pub(crate) enum Span {
     /// From the arrival of a request until the shard takes it from the queue.
     Queue,
-    /// Deciding a request.
+    /// Processing a request.
     Processing,
-    /// From the decision to the answer: the append, the commit, or the wait for other members.
+    /// From the decision to the response, which covers the append, the commit and any wait for
+    /// other members.
     Purgatory,
-    /// Appending the gathered records.
+    /// Appending the accumulated records.
     Flush,
     /// Loading a partition.
     Load,
@@ -42,9 +43,9 @@ impl Span {
     const fn help(self) -> &'static str {
         match self {
             Self::Queue => "Time that requests wait in the queue",
-            Self::Processing => "Time to decide a request",
-            Self::Purgatory => "Time from the decision of a request to its answer",
-            Self::Flush => "Time to append decided records",
+            Self::Processing => "Time to process a request",
+            Self::Purgatory => "Time from processing a request to its response",
+            Self::Flush => "Time to append accumulated records",
             Self::Load => "Time to load a partition",
         }
     }
@@ -70,7 +71,7 @@ pub(crate) struct LoopMetrics {
     stages: [AtomicU64; Stage::ALL.len()],
 }
 
-/// Counts a shard in a state until it is dropped.
+/// A guard that counts a shard as being in a state until the guard is dropped.
 pub(crate) struct AtStage<'a>(&'a AtomicU64);
 
 impl Drop for AtStage<'_> {
@@ -84,12 +85,12 @@ impl LoopMetrics {
         Self { clock, spans: Default::default(), stages: Default::default() }
     }
 
-    /// Present time on the clock of the spans.
+    /// Returns the current monotonic time.
     pub(crate) fn now(&self) -> Duration {
         self.clock.monotonic()
     }
 
-    /// Adds the time since `begun` to a span and returns the present time.
+    /// Records the time since `begun` for a span and returns the current time.
     pub(crate) fn note(&self, span: Span, begun: Duration) -> Duration {
         let now = self.now();
         self.spans[span as usize].add(now.saturating_sub(begun));

@@ -1,10 +1,11 @@
-//! Metrics of the coordinators.
+//! Coordinator metrics.
 //!
 //! # Layout
-//! - `loops`: queue, processing and commit times of the shards
-//! - [`transactions`]: outcomes of transactions, and waiting markers
-//! - [`shares`]: writes of share partitions, and deleted records
-//! - `histogram`: durations; `families`: the page of all metrics
+//! - `loops`: the shards' queue, processing and commit times
+//! - [`transactions`]: transaction outcomes and pending markers
+//! - [`shares`]: share state writes and log pruning
+//! - `histogram`: a duration histogram
+//! - `families`: renders the metrics page
 mod families;
 mod histogram;
 mod loops;

@@ -1,5 +1,5 @@
-//! Metrics of share coordinators. Names follow Kafka's `share-coordinator-metrics`; its rates are the growth of these
-//! counters.
+//! Share coordinator metrics. The names follow Kafka's `share-coordinator-metrics`, whose rates can
+//! be derived from these counters.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,12 +15,12 @@ use super::{Families, Histogram};
 pub(crate) struct ShareMetrics {
     writes: AtomicU64,
     latency: Histogram,
-    /// By partition of the topic, the offset before which records were deleted.
+    /// The last pruned offset of each partition of the topic.
     pruned: Mutex<BTreeMap<i32, i64>>,
 }
 
 impl ShareMetrics {
-    /// Counts a request to write the state of this many share partitions.
+    /// Records a write request that covered `partitions` share partitions.
     pub(crate) fn written(&self, partitions: usize, took: Duration) {
         self.writes.fetch_add(partitions as u64, Ordering::Relaxed);
         self.latency.add(took);
@@ -36,18 +36,18 @@ impl ShareMetrics {
         const PREFIX: &str = "kafka_server_share_coordinator_metrics_";
         metrics.counter(
             &format!("{PREFIX}write"),
-            "Writes of the state of share partitions",
+            "Share partition state writes",
             self.writes.load(Ordering::Relaxed),
         )?;
         metrics.histogram(
             &format!("{PREFIX}write_latency_seconds"),
-            "Time to write the state of share partitions, with that until it is replicated",
+            "Time to write share partition state, including replication",
             &self.latency,
         )?;
         let pruned = self.pruned.lock();
         metrics.gauges(
             &format!("{PREFIX}last_pruned_offset"),
-            "Offset before which the records of share partitions were deleted",
+            "Offset up to which the share state log was pruned",
             pruned.iter().map(|(index, offset)| ([("partition", index.to_string())], *offset)),
         )
     }

@@ -1,5 +1,5 @@
-//! Metrics of transactions: outcomes, waiting markers, and verifications before a transaction begins in a partition.
-//! Names follow Kafka's `TransactionMarkerChannelManager` and `AddPartitionsToTxnManager`.
+//! Transaction metrics: outcomes, pending markers and partition verification. The names follow
+//! Kafka's `TransactionMarkerChannelManager` and `AddPartitionsToTxnManager`.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,15 +12,16 @@ use super::{Families, Histogram};
 pub struct TransactionMetrics {
     committed: AtomicU64,
     aborted: AtomicU64,
-    /// Markers that could not be written and are retried.
+    /// Markers waiting to be retried.
     retried: AtomicU64,
-    /// Transactions whose markers are all written, while their coordinator's queue has no room for the news.
+    /// Transactions whose markers are all written but whose report is waiting for room in the
+    /// coordinator's queue.
     unreported: AtomicU64,
     verification: Histogram,
     verification_failures: AtomicU64,
 }
 
-/// Raises a gauge until it is dropped.
+/// A guard that adds to a gauge until the guard is dropped.
 pub(crate) struct Waits<'a> {
     gauge: &'a AtomicU64,
     count: u64,
@@ -39,17 +40,18 @@ impl TransactionMetrics {
         count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts markers that wait for a retry.
+    /// Counts markers as waiting for a retry until the guard is dropped.
     pub(crate) fn retry(&self, markers: usize) -> Waits<'_> {
         waits(&self.retried, markers as u64)
     }
 
-    /// Counts a transaction whose coordinator is about to learn that all markers are written.
+    /// Counts a transaction as unreported until the guard is dropped.
     pub(crate) fn report(&self) -> Waits<'_> {
         waits(&self.unreported, 1)
     }
 
-    /// Counts a verification by a transaction coordinator and the partitions that it refused.
+    /// Records a verification's duration and the number of partitions that the coordinator
+    /// rejected.
     pub fn verified(&self, took: Duration, refused: usize) {
         self.verification.add(took);
         self.verification_failures.fetch_add(refused as u64, Ordering::Relaxed);
@@ -58,7 +60,7 @@ impl TransactionMetrics {
     /// Writes the metrics.
     ///
     /// # Errors
-    /// The page takes no more.
+    /// Fails if the output cannot be written.
     pub fn write(&self, metrics: &mut Families<'_>) -> fmt::Result {
         const MARKERS: &str = "kafka_coordinator_transaction_transactionmarkerchannelmanager_";
         const VERIFICATION: &str = "kafka_server_addpartitionstotxnmanager_";
@@ -69,12 +71,12 @@ impl TransactionMetrics {
         metrics.counters("ottla_transactions", help, ended)?;
         metrics.gauge(
             &format!("{MARKERS}unknowndestinationqueuesize"),
-            "Markers that could not be written and are retried",
+            "Markers waiting to be retried",
             count(&self.retried),
         )?;
         metrics.gauge(
             &format!("{MARKERS}logappendretryqueuesize"),
-            "Transactions whose markers are written while their coordinator does not know yet",
+            "Transactions whose markers are written but not yet reported to the coordinator",
             count(&self.unreported),
         )?;
         metrics.histogram(
@@ -84,7 +86,7 @@ impl TransactionMetrics {
         )?;
         metrics.counter(
             &format!("{VERIFICATION}verificationfailure"),
-            "Partitions that a transaction's coordinator has refused",
+            "Partitions that a transaction's coordinator rejected",
             count(&self.verification_failures),
         )
     }

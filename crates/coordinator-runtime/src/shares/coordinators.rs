@@ -23,7 +23,7 @@ use crate::{CoordinatorLogConfig, CoordinatorRuntime, RuntimeParts};
 pub type ShareCoordinators = CoordinatorRuntime<ShareShard>;
 
 impl ShareCoordinators {
-    /// No shards yet; they run on `runtime`.
+    /// Creates the coordinators with no shards. Shards will be spawned on `runtime`.
     #[must_use]
     pub fn new(
         runtime: Handle,
@@ -36,7 +36,7 @@ impl ShareCoordinators {
         Self::of(shard, RuntimeParts { runtime, clock, log_config })
     }
 
-    /// Answers a request of Kafka's protocol. Each partition is asked for by itself, all at the same time.
+    /// Handles a share state request by sending each partition to its shard concurrently.
     pub async fn answer<R: StateRequest>(&self, request: R) -> R::Response {
         let begun = self.parts().clock.monotonic();
         let (group_id, parts) = request.into_parts();
@@ -57,7 +57,7 @@ impl ShareCoordinators {
         R::response(outcomes)
     }
 
-    /// The outcome for one partition.
+    /// Handles one partition of a request.
     pub async fn outcome<R: StateRequest>(&self, key: PartitionKey, part: R::Part) -> R::Outcome {
         let (name, partition) = (key.to_string(), key.partition);
         let answer = self.ask(&name, R::question(key, part)).await;
@@ -68,8 +68,8 @@ impl ShareCoordinators {
         })
     }
 
-    /// Sends metadata after a change of topics to every shard without waiting. `has_deleted` says that topics were
-    /// deleted. Calls must come in the order of the metadata log.
+    /// Sends new topic metadata to every shard without waiting. `has_deleted` indicates whether any
+    /// topics were deleted. Must be called in metadata log order.
     pub fn metadata_changed(&self, image: &Arc<MetadataImage>, has_deleted: bool) {
         *self.shard().metadata.lock() = Arc::clone(image);
         let request = || match has_deleted {
@@ -78,7 +78,7 @@ impl ShareCoordinators {
         };
         for queue in self.all() {
             if !queue.send_internal(request()) {
-                // Newer metadata may overtake it; the shard keeps that.
+                // If newer metadata arrives first, the shard keeps the newer metadata.
                 let request = request();
                 let send = async move { queue.send_internal_when_room(request).await };
                 self.parts().runtime.spawn(send);
@@ -86,8 +86,7 @@ impl ShareCoordinators {
         }
     }
 
-    /// Deletes the records before those that share partitions need, in every partition of the topic that this broker
-    /// leads.
+    /// Deletes redundant records from every partition of the topic that this broker leads.
     pub fn prune(&self) {
         for (partition, queue) in self.partitions() {
             let shard = Arc::clone(self.shard());
@@ -99,18 +98,18 @@ impl ShareCoordinators {
         }
     }
 
-    /// Writes the metrics that only share coordinators have.
+    /// Writes the metrics specific to share coordinators.
     ///
     /// # Errors
-    /// The page takes no more.
+    /// Fails if the output cannot be written.
     pub fn write_share_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
         self.shard().metrics.write(metrics)
     }
 }
 
-/// Deletes redundant records and returns the offset of the first one left; `None` if there were none.
+/// Deletes redundant records. Returns the new log start offset, or `None` if nothing was deleted.
 async fn pruned(partition: &Partition, queue: Queue<ShareShard>) -> Option<i64> {
-    // The answer waits until all that it depends on is committed.
+    // The response arrives only after the snapshots that it depends on are committed.
     let answer = queue.ask(Request::RedundantOffset, Verification::NotRequired).await;
     let Ok(Response::RedundantOffset(offset)) = answer else { return None };
     if partition.log_offsets().ok()?.log_start >= offset {
@@ -120,7 +119,7 @@ async fn pruned(partition: &Partition, queue: Queue<ShareShard>) -> Option<i64> 
         Ok(_) => Some(offset),
         Err(code) => {
             let partition = partition.index();
-            tracing::debug!(partition, offset, ?code, "redundant records of share partitions stay");
+            tracing::debug!(partition, offset, ?code, "cannot prune redundant share state records");
             None
         }
     }

@@ -1,7 +1,8 @@
-//! Share coordinators of this broker: one shard for each partition of `__share_group_state` that it leads.
+//! This broker's share coordinators, with one shard for each `__share_group_state` partition that
+//! it leads.
 //!
 //! # Layout
-//! - [`coordinators`]: the requests of Kafka's protocol, changes of metadata, deletion of records that nothing needs
+//! - [`coordinators`]: share state requests, metadata changes and log pruning
 //! - `shard`: the shard and its records
 mod coordinators;
 mod shard;

@@ -1,4 +1,4 @@
-//! Shard of `__share_group_state`.
+//! The shard for a `__share_group_state` partition.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use crate::metrics::ShareMetrics;
 use crate::{BatchType, CoordinatorShard};
 
-/// Type of the share coordinators.
+/// The shard type for share coordinators.
 pub struct ShareShard {
     pub(super) config: Config,
-    /// Metadata of shards that are loaded from now on.
+    /// The metadata that newly loaded shards start with.
     pub(super) metadata: Mutex<Arc<MetadataImage>>,
     pub(super) metrics: ShareMetrics,
 }
@@ -46,7 +46,7 @@ impl CoordinatorShard for ShareShard {
         record.encode()
     }
 
-    /// Kafka's share coordinator writes sequence 0 though it is no idempotent producer.
+    /// Kafka's share coordinator writes sequence 0 even though it is not an idempotent producer.
     const PLAIN: BatchType = BatchType::Plain { base_sequence: 0 };
 
     fn first_command() -> Option<Request> {

@@ -1,4 +1,4 @@
-//! Share shards.
+//! Tests of share coordinator shards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ fn coordinators(fixture: &Fixture) -> ShareCoordinators {
         commit_timeout: None,
         linger: Linger::Adaptive,
     };
-    // Every write is a snapshot, so that those before are redundant.
+    // Make every write a snapshot, so that all earlier records become redundant.
     let config = Config { updates_per_snapshot: 0, ..Config::default() };
     let runtime = tokio::runtime::Handle::current();
     let coordinators = ShareCoordinators::new(runtime, fixture.clock.clone(), config, log_config);

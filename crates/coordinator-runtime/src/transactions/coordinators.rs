@@ -12,7 +12,7 @@ use super::markers::MarkerWriter;
 use super::shard::TransactionShard;
 use crate::{CoordinatorLogConfig, CoordinatorRuntime, RuntimeParts};
 
-/// Parts of the transaction coordinators.
+/// The inputs for creating the transaction coordinators.
 pub struct TransactionParts {
     /// Runs the shards' tasks.
     pub runtime: Handle,
@@ -26,7 +26,7 @@ pub struct TransactionParts {
 pub type TransactionCoordinators = CoordinatorRuntime<TransactionShard>;
 
 impl TransactionCoordinators {
-    /// No shards yet.
+    /// Creates the coordinators with no shards.
     #[must_use]
     pub fn new(parts: TransactionParts) -> Self {
         let TransactionParts { runtime, clock, config, log_config, markers } = parts;
@@ -35,16 +35,16 @@ impl TransactionCoordinators {
         Self::of(shard, RuntimeParts { runtime, clock, log_config })
     }
 
-    /// Writer of transaction markers.
+    /// Returns the transaction marker writer.
     #[must_use]
     pub fn markers(&self) -> &Arc<MarkerWriter> {
         &self.shard().markers
     }
 
-    /// Changes the level of the feature `transaction.version`, which decides what is recorded and how brokers abort.
-    /// Every shard gets the latest level, however full its queue is.
+    /// Sets the `transaction.version` level, which determines the record format and how the
+    /// coordinator aborts. Every shard eventually gets the latest level, even if its queue is full.
     pub fn set_transaction_version(&self, level: i16) {
-        // Levels are sent under this lock, so that no shard gets an older one last.
+        // Send levels only under this lock, so that the last level a shard receives is the latest.
         let mut current = self.shard().transaction_version.lock();
         if std::mem::replace(&mut *current, level) == level {
             return;
@@ -62,7 +62,7 @@ impl TransactionCoordinators {
         }
     }
 
-    /// Number of transactional ids by state, for each loaded shard.
+    /// Returns the number of transactional IDs in each state, for each loaded shard.
     pub async fn snapshots(&self) -> Vec<BTreeMap<State, usize>> {
         let mut snapshots = Vec::new();
         for queue in self.all() {

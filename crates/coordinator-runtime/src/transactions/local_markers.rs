@@ -1,8 +1,8 @@
-//! Transaction markers in the partitions that this broker leads.
+//! Writes transaction markers to the partitions that this broker leads.
 //!
-//! All markers that are asked for together are appended before any of them is waited for: a partition that replicates
-//! badly delays no other one. A marker is remembered until it is known to be committed: requests that ask for it again
-//! share the wait, and the log gets no second one.
+//! All markers in a request are appended before any of them is awaited, so a partition with slow
+//! replication does not delay the others. Each marker is tracked until it is known to be committed.
+//! A retry then waits for the same commit instead of appending a duplicate.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,10 +23,11 @@ use tokio::time::{Instant, timeout_at};
 use crate::OFFSETS_TOPIC;
 use crate::groups::GroupCoordinators;
 
-/// Markers beyond which all remembered ones are forgotten. What is asked for again then is appended again.
+/// Maximum number of tracked markers. At the limit they are all dropped, and retries append their
+/// markers again.
 const REMEMBERED_MAX: usize = 10_000;
 
-/// The end of a transaction in one partition.
+/// A commit or abort marker for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TransactionMarker {
     pub topic: String,
@@ -39,11 +40,11 @@ pub(super) struct LocalMarkers {
     partitions: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinators>,
     clock: Arc<dyn Clock>,
-    /// Markers in logs that may not be committed yet.
+    /// Appended markers that may not be committed yet.
     unfinished: Mutex<HashMap<TransactionMarker, Commit>>,
 }
 
-/// The commit of an appended marker, or the partition's refusal.
+/// A future that resolves when an appended marker is committed or fails.
 type Commit = Shared<BoxFuture<'static, Result<(), ErrorCode>>>;
 
 impl LocalMarkers {
@@ -55,8 +56,9 @@ impl LocalMarkers {
         Self { partitions, groups, clock, unfinished: Mutex::default() }
     }
 
-    /// Appends markers, and waits up to `wait_max` until they are committed. The outcomes are in the same order: the
-    /// partition's refusal, or `REQUEST_TIMED_OUT` for a marker that its followers do not have yet.
+    /// Appends markers and waits up to `wait_max` for them to be committed. The results are in the
+    /// same order. An error is either the partition's, or `REQUEST_TIMED_OUT` if the marker is not
+    /// replicated yet.
     pub(super) async fn write(
         &self,
         image: &MetadataImage,
@@ -66,7 +68,7 @@ impl LocalMarkers {
         let deadline = Instant::now() + wait_max;
         let mut appended: Vec<(TransactionMarker, Result<Commit, ErrorCode>)> = Vec::new();
         for marker in markers {
-            // As in Kafka, a marker that is asked for twice at once is there twice.
+            // As in Kafka, a marker listed twice in one request is appended twice.
             let is_own = |commit: &Commit| {
                 let mut own = appended.iter().filter_map(|(_, own)| own.as_ref().ok());
                 own.any(|own| own.ptr_eq(commit))
@@ -100,7 +102,7 @@ impl LocalMarkers {
         self.unfinished.lock().len()
     }
 
-    /// Appends a marker, unless an earlier request has and only its commit is missing.
+    /// Appends a marker, unless an earlier request already appended it and its commit is pending.
     fn append_once(
         &self,
         image: &MetadataImage,
@@ -110,7 +112,8 @@ impl LocalMarkers {
         let TransactionMarker { topic, partition: index, ended } = marker;
         let partition = self.partitions.find(topic, *index, image)?;
         let ProducerEpoch { producer_id, producer_epoch } = ended.producer;
-        // Producers before Kafka 4.0 keep their epoch. A remembered marker is that of the transaction before then.
+        // Producers before Kafka 4.0 keep their epoch across transactions. If a transaction is
+        // open, an identical tracked marker belongs to the previous transaction.
         let is_open =
             partition.with_log(|log| log.has_open_transaction(producer_id, producer_epoch));
         if is_open != Some(true)
@@ -134,7 +137,8 @@ impl LocalMarkers {
         TransactionMarker { topic, partition: index, ended }: &TransactionMarker,
     ) -> Result<Commit, ErrorCode> {
         if topic == OFFSETS_TOPIC {
-            // Its coordinator writes the marker, and changes its state with it.
+            // The group coordinator must write this marker, because it also updates the
+            // coordinator's state.
             let pending = self.groups.begin_to_end_transaction(*index, *ended);
             let pending = pending.map_err(of_partition)?;
             let answered = pending.map(|answered| {
@@ -158,7 +162,7 @@ impl LocalMarkers {
         Ok(async move { replicated(&partition, &appended).await }.boxed().shared())
     }
 
-    /// Forgets a marker whose wait is over, unless another one has taken its place.
+    /// Stops tracking a completed marker, unless a newer marker has replaced it.
     fn forget(&self, marker: &TransactionMarker, commit: &Commit) {
         let mut unfinished = self.unfinished.lock();
         if unfinished.get(marker).is_some_and(|known| known.ptr_eq(commit)) {
@@ -171,7 +175,7 @@ async fn replicated(partition: &Arc<Partition>, appended: &Appended) -> Result<(
     while !partition.is_acknowledged(appended, -1)? {
         let waiter = Waiter::for_commit();
         let _joined = partition.waiters().join(&waiter, Until::Committed(appended.last_offset + 1));
-        // A commit between the check and the registration has woken no waiter.
+        // A commit between the check and the registration would not have woken the waiter.
         if partition.is_acknowledged(appended, -1)? {
             break;
         }
@@ -180,8 +184,8 @@ async fn replicated(partition: &Arc<Partition>, appended: &Appended) -> Result<(
     Ok(())
 }
 
-/// The partition's error for an error of its group coordinator. Transaction coordinators of Apache Kafka expect no others:
-/// the thread that sends their markers would end.
+/// Maps a group coordinator error to a partition error. Apache Kafka's transaction coordinator
+/// expects only partition errors, and any other error would kill its marker sender thread.
 fn of_partition(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::NotCoordinator
@@ -274,7 +278,8 @@ mod tests {
         assert_eq!(records_per_batch(&fixture.partition("quick", 0)), [1, 1]);
     }
 
-    /// The coordinator asks again on a new connection while the leader still works on the request before.
+    /// The coordinator retries on a new connection while the leader is still processing the
+    /// previous request.
     #[tokio::test(start_paused = true)]
     async fn marker_that_is_asked_for_twice_at_once_is_appended_once() {
         let (fixture, markers) = fixture();
@@ -291,7 +296,8 @@ mod tests {
         assert_eq!(markers.unfinished_count(), 0);
     }
 
-    /// Producers before Kafka 4.0 keep their epoch, so the markers of their transactions are the same.
+    /// Producers before Kafka 4.0 keep their epoch, so consecutive transactions have identical
+    /// markers.
     #[tokio::test(start_paused = true)]
     async fn next_transaction_of_a_producer_gets_its_own_marker() {
         let (fixture, markers) = fixture();

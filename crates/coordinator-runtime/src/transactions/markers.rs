@@ -1,6 +1,6 @@
-//! Writes the markers of a transaction into its partitions, each until it is written.
+//! Writes a transaction's markers to its partitions, retrying each marker until it succeeds.
 //!
-//! All leaders are asked at the same time, and no partition waits for another one.
+//! All leaders are contacted concurrently, and each partition is retried independently.
 
 use std::collections::{BTreeMap, HashSet};
 use std::pin::Pin;
@@ -27,19 +27,20 @@ use crate::gathered::GatheredRequests;
 use crate::groups::GroupCoordinators;
 use crate::metrics::TransactionMetrics;
 
-/// Time for a marker of this broker's own transactions to be replicated before it is looked at again.
+/// How long this broker's coordinator waits for a local marker to replicate before it retries.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Time for the markers of a request to be replicated. It is short, since the coordinator's next markers wait behind the
-/// request; what is late is asked for again.
+/// How long a WriteTxnMarkers request waits for replication. It is short because the coordinator's
+/// next markers are queued behind the request. The coordinator retries any marker that times out.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Pause before failed markers are retried.
+/// Backoff before retrying failed markers.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Names of the connections that carry markers.
+/// Name of the connection that normally carries markers.
 const MARKERS: &str = "transaction markers";
-/// For partitions whose last marker was late: they must not delay the markers of others.
+/// A separate connection for partitions whose last marker timed out, so that they do not delay
+/// other markers.
 const LATE_MARKERS: &str = "late transaction markers";
 
 const MARKER_WRITES: JobKind = JobKind {
@@ -55,7 +56,7 @@ pub struct MarkerWriter {
     partitions: Arc<ReplicaManager>,
     local: LocalMarkers,
     remote: Arc<GatheredRequests<RemoteMarkers>>,
-    /// Partitions of other brokers that had not replicated their last marker in time.
+    /// Remote partitions whose last marker timed out.
     late: Mutex<HashSet<(String, i32)>>,
     image: ArcSwap<MetadataImage>,
     /// Notified of each new image.
@@ -66,17 +67,17 @@ pub struct MarkerWriter {
 /// Topic and index of a partition.
 type Place<'a> = (&'a str, i32);
 
-/// A part of the work on a transaction's markers.
+/// A pending write attempt or backoff for some of a transaction's markers.
 type Step<'a> = Pin<Box<dyn Future<Output = Progress<'a>> + Send + 'a>>;
 
 enum Progress<'a> {
     Tried(Vec<(Place<'a>, Result<(), ErrorCode>)>),
-    /// The pause before the next attempt is over.
+    /// The backoff has elapsed.
     Due(Vec<Place<'a>>),
 }
 
 impl MarkerWriter {
-    /// A writer without cluster metadata.
+    /// Creates a writer with empty cluster metadata.
     #[must_use]
     pub fn new(
         partitions: Arc<ReplicaManager>,
@@ -94,7 +95,7 @@ impl MarkerWriter {
         }
     }
 
-    /// Metrics of transactions.
+    /// Returns the transaction metrics.
     #[must_use]
     pub fn metrics(&self) -> &TransactionMetrics {
         &self.metrics
@@ -109,10 +110,11 @@ impl MarkerWriter {
         self.published.send_replace(());
     }
 
-    /// Writes one marker into a partition that this broker leads, and waits until it is committed.
+    /// Writes one marker to a partition that this broker leads, and waits until it is committed.
     ///
     /// # Errors
-    /// The partition's refusal: leadership, `INVALID_PRODUCER_EPOCH` or `TRANSACTION_COORDINATOR_FENCED`.
+    /// Returns the partition's error: a leadership error, `INVALID_PRODUCER_EPOCH` or
+    /// `TRANSACTION_COORDINATOR_FENCED`.
     pub async fn write(
         &self,
         topic: &str,
@@ -125,9 +127,9 @@ impl MarkerWriter {
         outcomes.into_iter().next().unwrap_or(Err(ErrorCode::UnknownServerError))
     }
 
-    /// Writes the markers of a request into partitions that this broker leads. Each outcome is that of
-    /// [`MarkerWriter::write`], or `REQUEST_TIMED_OUT` if the marker takes long to replicate: the wait goes on when it is
-    /// asked for again.
+    /// Writes a request's markers to partitions that this broker leads. Each result is the same as
+    /// for [`MarkerWriter::write`], or `REQUEST_TIMED_OUT` if replication is slow. A retry resumes
+    /// waiting for the same marker.
     pub async fn write_together(
         &self,
         markers: Vec<TransactionMarker>,
@@ -136,8 +138,9 @@ impl MarkerWriter {
         self.local.write(&image, markers, ANSWER_TIMEOUT).await
     }
 
-    /// Writes all markers of a transaction, and retries failed ones while `is_wanted`. Returns the partitions that need
-    /// no further attempt; `None` if a partition knows a later coordinator, which writes the markers itself.
+    /// Writes all of a transaction's markers, retrying failures while `is_wanted` returns true.
+    /// Returns the partitions that need no further attempts, or `None` if this coordinator is
+    /// fenced by a newer coordinator, which writes the markers itself.
     pub(super) async fn write_all(
         &self,
         markers: &Markers,
@@ -154,7 +157,8 @@ impl MarkerWriter {
             transaction_version: markers.transaction_version,
         };
         let mut done = Named::new();
-        // Created with the first failure, so that other transactions do not take the monitor's lock.
+        // Created on the first failure, so that healthy transactions never take the job monitor's
+        // lock.
         let mut job: Option<Job> = None;
         let topics = markers.partitions.iter();
         let places =
@@ -180,7 +184,8 @@ impl MarkerWriter {
                             id,
                             topic,
                             index,
-                            "transaction markers left to a later coordinator, which the partition knows"
+                            "fenced by a newer coordinator, which will write the transaction \
+                             markers"
                         );
                         return None;
                     }
@@ -217,8 +222,7 @@ impl MarkerWriter {
         Progress::Due(failed)
     }
 
-    /// Attempts to write each marker once: one for each partition of this broker, and one for all partitions of another
-    /// leader.
+    /// Creates one write attempt per local partition and one per remote leader.
     fn attempts<'a>(&'a self, places: Vec<Place<'a>>, ended: EndedTransaction) -> Vec<Step<'a>> {
         let mut steps: Vec<Step<'a>> = Vec::new();
         let mut elsewhere = BTreeMap::<(i32, &'static str), Vec<Place<'a>>>::new();
@@ -240,8 +244,8 @@ impl MarkerWriter {
         steps
     }
 
-    /// Has another broker write markers. If it loses the partitions meanwhile, nothing is left to wait for: it may have
-    /// failed, and the new leader is asked at once.
+    /// Sends markers to another broker. If that broker loses leadership of the partitions, it may
+    /// have crashed, so this stops waiting and lets the caller try the new leader.
     async fn write_at<'a>(
         &self,
         destination: (i32, &'static str),
@@ -260,7 +264,7 @@ impl MarkerWriter {
             tokio::select! {
                 biased;
                 answers = &mut answered => {
-                    // A closed channel: the broker can't be reached, or does not answer.
+                    // A closed channel means that the broker is unreachable or not responding.
                     let outcomes = answers.into_iter().map(|answer| {
                         answer.unwrap_or(Err(ErrorCode::NetworkException))
                     });
@@ -289,7 +293,7 @@ impl MarkerWriter {
         }
     }
 
-    /// The leader of a partition, if it is another broker.
+    /// Returns a partition's leader if it is another broker.
     fn other_leader(&self, place: Place<'_>) -> Option<i32> {
         self.partitions.broker_connections()?;
         let own = self.partitions.broker_id();
@@ -300,7 +304,8 @@ impl MarkerWriter {
         Some(self.image.load().topics.by_name(topic)?.partition(index)?.leader)
     }
 
-    /// Returns true if a failed marker needs no retry: its partition was deleted, or has a later end of the producer.
+    /// Returns true if a failed marker needs no retry, because its partition was deleted or already
+    /// has a newer producer epoch.
     fn is_settled(&self, topic: &str, index: i32, code: ErrorCode) -> bool {
         let is_gone = || {
             let image = self.image.load();

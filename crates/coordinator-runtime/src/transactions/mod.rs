@@ -1,13 +1,14 @@
-//! Transaction coordinators of this broker: one shard for each partition of `__transaction_state` that it leads.
+//! This broker's transaction coordinators, with one shard for each `__transaction_state` partition
+//! that it leads.
 //!
-//! Markers are written by tasks of their own, which retry until every partition has its marker.
+//! Separate tasks write the markers and retry until every partition has its marker.
 //!
 //! # Layout
-//! - [`coordinators`]: the requests that only transactions have
+//! - [`coordinators`]: operations specific to transactions
 //! - `shard`: the shard, its records, and the tasks that write markers
-//! - [`markers`]: writes the markers of a transaction, each until it is written
-//! - [`local_markers`]: markers in partitions that this broker leads
-//! - `remote_markers`: has other brokers write theirs
+//! - [`markers`]: writes a transaction's markers, with retries
+//! - [`local_markers`]: markers for partitions that this broker leads
+//! - `remote_markers`: markers for partitions that other brokers lead
 mod coordinators;
 mod local_markers;
 mod markers;

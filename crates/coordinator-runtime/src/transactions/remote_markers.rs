@@ -1,6 +1,6 @@
-//! Sends transaction markers to the brokers that lead the partitions (WriteTxnMarkers).
+//! Sends transaction markers to remote partition leaders with WriteTxnMarkers.
 //!
-//! The markers of all transactions that wait for a broker go in one request.
+//! All pending markers for a broker are batched into one request, across transactions.
 
 use std::ops::RangeInclusive;
 
@@ -21,10 +21,11 @@ impl GatheredRequest for RemoteMarkers {
 
     const VERSIONS: RangeInclusive<i16> = 0..=i16::MAX;
 
-    /// The response names the producer alone, so one request has one end of its transactions.
+    /// The response is keyed only by producer ID, so a request can contain only one transaction per
+    /// producer.
     fn add(request: &mut WriteTxnMarkersRequest, part: &TransactionMarker) -> bool {
         let wanted = transaction(part);
-        // The partitions of a transaction mostly come one after the other.
+        // Search from the end, because a transaction's partitions usually arrive consecutively.
         let known = request.markers.iter_mut().rev();
         let mut known = known.filter(|known| known.producer_id == wanted.producer_id);
         let Some(marker) = known.next() else {
@@ -63,7 +64,7 @@ impl GatheredRequest for RemoteMarkers {
     }
 }
 
-/// The end of a transaction, without its partitions.
+/// Builds the request entry for a transaction, without its partitions.
 fn transaction(TransactionMarker { ended, .. }: &TransactionMarker) -> WritableTxnMarker {
     WritableTxnMarker {
         producer_id: ended.producer.producer_id,

@@ -1,4 +1,4 @@
-//! Shard of `__transaction_state`.
+//! The shard for a `__transaction_state` partition.
 
 use std::error::Error;
 use std::ops::Range;
@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use super::markers::MarkerWriter;
 use crate::{CoordinatorShard, ShardContext};
 
-/// Type of the transaction coordinators.
+/// The shard type for transaction coordinators.
 pub struct TransactionShard {
     pub(super) config: Config,
-    /// Present level of the feature `transaction.version`; the one in `config` is that of the start.
+    /// The current `transaction.version` level. `config` holds the level at startup.
     pub(super) transaction_version: Mutex<i16>,
     pub(super) markers: Arc<MarkerWriter>,
 }
@@ -54,8 +54,8 @@ impl CoordinatorShard for TransactionShard {
         record.encode()
     }
 
-    /// Starts a task for each transaction whose end is now committed; the task writes the markers. There are at most as
-    /// many tasks as transactional ids.
+    /// Spawns a marker task for each transaction whose prepare record was just committed. There is
+    /// at most one task per transactional ID.
     fn committed(
         context: &ShardContext<Self>,
         machine: &TransactionCoordinator,
@@ -69,14 +69,14 @@ impl CoordinatorShard for TransactionShard {
 
 fn write_markers(context: &ShardContext<TransactionShard>, markers: Markers) {
     let (writer, queue) = (Arc::clone(&context.shard.markers), context.queue.clone());
-    // Partitions refuse the markers of a former coordinator by the epoch in which it was loaded. The partition may be in
-    // a later one already.
+    // Use the epoch in which this shard was loaded, so that partitions can fence it. The
+    // partition's current epoch may already be higher.
     let coordinator_epoch = context.leader_epoch;
     context.parts.runtime.spawn(async move {
         let is_wanted = || queue.upgrade().is_some();
         let written = writer.write_all(&markers, coordinator_epoch, is_wanted).await;
         let Some(partitions) = written else { return };
-        // When the queue has closed, the next coordinator writes the markers again.
+        // If the queue is closed, the next coordinator writes the markers again.
         let Some(queue) = queue.upgrade() else { return };
         let Markers { transactional_id, prepared_at, is_commit, .. } = markers;
         writer.metrics().ended(is_commit);
@@ -99,7 +99,8 @@ mod tests {
     use crate::transactions::tests::{LOG_CONFIG, markers};
     use crate::{RuntimeParts, TRANSACTIONS_TOPIC};
 
-    /// A partition that has seen a later coordinator refuses the markers of a former one by it.
+    /// A partition that has seen a newer coordinator uses this epoch to reject an older
+    /// coordinator's markers.
     #[tokio::test]
     async fn markers_carry_the_epoch_in_which_the_coordinator_was_loaded() {
         let mut fixture = Fixture::new();

@@ -1,4 +1,4 @@
-//! Transaction shards.
+//! Tests of transaction coordinator shards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) const LOG_CONFIG: CoordinatorLogConfig = CoordinatorLogConfig {
     linger: Linger::Adaptive,
 };
 
-/// Group coordinators without partitions.
+/// Returns group coordinators with no partitions.
 pub(super) fn groups(fixture: &Fixture) -> GroupCoordinators {
     GroupCoordinators::new(
         tokio::runtime::Handle::current(),
@@ -33,7 +33,7 @@ pub(super) fn groups(fixture: &Fixture) -> GroupCoordinators {
     )
 }
 
-/// A writer with the fixture's metadata.
+/// Returns a marker writer with the fixture's metadata.
 pub(super) fn markers(fixture: &Fixture) -> Arc<MarkerWriter> {
     let groups = Arc::new(groups(fixture));
     let writer = MarkerWriter::new(Arc::clone(fixture.partitions()), groups, fixture.clock.clone());
@@ -87,7 +87,7 @@ async fn transaction_version_reaches_a_shard_whose_queue_is_full() {
             let request = Request::from(request.clone());
             match queue.clone().ask(request, Verification::NotRequired).await {
                 answer if answer == refused => break,
-                // The shard still loads, or has the old level.
+                // The shard is still loading or has the old level.
                 Err(ErrorCode::CoordinatorLoadInProgress) | Ok(Response::NeedsProducerId) => {
                     tokio::task::yield_now().await;
                 }
@@ -126,7 +126,8 @@ async fn markers_are_left_to_a_later_coordinator() {
     assert_eq!(writer.write_all(&markers, 5, || true).await, all);
 }
 
-/// Coordinators that begin with records that may be gone with the next leader tell nothing of them.
+/// A newly loaded coordinator must not reveal uncommitted records, which a leader change could
+/// discard.
 #[tokio::test(start_paused = true)]
 async fn transactions_are_listed_or_refused_while_other_replicas_are_down() {
     let mut fixture = Fixture::new();
@@ -142,7 +143,7 @@ async fn transactions_are_listed_or_refused_while_other_replicas_are_down() {
     let time_passes = async {
         let second = Duration::from_secs(1);
         let mut seconds = tokio::time::interval(second);
-        // All of them wait at the same time.
+        // All shards wait concurrently.
         for _ in 0..45 {
             fixture.clock.advance(second);
             seconds.tick().await;

@@ -1,10 +1,12 @@
-//! Pure. The time to copy a segment, and the log start that retention leaves.
+//! Decides when to copy a segment and how far retention advances the log start offset. Performs no
+//! I/O.
 use ottla_log::{LogConfig, TableHold, Tiering};
 
 use crate::lineage::Piece;
 use crate::metadata::SegmentIndex;
 
-/// True when a closed, stable segment of this age, with so many bytes behind it, has waited for its copy lag (KIP-1241).
+/// Returns true if a closed, stable segment has reached its copy lag (KIP-1241). `newer_bytes` is
+/// the size of the log after the segment.
 pub(super) fn is_due(tiering: &Tiering, config: &LogConfig, age_ms: i64, newer_bytes: u64) -> bool {
     let or = |lag: i64, local_retention: i64| if lag < 0 { local_retention } else { lag };
     let lag_ms = or(tiering.copy_lag_ms, tiering.effective_local_retention_ms(config));
@@ -14,8 +16,9 @@ pub(super) fn is_due(tiering: &Tiering, config: &LogConfig, age_ms: i64, newer_b
         || u64::try_from(lag_bytes).is_ok_and(|lag_bytes| newer_bytes >= lag_bytes)
 }
 
-/// The end of the oldest pieces that `retention.ms` and `retention.bytes` do not keep, and that do not wait for the
-/// topic's table. `local_bytes` follow the last piece.
+/// Returns the offset after the oldest pieces that exceed `retention.ms` or `retention.bytes` and
+/// are not held for the topic's Iceberg table. `local_bytes` is the size of the local log after the
+/// last piece.
 pub(super) fn retained_from(
     index: &SegmentIndex,
     pieces: &[Piece],
@@ -44,7 +47,8 @@ pub(super) fn retained_from(
     expired.last().map(|piece| piece.offsets.end)
 }
 
-/// Bytes of a piece, by its share of the segment's offsets: records that two segments hold count once.
+/// Estimates a piece's size from its fraction of the segment's offsets, so that overlapping
+/// segments are not counted twice.
 fn bytes_of(piece: &Piece) -> u64 {
     let own = piece.offsets.end.abs_diff(piece.offsets.start);
     let all = piece.segment.end_offset.abs_diff(piece.segment.start_offset) + 1;

@@ -1,8 +1,9 @@
-//! The leader's part: copying and expiry.
+//! The leader's side of tiered storage: copying and expiring segments.
 //!
 //! # Layout
-//! - `rounds`: the steps; `upload`: the copy of one segment
-//! - `decisions`: when a segment is copied, and where retention puts the log start
+//! - `rounds`: the steps of a round
+//! - `upload`: copies one segment
+//! - `decisions`: the copy lag and retention rules
 mod decisions;
 mod rounds;
 mod upload;

@@ -1,4 +1,4 @@
-//! The rounds of a partition's leader.
+//! The periodic rounds in which a partition leader copies and expires segments.
 use std::sync::Arc;
 
 use ottla_log::{AppendError, ClosedSegment, Log};
@@ -12,24 +12,28 @@ use crate::metadata::{Entry, METADATA_TOPIC, PartitionId, SegmentIndex, SegmentS
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
-/// Segments that one round copies at most, so that expiry and other partitions have their turn.
+/// Maximum number of segments copied per round, so that expiration and other partitions are not
+/// starved.
 const ROUND_SEGMENTS_MAX: usize = 16;
 
-/// The work on one partition in one leader epoch. A round is [`Leader::copy`], then [`Leader::expire`], whatever the
-/// outcome of the first. Run one at once after an election: local retention and ListOffsets wait for it.
+/// The tiering state of one partition in one leader epoch. A round calls [`Leader::copy`] and then,
+/// even if that failed, [`Leader::expire`]. Run a round immediately after an election, because
+/// local retention and ListOffsets wait for it.
 #[derive(Debug)]
 pub struct Leader {
     storage: Arc<RemoteStorage>,
     partition: PartitionId,
     leader_epoch: i32,
     deleter: Deleter,
-    /// The catalogue has all events of earlier leaders, and no append of this one is in doubt.
+    /// Whether the catalog has all events from earlier leaders and no append by this leader has an
+    /// unknown outcome.
     is_caught_up: bool,
-    /// The last copy failed at the store.
+    /// Whether the last copy failed with an object storage error.
     is_store_in_doubt: bool,
-    /// The store was searched for unlisted segments. Once is enough, because a catalogue in memory loses no events.
+    /// Whether the bucket was searched for unlisted segments. Once is enough, because the in-memory
+    /// catalog never loses events.
     has_searched: bool,
-    /// The listed copies of local segments were confirmed to exist.
+    /// Whether the listed copies of local segments were confirmed to exist.
     has_confirmed_copies: bool,
 }
 
@@ -37,29 +41,30 @@ pub struct Leader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Copied {
     pub segments: usize,
-    /// More may be due: the next round should not wait for its interval.
+    /// Whether more segments may be due, in which case the next round should start immediately.
     pub has_more: bool,
 }
 
 /// Gauges of a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Status {
-    /// `RemoteCopyLagSegments`: closed segments that are not remote.
+    /// `RemoteCopyLagSegments`: closed segments that have not been copied.
     pub copy_lag_segments: u64,
     /// `RemoteCopyLagBytes`.
     pub copy_lag_bytes: u64,
-    /// `RemoteDeleteLagSegments`: segments whose objects are to be deleted.
+    /// `RemoteDeleteLagSegments`: segments whose objects are awaiting deletion.
     pub delete_lag_segments: u64,
     /// `RemoteDeleteLagBytes`.
     pub delete_lag_bytes: u64,
     /// `RemoteLogMetadataCount`: segments in any state whose objects were not deleted.
     pub segments: u64,
-    /// `RemoteLogSizeBytes`: the finished ones among them.
+    /// `RemoteLogSizeBytes`: total size of the fully copied segments.
     pub remote_bytes: u64,
 }
 
 impl Leader {
-    /// The work of a replica that leads in `leader_epoch`, which its log has been told.
+    /// Creates the state for a replica that leads in `leader_epoch`. The log must already be in
+    /// that epoch.
     #[must_use]
     pub fn new(storage: Arc<RemoteStorage>, partition: PartitionId, leader_epoch: i32) -> Self {
         let deleter = Deleter::new(Arc::clone(&storage), partition.clone(), leader_epoch);
@@ -75,11 +80,13 @@ impl Leader {
         }
     }
 
-    /// Sets the log's highest remote offset, and raises a log start that neither the catalogue nor the store has a
-    /// segment for. The first call waits for the end of `__remote_log_metadata`. Copying and expiry begin with it.
+    /// Sets the log's highest remote offset. Also advances the log start offset if neither the
+    /// catalog nor the bucket has a segment for it. The first call catches up with
+    /// `__remote_log_metadata`. Both `copy` and `expire` start by calling this.
     ///
     /// # Errors
-    /// [`Error::Over`] once this is no leader of a tiered log; failures of the topic, the store and the log.
+    /// Returns [`Error::Over`] if this replica no longer leads a tiered log. Also fails if the
+    /// metadata topic, object storage or the local log fails.
     pub async fn seed(&mut self, log: &impl LockedLog) -> Result<()> {
         self.catch_up().await?;
         self.storage.restore_epochs(&self.partition, log).await?;
@@ -97,7 +104,7 @@ impl Leader {
     /// Copies the closed segments below the last stable offset that are due, oldest first.
     ///
     /// # Errors
-    /// As [`Leader::seed`]. [`Leader::expire`] deletes what a failed copy has left.
+    /// See [`Leader::seed`]. [`Leader::expire`] cleans up after a failed copy.
     pub async fn copy(&mut self, log: &impl LockedLog) -> Result<Copied> {
         self.seed(log).await?;
         for segments in 0..ROUND_SEGMENTS_MAX {
@@ -114,11 +121,11 @@ impl Leader {
         Ok(Copied { segments: ROUND_SEGMENTS_MAX, has_more: true })
     }
 
-    /// Raises the log start by `retention.ms` and `retention.bytes`. Then deletes the segments before it, and the copies
-    /// that this or an earlier leader did not finish.
+    /// Advances the log start offset according to `retention.ms` and `retention.bytes`. Then
+    /// deletes the segments before it, and any unfinished copies left by this or an earlier leader.
     ///
     /// # Errors
-    /// As [`Leader::seed`].
+    /// See [`Leader::seed`].
     pub async fn expire(&mut self, log: &impl LockedLog) -> Result<()> {
         self.seed(log).await?;
         let (lineage, config) =
@@ -146,11 +153,13 @@ impl Leader {
         Ok(())
     }
 
-    /// The round of a topic whose tiering was turned off with `remote.log.delete.on.disable=true` (KIP-950): drops the
-    /// log's remote records, and deletes all segments. Needed while [`crate::Catalogue::segment_count`] is above 0.
+    /// Runs a round for a topic whose tiering was disabled with `remote.log.delete.on.disable=true`
+    /// (KIP-950). It drops the log's remote records and deletes all remote segments. Call it until
+    /// [`crate::Catalogue::segment_count`] is 0.
     ///
     /// # Errors
-    /// [`Error::Over`] once this is no leader, or the log is tiered again; failures of the topic, the store and the log.
+    /// Returns [`Error::Over`] if this replica is no longer the leader or tiering was re-enabled.
+    /// Also fails if the metadata topic, object storage or the local log fails.
     pub async fn delete_disabled(&mut self, log: &impl LockedLog) -> Result<()> {
         let forget = || -> Result<()> {
             let forgotten =
@@ -167,7 +176,8 @@ impl Leader {
         Ok(())
     }
 
-    /// The gauges as of now; `None` once this is no leader of a tiered log. It walks all segments: once a round is enough.
+    /// Computes the gauges, or returns `None` if this replica no longer leads a tiered log. This
+    /// scans all segments, so call it only once per round.
     pub fn status(&self, log: &impl LockedLog) -> Option<Status> {
         let mut status = Status::default();
         let lineage = with_tiered(log, |log| {
@@ -193,7 +203,8 @@ impl Leader {
         Some(status)
     }
 
-    /// Removes the copies of local segments from the catalogue that no longer exist, so that they are copied again.
+    /// Removes catalog entries for local segments whose remote copies no longer exist, so that they
+    /// are copied again.
     async fn drop_vanished(&mut self, lineage: &Lineage) -> Result<()> {
         if self.has_confirmed_copies {
             return Ok(());
@@ -205,7 +216,8 @@ impl Leader {
                 "{METADATA_TOPIC} lists segments that are not in remote storage: copying them again from the disk"
             );
         }
-        // Newest first: after an interruption the oldest one still shows the next leader that it has to look.
+        // Delete newest first. If this is interrupted, the remaining oldest entry makes the next
+        // leader repeat the search.
         for entry in vanished.iter().rev() {
             let deleted = self.deleter.delete(entry, false).await;
             self.note(deleted)?;
@@ -214,7 +226,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Lists the segments that the catalogue has lost, if the log has remote-only offsets that it does not cover.
+    /// Re-registers segments that the catalog has lost, if the catalog does not cover all of the
+    /// log's remote-only offsets.
     async fn recover_unlisted(&mut self, lineage: &Lineage) -> Result<()> {
         if self.has_searched {
             return Ok(());
@@ -257,7 +270,7 @@ impl Leader {
         }
     }
 
-    /// Takes note of an append whose outcome is unknown.
+    /// Forces another catch-up if an append failed with an unknown outcome.
     fn note(&mut self, outcome: Result<()>) -> Result<()> {
         self.is_caught_up &= !matches!(outcome, Err(Error::Metadata(_)));
         outcome
@@ -268,7 +281,8 @@ impl Leader {
     }
 }
 
-/// No copy of this leader is under way while it deletes.
+/// Returns true if a segment should be deleted. A leader never copies and deletes concurrently, so
+/// an unfinished copy is abandoned.
 fn is_to_delete(entry: &Entry, lineage: &Lineage) -> bool {
     entry.state != SegmentState::CopyFinished || lineage.has_passed(&entry.segment)
 }
@@ -277,14 +291,15 @@ fn first_uncopied(log: &Log) -> i64 {
     (log.highest_remote_offset().unwrap_or(-1) + 1).max(log.local_log_start_offset())
 }
 
-/// The oldest segment that is not remote, if it is due. It holds no open transaction, and nothing that is not committed.
+/// Returns the oldest uncopied segment if it is due. It contains no open transactions or
+/// uncommitted records.
 fn next_to_copy(log: &Log, now_ms: i64) -> Result<Option<ClosedSegment>> {
     let Some(tiering) = log.tiering().filter(|tiering| !tiering.is_copy_disabled) else {
         return Ok(None);
     };
     let offset = first_uncopied(log);
     let Some(next) = log.closed_segments(offset).next() else { return Ok(None) };
-    // The cleaner would replace a segment under its copy.
+    // Skip compacted logs, because the cleaner could replace a segment during the copy.
     if next.next_offset > log.last_stable_offset() || log.config().cleanup_policy.compact {
         return Ok(None);
     }
@@ -295,7 +310,8 @@ fn next_to_copy(log: &Log, now_ms: i64) -> Result<Option<ClosedSegment>> {
 }
 
 fn raise_log_start(log: &impl LockedLog, offset: i64) -> Result<()> {
-    // A new leader's high watermark may be behind the remote segments; a later round raises the rest.
+    // A new leader's high watermark can lag behind the remote segments. A later round advances the
+    // rest of the way.
     let is_raised = with_tiered(log, |log| {
         match log.increment_log_start_offset(offset.min(log.high_watermark())) {
             Ok(is_raised) => Ok(is_raised),

@@ -1,4 +1,5 @@
-//! The copy of one segment: an event, three objects, an event.
+//! Copies one segment: appends a `CopyStarted` event, uploads three objects, and appends a
+//! `CopyFinished` event.
 use std::sync::Arc;
 
 use ottla_log::ClosedSegment;
@@ -13,7 +14,7 @@ use crate::objects::{Keys, pack};
 use crate::seams::{Activity, LockedLog};
 use crate::storage::{RemoteStorage, with_tiered};
 
-/// One try to copy a segment.
+/// One attempt to copy a segment.
 pub(super) struct SegmentCopy<'a> {
     storage: &'a RemoteStorage,
     partition: &'a PartitionId,
@@ -47,8 +48,8 @@ impl<'a> SegmentCopy<'a> {
         Self { storage, partition, writer, closed: Arc::new(closed), segment, keys }
     }
 
-    /// Copies the segment. A store in doubt is asked first, so that an outage does not fill `__remote_log_metadata` with
-    /// tries.
+    /// Copies the segment. If object storage failed last time, probes it first, so that an outage
+    /// does not fill `__remote_log_metadata` with failed attempts.
     pub(super) async fn run(&self, log: &impl LockedLog, is_store_in_doubt: bool) -> Result<()> {
         let observer = &self.storage.parts.observer;
         observer.count(self.partition, Activity::CopyBegun);
@@ -96,8 +97,9 @@ impl<'a> SegmentCopy<'a> {
         storage.append(self.partition, Change::Added(self.segment.clone()), self.writer).await?;
         self.upload_records(log).await?;
         storage.request(&keys.indexes, store.put(&keys.indexes, indexes)).await?;
-        // A leader never truncates: if it still is one, the bytes that were read are those of the segment. The manifest
-        // is the evidence of that for anyone who finds the objects without the events.
+        // A leader never truncates its log, so if this replica is still the leader, it read the
+        // segment's true bytes. The manifest proves that to anyone who finds the objects without
+        // the events.
         self.require(log, SegmentState::CopyStarted)?;
         storage.request(&keys.manifest, store.put(&keys.manifest, manifest)).await?;
         self.require(log, SegmentState::CopyStarted)?;
@@ -121,7 +123,8 @@ impl<'a> SegmentCopy<'a> {
         storage.request(key, upload.finish()).await
     }
 
-    /// Checks that this still is the leader, and that no other has given the copy up.
+    /// Checks that this replica is still the leader and that no other leader has started deleting
+    /// the copy.
     fn require(&self, log: &impl LockedLog, state: SegmentState) -> Result<()> {
         with_tiered(log, |_| Ok(()))?;
         let found = (self.storage.catalogue()).with_index(self.partition, |index| {

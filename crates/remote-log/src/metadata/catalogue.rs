@@ -1,4 +1,4 @@
-//! The remote segments of all partitions, in a node's memory.
+//! A node's in-memory catalog of the remote segments of all partitions.
 use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::RwLock;
@@ -6,17 +6,19 @@ use tokio::sync::watch;
 
 use super::{Event, PartitionId, RemoteSegment, SegmentIndex, SegmentState};
 
-/// Leader epoch in the events that delete the segments of a deleted topic: no leader comes after it.
+/// The leader epoch used when deleting a deleted topic's segments. No leader can have a higher
+/// epoch.
 pub(crate) const LAST_EPOCH: i32 = i32::MAX;
 
-/// The state of `__remote_log_metadata`. One follower of all its partitions feeds it; rounds and reads share it.
+/// The materialized state of `__remote_log_metadata`. A single consumer of all its partitions
+/// updates it, and rounds and reads share it.
 #[derive(Debug, Default)]
 pub struct Catalogue {
     indexes: RwLock<BTreeMap<PartitionId, SegmentIndex>>,
     loaded: watch::Sender<Loaded>,
 }
 
-/// Partitions of the topic that were read to their end once.
+/// The partitions of the topic that have completed their initial catch-up.
 #[derive(Debug, Default)]
 struct Loaded {
     are_all: bool,
@@ -33,14 +35,14 @@ impl Loaded {
 }
 
 impl Catalogue {
-    /// An empty catalogue of which nothing is loaded.
+    /// Creates an empty catalog with no partitions loaded.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Applies the next committed event of a partition of the topic, each once. One that breaks the rules of states is
-    /// ignored, by every node alike.
+    /// Applies the next committed event from a partition of the topic. Each event must be applied
+    /// once. Invalid state transitions are ignored consistently on every node.
     pub fn apply(&self, event: &Event) {
         let mut indexes = self.indexes.write();
         let index = indexes.entry(event.partition.clone()).or_default();
@@ -52,8 +54,8 @@ impl Catalogue {
         }
     }
 
-    /// Notes that one of the topic's `partition_count` partitions was read to the end that it had after this node's
-    /// start.
+    /// Records that one of the topic's `partition_count` partitions was read up to an end offset
+    /// obtained after this node started.
     pub fn mark_loaded(&self, metadata_partition: i32, partition_count: i32) {
         self.loaded.send_if_modified(|loaded| {
             loaded.partition_count = partition_count;
@@ -61,38 +63,39 @@ impl Catalogue {
         });
     }
 
-    /// Notes that all partitions were, or that the topic does not exist.
+    /// Records that all partitions are loaded, or that the topic does not exist.
     pub fn mark_all_loaded(&self) {
         self.loaded.send_if_modified(|loaded| !std::mem::replace(&mut loaded.are_all, true));
     }
 
-    /// True once the segments of `partition` are known.
+    /// Returns true once the segments of `partition` are known.
     #[must_use]
     pub fn is_loaded(&self, partition: &PartitionId) -> bool {
         self.loaded.borrow().has(partition)
     }
 
-    /// Waits until [`Catalogue::is_loaded`] holds.
+    /// Waits until [`Catalogue::is_loaded`] returns true.
     pub async fn loaded(&self, partition: &PartitionId) {
         let mut changes = self.loaded.subscribe();
-        // The sender is a part of `self`, so it is not dropped meanwhile.
+        // `self` owns the sender, so the channel cannot close.
         let _ = changes.wait_for(|loaded| loaded.has(partition)).await;
     }
 
-    /// The partitions that have segments in any state. Those of a deleted topic are the work of a [`crate::Deleter`].
+    /// Returns the partitions that have segments in any state. A [`crate::Deleter`] cleans up the
+    /// partitions of deleted topics.
     #[must_use]
     pub fn partitions(&self) -> Vec<PartitionId> {
         let indexes = self.indexes.read();
         indexes.iter().filter(|(_, index)| index.len() > 0).map(|(id, _)| id.clone()).collect()
     }
 
-    /// Number of the segments of a partition, in any state.
+    /// Returns the number of a partition's segments, in any state.
     #[must_use]
     pub fn segment_count(&self, partition: &PartitionId) -> usize {
         self.with_index(partition, SegmentIndex::len)
     }
 
-    /// The segments of a partition with their states, by start offset.
+    /// Returns a partition's segments and their states, sorted by start offset.
     #[must_use]
     pub fn segments(&self, partition: &PartitionId) -> Vec<(RemoteSegment, SegmentState)> {
         self.with_index(partition, |index| {
@@ -103,14 +106,15 @@ impl Catalogue {
         })
     }
 
-    /// Events that leave an empty catalogue as this one is, for a snapshot.
+    /// Returns events that rebuild this catalog from scratch, for a snapshot.
     #[must_use]
     pub fn events(&self) -> Vec<Event> {
         let indexes = self.indexes.read();
         indexes.iter().flat_map(|(id, index)| super::replay::events_of(id, index)).collect()
     }
 
-    /// Runs `work` on an index. It may run under the lock of a log, and must not take one.
+    /// Runs `work` on a partition's index. The caller may hold a log's lock, so `work` must not
+    /// lock a log.
     pub(crate) fn with_index<T>(
         &self,
         partition: &PartitionId,

@@ -1,7 +1,8 @@
-//! Pure. Records of `__remote_log_metadata`, in Kafka's format.
+//! The records of `__remote_log_metadata`, in Kafka's format. Performs no I/O.
 //!
-//! Ottla adds one tagged field, which Kafka passes over: the leader epoch of the writer, and whether a deletion is meant
-//! for an unfinished copy alone. With it every reader of the topic ignores the same deletions of a deposed leader.
+//! Ottla adds one tagged field, which Kafka ignores. It holds the writer's leader epoch and whether
+//! a deletion applies only to an unfinished copy. This lets every reader of the topic consistently
+//! ignore deletions by a deposed leader.
 use bytes::{BufMut, Bytes};
 use ottla_log::EpochStart;
 use ottla_wire::codec::RawTaggedField;
@@ -17,21 +18,21 @@ use super::{PartitionId, RemoteSegment, SegmentState};
 /// Name of the topic.
 pub const METADATA_TOPIC: &str = "__remote_log_metadata";
 
-/// Far from the tags that Kafka counts up from 0.
+/// Chosen to be far from Kafka's tags, which count up from 0.
 const WRITER_TAG: u32 = 0x4f74;
 
-/// A change of one remote segment.
+/// A change to one remote segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub partition: PartitionId,
     pub broker_id: i32,
     pub timestamp_ms: i64,
     pub change: Change,
-    /// `None` in the records of Apache Kafka.
+    /// `None` in records written by Apache Kafka.
     pub writer: Option<Writer>,
 }
 
-/// The subject of an event.
+/// The change that an event describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A copy starts.
@@ -44,15 +45,15 @@ pub enum Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writer {
     pub leader_epoch: i32,
-    /// The deletion does not apply if the copy has finished meanwhile.
+    /// If set, the deletion is ignored when the copy has finished in the meantime.
     pub spares_finished: bool,
 }
 
 impl Event {
-    /// The value of its record.
+    /// Encodes the event as a record value.
     ///
     /// # Errors
-    /// The topic's name is longer than a string of the protocol.
+    /// Fails if the topic name exceeds the protocol's string length limit.
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
         let record: RemoteLogMetadataRecord = match &self.change {
             Change::Added(segment) => self.added_record(segment).into(),
@@ -63,10 +64,10 @@ impl Event {
         record.encode(0)
     }
 
-    /// Reads the value of a record; `None` for the two types that no broker writes.
+    /// Decodes a record value. Returns `None` for the two record types that brokers never write.
     ///
     /// # Errors
-    /// The reason why it is no valid record.
+    /// Returns the reason if the record is invalid.
     pub fn decode(value: &Bytes) -> Result<Option<Event>, String> {
         use RemoteLogMetadataRecord as Record;
         match Record::decode(value).map_err(|error| error.to_string())?.0 {
@@ -127,10 +128,10 @@ impl Event {
     fn from_added(record: RemoteLogSegmentMetadataRecord) -> Result<Event, String> {
         let (start_offset, end_offset) = (record.start_offset, record.end_offset);
         if record.remote_log_segment_state != SegmentState::CopyStarted as i8 {
-            return Err(format!("a segment begins in state {}", record.remote_log_segment_state));
+            return Err(format!("invalid initial segment state {}", record.remote_log_segment_state));
         }
         if start_offset < 0 || end_offset < start_offset {
-            return Err(format!("a segment has the offsets {start_offset} to {end_offset}"));
+            return Err(format!("invalid segment offsets {start_offset} to {end_offset}"));
         }
         let mut leader_epochs: Vec<EpochStart> = (record.segment_leader_epochs.iter())
             .map(|epoch| EpochStart {
@@ -164,7 +165,7 @@ impl Event {
     fn from_updated(record: RemoteLogSegmentMetadataUpdateRecord) -> Result<Event, String> {
         let id = record.remote_log_segment_state;
         let state =
-            SegmentState::from_id(id).ok_or_else(|| format!("{id} is no state of a segment"))?;
+            SegmentState::from_id(id).ok_or_else(|| format!("{id} is not a valid segment state"))?;
         let topic = record.remote_log_segment_id.topic_id_partition;
         Ok(Event {
             partition: PartitionId {

@@ -1,4 +1,4 @@
-//! Pure. The remote segments of one partition, as its events leave them.
+//! The remote segments of one partition, built by applying its events. Performs no I/O.
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -8,18 +8,19 @@ use super::{Change, Event, RemoteSegment, SegmentState};
 
 const LAST_ID: Uuid = Uuid::from_bytes([u8::MAX; 16]);
 
-/// A segment that is not deleted to the end.
+/// A segment that has not been fully deleted.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) segment: Arc<RemoteSegment>,
     pub(crate) state: SegmentState,
     /// Time of the event that started the copy.
     pub(crate) started_ms: i64,
-    /// Time of the event that finished it.
+    /// Time of the event that finished the copy.
     pub(crate) finished_ms: Option<i64>,
 }
 
-/// Segments by start offset. They may overlap, since replicas cut their logs at different offsets.
+/// Segments by start offset. They can overlap, because replicas roll their segments at different
+/// offsets.
 #[derive(Debug, Default)]
 pub(crate) struct SegmentIndex {
     entries: BTreeMap<(i64, Uuid), Entry>,
@@ -31,7 +32,7 @@ pub(crate) struct SegmentIndex {
 }
 
 impl SegmentIndex {
-    /// Applies an event, or says why it is ignored.
+    /// Applies an event, or returns the reason for ignoring it.
     pub(crate) fn apply(&mut self, event: &Event) -> Result<(), &'static str> {
         if let Some(writer) = event.writer {
             self.leader_epoch = self.leader_epoch.max(writer.leader_epoch);
@@ -60,14 +61,14 @@ impl SegmentIndex {
         let key = (*self.start_offsets.get(&id).ok_or("the segment is unknown")?, id);
         let entry = self.entries.get_mut(&key).expect("both maps have the same segments");
         if !entry.state.may_become(state) {
-            return Err("the segment's state does not lead to it");
+            return Err("invalid state transition");
         }
         if let Some(writer) = event.writer.filter(|_| state == SegmentState::DeleteStarted) {
             if writer.leader_epoch < self.leader_epoch {
-                return Err("a newer leader has written");
+                return Err("fenced by a newer leader");
             }
             if writer.spares_finished && entry.state == SegmentState::CopyFinished {
-                return Err("the copy has finished meanwhile");
+                return Err("the copy has already finished");
             }
         }
         entry.state = state;
@@ -94,29 +95,29 @@ impl SegmentIndex {
         self.entries.get(&(*self.start_offsets.get(&id)?, id))
     }
 
-    /// All segments, by start offset.
+    /// Returns all segments, sorted by start offset.
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.values()
     }
 
-    /// The finished segments that hold `offset`.
+    /// Returns the finished segments that contain `offset`.
     pub(crate) fn finished_at(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         let keys = (offset.saturating_sub(self.span_max), Uuid::ZERO)..=(offset, LAST_ID);
         let around = self.entries.range(keys).filter_map(finished);
         around.filter(move |segment| segment.end_offset >= offset)
     }
 
-    /// Time at which the copy of a listed segment began.
+    /// Returns when the copy of a listed segment started.
     pub(crate) fn started_ms(&self, segment: &RemoteSegment) -> Option<i64> {
         self.entries.get(&(segment.start_offset, segment.id)).map(|entry| entry.started_ms)
     }
 
-    /// The finished segments that start after `offset`, by start offset.
+    /// Returns the finished segments that start after `offset`, in ascending order.
     pub(crate) fn finished_after(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         self.entries.range((offset.saturating_add(1), Uuid::ZERO)..).filter_map(finished)
     }
 
-    /// The finished segments that start before `offset`, the latest first.
+    /// Returns the finished segments that start before `offset`, in descending order.
     pub(crate) fn finished_before(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         self.entries.range(..(offset, Uuid::ZERO)).rev().filter_map(finished)
     }

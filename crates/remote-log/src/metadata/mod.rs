@@ -1,9 +1,11 @@
-//! The list of remote segments.
+//! Remote segment metadata.
 //!
 //! # Layout
-//! - `segment`: a remote segment and its states; `event`: records of `__remote_log_metadata`
-//! - `index`: the segments of one partition; `catalogue`: those of all, shared by a node
-//! - `replay`: the fewest events that rebuild an index
+//! - `segment`: a remote segment and its states
+//! - `event`: the records of `__remote_log_metadata`
+//! - `index`: the segments of one partition
+//! - `catalogue`: the segments of all partitions, shared across a node
+//! - `replay`: the minimal events that rebuild an index
 mod catalogue;
 mod event;
 mod index;

@@ -1,9 +1,9 @@
-//! Pure. The fewest events that rebuild an index, for snapshots.
+//! Generates the minimal events that rebuild an index, for snapshots. Performs no I/O.
 use ottla_wire::Uuid;
 
 use super::{Change, Event, PartitionId, SegmentIndex, SegmentState, Writer};
 
-/// Events that leave an empty index as `index` is.
+/// Returns events that rebuild `index` from scratch.
 pub(super) fn events_of(partition: &PartitionId, index: &SegmentIndex) -> Vec<Event> {
     let writer = Some(Writer { leader_epoch: index.leader_epoch(), spares_finished: false });
     let event = |timestamp_ms, change| Event {
@@ -14,7 +14,8 @@ pub(super) fn events_of(partition: &PartitionId, index: &SegmentIndex) -> Vec<Ev
         writer,
     };
     let updated = |segment_id, state| Change::Updated { segment_id, state };
-    // No segment has this id: the event keeps the leader epoch, also of an index without segments.
+    // No segment has this ID. The event only preserves the leader epoch, even if the index is
+    // empty.
     let mut events = vec![event(0, updated(Uuid::ZERO, SegmentState::DeleteFinished))];
     for entry in index.entries() {
         let id = entry.segment.id;

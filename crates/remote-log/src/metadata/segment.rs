@@ -1,11 +1,12 @@
-//! Pure. A remote segment, its partition and its states.
+//! A remote segment, its partition and its states. Performs no I/O.
 use std::fmt;
 
 use ottla_log::EpochStart;
 use ottla_wire::Uuid;
 use ottla_wire::murmur2::partition_for_key;
 
-/// A partition of a topic with its id. The id selects segments; the name is a part of their objects' keys.
+/// A topic partition with its topic ID. The ID identifies the segments, and the name is part of
+/// their object keys.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PartitionId {
     pub topic_id: Uuid,
@@ -14,7 +15,8 @@ pub struct PartitionId {
 }
 
 impl PartitionId {
-    /// The partition of `__remote_log_metadata` that has its events, among `partition_count` (at least 1).
+    /// Returns the `__remote_log_metadata` partition that holds this partition's events.
+    /// `partition_count` must be at least 1.
     #[must_use]
     pub fn metadata_partition(&self, partition_count: i32) -> i32 {
         let id = u128::from_be_bytes(*self.topic_id.as_bytes());
@@ -32,7 +34,7 @@ impl fmt::Display for PartitionId {
     }
 }
 
-/// State of a remote segment, with Kafka's numbers.
+/// The state of a remote segment, with Kafka's codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SegmentState {
     CopyStarted = 0,
@@ -55,26 +57,26 @@ impl SegmentState {
     }
 }
 
-/// One try to copy a segment.
+/// One attempt to copy a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteSegment {
-    /// Random, and new with every try.
+    /// A random ID that is unique to each attempt.
     pub id: Uuid,
     /// Base offset.
     pub start_offset: i64,
     /// The offset before the base offset of the next segment.
     pub end_offset: i64,
     pub max_timestamp_ms: i64,
-    /// Epochs of its records, ascending.
+    /// The leader epochs of the segment's records, in ascending order.
     pub leader_epochs: Vec<EpochStart>,
     /// Bytes of records.
     pub bytes: u64,
-    /// True when it is known to have no marker of an aborted transaction.
+    /// Whether the segment is known to contain no abort markers.
     pub is_transaction_index_empty: bool,
 }
 
 impl RemoteSegment {
-    /// The offset after it.
+    /// Returns the offset after the segment.
     #[must_use]
     pub fn next_offset(&self) -> i64 {
         self.end_offset.saturating_add(1)

@@ -1,4 +1,5 @@
-//! Records that the plugin has cut into chunks of one size, and compressed each as a frame of zstd.
+//! Reads segments that Aiven's plugin has split into fixed-size chunks, each compressed as one zstd
+//! frame.
 use std::io::Read;
 use std::ops::Range;
 
@@ -9,9 +10,9 @@ use ottla_java::json::Json;
 
 use super::manifest::{member, number};
 
-/// Largest chunk that is unpacked. The plugin's manual advises 4 MiB.
+/// Maximum decompressed chunk size. The plugin's documentation recommends 4 MiB.
 const CHUNK_BYTES_MAX: u64 = 256 << 20;
-/// Largest list of the chunks' sizes, as in the plugin.
+/// Maximum size of the list of chunk sizes, the same as in the plugin.
 const LIST_BYTES_MAX: u64 = 10 << 20;
 
 /// Positions of a segment's compressed chunks in its object.
@@ -28,7 +29,7 @@ impl Chunks {
         let original_bytes = number(index, "originalChunkSize")?;
         if !(1..=CHUNK_BYTES_MAX).contains(&original_bytes) {
             return Err(format!(
-                "its chunks have {original_bytes} bytes, not 1 to {CHUNK_BYTES_MAX}"
+                "its chunk size is {original_bytes} bytes, expected 1 to {CHUNK_BYTES_MAX}"
             ));
         }
         let list = member(index, "transformedChunks")?
@@ -43,26 +44,27 @@ impl Chunks {
         Ok(Self { original_bytes, positions: [0].into_iter().chain(ends).collect() })
     }
 
-    /// Bytes in memory.
+    /// Returns the memory used, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         size_of_val(self.positions.as_slice())
     }
 
-    /// The range in the object of the chunk that has this position of the segment.
+    /// Returns the object byte range of the chunk that contains a position in the original segment.
     pub(crate) fn stored_range(&self, position: u64) -> Option<Range<u64>> {
         let index = usize::try_from(position / self.original_bytes).ok()?;
         Some(*self.positions.get(index)?..*self.positions.get(index + 1)?)
     }
 
-    /// The bytes of that chunk from this position on.
+    /// Decompresses a chunk and returns its bytes starting at the segment position `position`.
     pub(crate) fn unpack(&self, stored: &[u8], position: u64) -> Result<Bytes, String> {
         let chunk = Bytes::from(decompress(stored, self.original_bytes)?);
         Ok(chunk.slice(chunk.len().min((position % self.original_bytes) as usize)..))
     }
 }
 
-/// Reads a count; for two or more a base, a width, and all sizes but the last as their distance from the base in that
-/// width; then the last size.
+/// Decodes the list of chunk sizes, which starts with a count. For two or more chunks, this is
+/// followed by a base, a byte width, and every size but the last as a delta from the base in that
+/// width. The last size is stored in full.
 fn sizes(mut list: &[u8]) -> Option<Vec<u64>> {
     let count = list.try_get_u32().ok()?;
     let mut sizes = Vec::new();
@@ -83,9 +85,9 @@ fn decompress(frame: &[u8], bytes_max: u64) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     zstd::Decoder::with_buffer(frame)
         .and_then(|decoder| decoder.take(bytes_max + 1).read_to_end(&mut bytes))
-        .map_err(|error| format!("zstd fails: {error}"))?;
+        .map_err(|error| format!("zstd decompression failed: {error}"))?;
     if bytes.len() as u64 > bytes_max {
-        return Err(format!("a frame of zstd has more than {bytes_max} bytes"));
+        return Err(format!("a zstd frame decompresses to more than {bytes_max} bytes"));
     }
     Ok(bytes)
 }

@@ -1,4 +1,4 @@
-//! Keys of a segment's objects.
+//! The object keys of a segment.
 use ottla_wire::Uuid;
 
 use crate::metadata::{PartitionId, RemoteSegment};
@@ -12,14 +12,14 @@ pub(crate) struct Keys {
 }
 
 impl PartitionId {
-    /// The beginning of the keys of all its segments.
+    /// Returns the key prefix shared by all of the partition's segments.
     #[must_use]
     pub fn folder(&self) -> String {
         let Self { topic_id, partition, topic } = self;
         format!("{topic}-{topic_id}/{partition}/")
     }
 
-    /// The keys of the objects that make up one of its segments.
+    /// Returns the keys of the objects that make up a segment.
     #[must_use]
     pub fn object_keys(&self, segment: &RemoteSegment) -> [String; 3] {
         let Keys { records, indexes, manifest } = Keys::of(self, segment);
@@ -37,7 +37,7 @@ impl Keys {
         }
     }
 
-    /// Start offset and id in the name of an object.
+    /// Parses the start offset and segment ID from an object name.
     pub(crate) fn segment_of(name: &str) -> Option<(i64, Uuid)> {
         let (start_offset, id) = name.split_once('.')?.0.split_once('-')?;
         Some((start_offset.parse().ok()?, id.parse().ok()?))

@@ -1,4 +1,5 @@
-//! `.rsm-manifest`: JSON that says how the records are cut into chunks, and where `.indexes` has each index.
+//! The `.rsm-manifest` object, a JSON document that describes how the records are chunked and where
+//! each index is in `.indexes`.
 use bytes::Bytes;
 use ottla_java::json::Json;
 use ottla_log::{EpochStart, SegmentIndexes};
@@ -7,7 +8,7 @@ use ottla_wire::Uuid;
 use super::Chunks;
 use crate::metadata::{PartitionId, RemoteSegment};
 
-/// Size of the ranges in which the plugin reads a segment of Ottla's.
+/// The chunk size that Aiven's plugin uses to read a segment written by Ottla.
 const CHUNK_BYTES: u64 = 4 << 20;
 
 /// The indexes, in their order in `.indexes`. The last one may be null.
@@ -18,16 +19,17 @@ const INDEX_NAMES: [&str; 5] =
 #[derive(Debug)]
 pub(crate) struct Manifest {
     pub(crate) indexes: SegmentIndexes,
-    /// `None` when `.log` is the segment's file as it is.
+    /// `None` if the `.log` object is an unmodified copy of the segment file.
     pub(crate) chunks: Option<Chunks>,
 }
 
 impl Manifest {
-    /// Reads the objects `.rsm-manifest` and `.indexes`, or says why they can't be read.
+    /// Parses the `.rsm-manifest` and `.indexes` objects, or returns the reason why they are
+    /// unreadable.
     pub(crate) fn parse(manifest: &[u8], indexes: &Bytes) -> Result<Self, String> {
         let manifest = Json::parse(manifest)?;
         if manifest.get("version").and_then(Json::as_str) != Some("1") {
-            return Err("only version 1 of manifests is read".to_owned());
+            return Err("only manifest version 1 is supported".to_owned());
         }
         if manifest.get("encryption").is_some_and(|encryption| !encryption.is_null()) {
             return Err("the segment is encrypted (rsm.config.encryption.enabled), which Ottla does not read".to_owned());
@@ -60,7 +62,7 @@ impl Manifest {
     }
 }
 
-/// The objects `.indexes` and `.rsm-manifest` of a segment whose records are stored as they are.
+/// Builds the `.indexes` and `.rsm-manifest` objects for a segment that is stored unmodified.
 pub(crate) fn pack(
     partition: &PartitionId,
     segment: &RemoteSegment,
@@ -101,20 +103,20 @@ pub(crate) fn pack(
     (joined.into(), manifest.to_string().into())
 }
 
-/// Reads what a manifest says of its segment, whose id is in its key.
+/// Parses the segment metadata in a manifest. `id` comes from the object key.
 pub(crate) fn described(manifest: &[u8], id: Uuid) -> Result<RemoteSegment, String> {
     let manifest = Json::parse(manifest)?;
     let segment = member(&manifest, "remoteLogSegmentMetadata")?;
-    let long = |name| member(segment, name)?.as_i64().ok_or(format!("its {name} is no number"));
+    let long = |name| member(segment, name)?.as_i64().ok_or(format!("its {name} is not a number"));
     let epochs = member(segment, "segmentLeaderEpochs")?.members().iter().map(|(epoch, start)| {
         Some(EpochStart { leader_epoch: epoch.parse().ok()?, start_offset: start.as_i64()? })
     });
     let mut leader_epochs: Vec<EpochStart> =
-        epochs.collect::<Option<_>>().ok_or("its leader epochs are no numbers")?;
+        epochs.collect::<Option<_>>().ok_or("its leader epochs are not numbers")?;
     leader_epochs.sort_by_key(|epoch| epoch.leader_epoch);
     let (start_offset, end_offset) = (long("startOffset")?, long("endOffset")?);
     if start_offset < 0 || end_offset < start_offset {
-        return Err(format!("it has the offsets {start_offset} to {end_offset}"));
+        return Err(format!("it has invalid offsets {start_offset} to {end_offset}"));
     }
     let transactions = member(&manifest, "segmentIndexes")?.get("transaction");
     Ok(RemoteSegment {
@@ -128,7 +130,7 @@ pub(crate) fn described(manifest: &[u8], id: Uuid) -> Result<RemoteSegment, Stri
     })
 }
 
-/// The segment's metadata, which the plugin writes and does not read.
+/// Builds the segment metadata, which the plugin writes but never reads.
 fn describe(partition: &PartitionId, segment: &RemoteSegment, broker_id: i32, now_ms: i64) -> Json {
     let name = Json::object([
         ("topic", Json::from(partition.topic.as_str())),
@@ -157,9 +159,9 @@ pub(super) fn member<'a>(object: &'a Json, name: &str) -> Result<&'a Json, Strin
     object.get(name).ok_or_else(|| format!("it lacks {name}"))
 }
 
-/// A size or position, which is an `int` of Java's.
+/// Reads a size or position, which must be a non-negative Java `int`.
 pub(super) fn number(object: &Json, name: &str) -> Result<u64, String> {
     let value =
         member(object, name)?.as_i64().filter(|value| (0..=i64::from(i32::MAX)).contains(value));
-    value.map(i64::unsigned_abs).ok_or_else(|| format!("its {name} is no size"))
+    value.map(i64::unsigned_abs).ok_or_else(|| format!("its {name} is not a valid size"))
 }

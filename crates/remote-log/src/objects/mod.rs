@@ -1,9 +1,13 @@
-//! Pure. The three objects of a segment, as Aiven's plugin for Kafka writes and reads them.
+//! The three objects of a segment, in the format of Aiven's tiered storage plugin for Kafka.
+//! Performs no I/O.
 //!
-//! Ottla writes the records as they are. It reads those that the plugin has compressed, and none that it has encrypted.
+//! Ottla writes segments unmodified. It can read segments that the plugin compressed, but not
+//! segments that it encrypted.
 //!
 //! # Layout
-//! - `keys`: their names; `manifest`: `.rsm-manifest` and `.indexes`; `chunks`: compressed records
+//! - `keys`: object keys
+//! - `manifest`: `.rsm-manifest` and `.indexes`
+//! - `chunks`: compressed segments
 mod chunks;
 mod keys;
 mod manifest;

@@ -1,4 +1,4 @@
-//! Manifests and indexes of the segments that were read last.
+//! Caches the manifests and indexes of recently read segments.
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -9,16 +9,17 @@ use crate::metadata::RemoteSegment;
 use crate::objects::{Chunks, Keys, Manifest};
 use crate::storage::RemoteStorage;
 
-/// Memory for indexes at most: those of some 25 segments of 1 GiB. Kafka's larger default is meant for a disk.
+/// Maximum memory for cached indexes, enough for about 25 segments of 1 GiB. Kafka's larger default
+/// is meant for an on-disk cache.
 pub const INDEX_CACHE_BYTES_MAX: u64 = 128 << 20;
 
-/// Memory of an entry besides its indexes.
+/// Memory overhead of an entry, excluding its indexes.
 const ENTRY_BYTES: usize = 512;
 
-/// Manifests by segment id. The one that was used least recently goes first.
+/// An LRU cache of manifests, keyed by segment ID.
 #[derive(Debug)]
 pub(crate) struct IndexCache {
-    /// With the number of the last use.
+    /// Each manifest is paired with the sequence number of its last use.
     manifests: HashMap<Uuid, (Arc<Manifest>, u64)>,
     by_use: BTreeMap<u64, Uuid>,
     uses: u64,
@@ -79,7 +80,7 @@ impl RemoteStorage {
         cache.shrink();
     }
 
-    /// The manifest and indexes of a segment, from the cache if it has them.
+    /// Returns a segment's manifest and indexes, downloading them if they are not cached.
     pub(super) async fn manifest(
         &self,
         segment: &RemoteSegment,

@@ -1,4 +1,4 @@
-//! The batches of a remote segment, read range by range.
+//! Iterates over the batches of a remote segment using ranged reads.
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -11,10 +11,11 @@ use crate::metadata::PartitionId;
 use crate::objects::{Keys, Manifest};
 use crate::storage::RemoteStorage;
 
-/// Bytes that are read for the way from an index entry to the wanted batch: four times `index.interval.bytes` by default.
+/// Extra bytes read to cover the distance from an index entry to the target batch. This is four
+/// times the default `index.interval.bytes`.
 const APPROACH_BYTES: usize = 16 << 10;
 
-/// A position at a batch of a piece.
+/// A cursor over the batches of a piece.
 pub(super) struct Cursor<'a> {
     storage: &'a RemoteStorage,
     keys: Keys,
@@ -23,14 +24,15 @@ pub(super) struct Cursor<'a> {
     segment_bytes: u64,
     offsets: Range<i64>,
     position: u64,
-    /// The segment's bytes from `position` on, as far as they were read.
+    /// The bytes already read, starting at `position`.
     buffer: Bytes,
-    /// Bytes that a request asks for at least.
+    /// Minimum size of a ranged read.
     request_bytes: usize,
 }
 
 impl<'a> Cursor<'a> {
-    /// A cursor before the first batch of a piece, for a reader that wants about so many bytes.
+    /// Creates a cursor before the first batch of a piece. `wanted_bytes` is roughly how much the
+    /// caller will read.
     pub(super) async fn new(
         storage: &'a RemoteStorage,
         partition: &PartitionId,
@@ -51,7 +53,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Leaves out the beginning of the piece that has no record at `timestamp` or later.
+    /// Uses the time index to skip the leading records that are older than `timestamp`.
     pub(super) fn skip_to_time(&mut self, timestamp: i64) {
         let offset = self.manifest.indexes.offset_before(self.base_offset, timestamp);
         self.offsets.start = self.offsets.start.max(offset);
@@ -67,7 +69,7 @@ impl<'a> Cursor<'a> {
             Err(Error::Unreadable { .. }) => false,
             Err(error) => return Err(error),
         };
-        // The index is a hint.
+        // The index is only a hint. If it is wrong, scan from the start of the segment.
         if !is_right && self.position > 0 {
             (self.position, self.buffer) = (0, Bytes::new());
         }
@@ -79,12 +81,12 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// The header at the cursor; `None` at the end of the piece.
+    /// Returns the batch header at the cursor, or `None` at the end of the piece.
     pub(super) async fn header(&mut self) -> Result<Option<BatchHeader>> {
         Ok(self.any_header().await?.filter(|header| header.base_offset < self.offsets.end))
     }
 
-    /// The bytes from the cursor on: at least so many, unless the segment ends before.
+    /// Returns at least `bytes` bytes from the cursor, unless the segment ends first.
     pub(super) async fn peek(&mut self, bytes: usize) -> Result<Bytes> {
         let wanted_end = self.segment_bytes.min(self.position.saturating_add(bytes as u64));
         let mut end = self.position + self.buffer.len() as u64;
@@ -122,7 +124,8 @@ impl<'a> Cursor<'a> {
         Ok(Some(header))
     }
 
-    /// Reads some bytes from the start of a range: all of it, or the rest of a compressed chunk.
+    /// Reads from the start of a range: the whole range or, if the segment is compressed, the rest
+    /// of one chunk.
     async fn read(&self, range: Range<u64>) -> Result<Bytes> {
         let (storage, key, start) = (self.storage, &self.keys.records, range.start);
         let stored = match &self.manifest.chunks {

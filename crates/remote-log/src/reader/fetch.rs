@@ -1,4 +1,4 @@
-//! Batches for a fetch, and the aborted transactions among them.
+//! Reads remote batches for a fetch, along with their aborted transactions.
 use bytes::Bytes;
 use ottla_log::{AbortedTransaction, Isolation, Log, ReadError, ReadOptions};
 use ottla_wire::records::{BatchHeader, BatchViews};
@@ -12,21 +12,23 @@ use crate::objects::Keys;
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
-/// Result of a read: whole batches of one segment.
+/// The result of a read, consisting of complete batches from one segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteRecords {
-    /// The first batch holds the offset, or is the next one after it.
+    /// Starts with the batch that contains the requested offset, or else the next batch.
     pub records: Bytes,
-    /// Aborted transactions among them, for [`Isolation::TransactionCommitted`] only.
+    /// The aborted transactions in `records`. Set only for [`Isolation::TransactionCommitted`].
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
 }
 
 impl RemoteStorage {
-    /// Reads from an offset before the local log start, as [`Log::read`] does from there on. After the node's start it waits
-    /// until the partition's segments are known. An offset that is local after all is read from the disk.
+    /// Like [`Log::read`], but for offsets before the local log start offset. After startup, waits
+    /// until the partition's segments are known. An offset that turns out to be local is read from
+    /// disk.
     ///
     /// # Errors
-    /// [`Error::OutOfRange`] before the log start, also when the segment expired during the read.
+    /// Returns [`Error::OutOfRange`] for an offset before the log start offset, including when its
+    /// segment expires during the read.
     pub async fn read(
         &self,
         partition: &PartitionId,
@@ -86,8 +88,9 @@ impl RemoteStorage {
         piece.filter(|piece| piece.offsets.start == offset)
     }
 
-    /// The next readable offset from one that no known segment holds. At the log start that is an error, until the leader
-    /// raises it; further on a consumer that starts over would never get past.
+    /// Returns the next readable offset after an offset that no known segment contains. A gap at
+    /// the start of the log is an error until the leader advances the log start offset. A later gap
+    /// is skipped, because a consumer that resets to the beginning would never get past it.
     async fn end_of_gap(
         &self,
         partition: &PartitionId,
@@ -107,15 +110,16 @@ impl RemoteStorage {
             let gap = offset..next;
             let found = self.find_unlisted(partition, lineage, std::slice::from_ref(&gap)).await?;
             if !found.whole.is_empty() {
-                // The leader lists these segments again, and the consumer waits for that.
+                // The leader will re-register these segments, so the consumer must wait instead of
+                // skipping them.
                 return Err(Error::OutOfRange { offset });
             }
-            tracing::warn!(%partition, offset, next, "records are missing in remote storage: the read goes on after them");
+            tracing::warn!(%partition, offset, next, "records are missing in remote storage: skipping them");
         }
         Ok(next)
     }
 
-    /// Whole batches from the start of a piece; `None` when it has none.
+    /// Reads complete batches from the start of a piece. Returns `None` if it has no batches.
     async fn read_piece(
         &self,
         partition: &PartitionId,
@@ -129,7 +133,8 @@ impl RemoteStorage {
         cursor.seek().await?;
         let Some(first) = cursor.header().await? else { return Ok(None) };
         let bytes_max = options.max_bytes.max(if options.min_one_batch { first.size() } else { 0 });
-        // Another request is not worth the bytes that the way from the index entry has cost.
+        // Scanning from the index entry used up part of the buffer. Accept a shorter read instead
+        // of sending another request.
         let bytes = cursor.peek(first.size().max(bytes_max / 2).min(bytes_max)).await?;
         let bytes = bytes.slice(..bytes.len().min(bytes_max));
         let within = headers(&bytes).take_while(|header| header.base_offset < piece.offsets.end);
@@ -153,7 +158,8 @@ impl RemoteStorage {
         Ok(RemoteRecords { records, aborted_transactions: read.aborted_transactions })
     }
 
-    /// Finds the markers in the segment of these records, in the following ones, and on the disk.
+    /// Finds the aborted transactions in `records`. Their markers can be in the same segment, a
+    /// later remote segment or the local log.
     async fn aborted_in(
         &self,
         partition: &PartitionId,
@@ -199,7 +205,7 @@ fn bound(log: &Log, isolation: Isolation) -> i64 {
     }
 }
 
-/// The headers of the whole batches at the start of `bytes`.
+/// Iterates over the headers of the complete batches at the start of `bytes`.
 fn headers(bytes: &[u8]) -> impl Iterator<Item = BatchHeader> {
     BatchViews::new(bytes).map_while(|batch| batch.ok().map(|batch| *batch.header()))
 }

@@ -1,9 +1,11 @@
-//! Reads of remote records, by any replica.
+//! Reads remote records on any replica.
 //!
 //! # Layout
-//! - `fetch`: batches and their aborted transactions; `times`: offsets by timestamp
-//! - `search`: the way through remote segments to the local ones
-//! - `cursor`: the batches of one segment, range by range; `cache`: manifests and indexes in memory
+//! - `fetch`: batches and their aborted transactions
+//! - `times`: offset lookups by timestamp
+//! - `search`: searches the remote segments and then the local log
+//! - `cursor`: iterates over one segment's batches using ranged reads
+//! - `cache`: an in-memory cache of manifests and indexes
 mod cache;
 mod cursor;
 mod fetch;

@@ -1,4 +1,4 @@
-//! A search through the remote segments that ends in the local ones.
+//! Searches the remote segments and then the local log.
 use ottla_log::Log;
 
 use crate::error::Result;
@@ -10,12 +10,13 @@ use crate::storage::{RemoteStorage, with_tiered};
 /// The next step of a search.
 pub(super) enum Next<T> {
     Remote(Piece),
-    /// No remote piece is left, and this is the answer of the local records.
+    /// The result from the local log, when no remote piece is left.
     Local(T),
 }
 
 impl RemoteStorage {
-    /// The first piece from `offset` on for which `may_have` holds, or else the answer of `local`.
+    /// Returns the first piece at or after `offset` that matches `may_have`, or else the result of
+    /// `local`.
     pub(super) fn search<T>(
         &self,
         partition: &PartitionId,
@@ -25,7 +26,7 @@ impl RemoteStorage {
         local: impl Fn(&Log) -> ottla_log::Result<T>,
     ) -> Result<Next<T>> {
         loop {
-            // The walk may be long, so appends do not wait for it.
+            // The scan can be long, so it runs outside the log's lock to avoid blocking appends.
             let lineage = with_tiered(log, |log| Ok(Lineage::of(log)))?;
             let piece = self.catalogue().with_index(partition, |index| {
                 (lineage.pieces(index, offset.max(lineage.log_start)))
@@ -35,7 +36,8 @@ impl RemoteStorage {
             if let Some(piece) = piece {
                 return Ok(Next::Remote(piece));
             }
-            // Local retention may have taken a segment that the walk has left out.
+            // Retry if local retention has since deleted a segment that the remote scan did not
+            // cover.
             let answer = with_tiered(log, |log| {
                 let is_same = log.local_log_start_offset() == lineage.local_start;
                 Ok(is_same.then(|| local(log)).transpose()?)

@@ -1,4 +1,4 @@
-//! Offsets by timestamp, among remote and local records.
+//! Looks up offsets by timestamp across remote and local records.
 use ottla_log::{Log, TimestampOffset};
 use ottla_wire::records::BatchView;
 
@@ -14,11 +14,12 @@ use crate::storage::{RemoteStorage, with_tiered};
 const SEARCH_BYTES: usize = 256 << 10;
 
 impl RemoteStorage {
-    /// The first record of the whole log with `timestamp` or a later one: [`Log::offset_for_timestamp`] with the remote
-    /// records. The caller holds the answer against the high watermark.
+    /// Returns the first record with a timestamp at or after `timestamp`. This is
+    /// [`Log::offset_for_timestamp`] extended to remote records. The caller must check the result
+    /// against the high watermark.
     ///
     /// # Errors
-    /// As [`RemoteStorage::read`].
+    /// See [`RemoteStorage::read`].
     pub async fn offset_for_timestamp(
         &self,
         partition: &PartitionId,
@@ -41,10 +42,11 @@ impl RemoteStorage {
         }
     }
 
-    /// The first record of the whole log with the largest timestamp: [`Log::max_timestamp_offset`] with the remote records.
+    /// Returns the first record with the largest timestamp. This is [`Log::max_timestamp_offset`]
+    /// extended to remote records.
     ///
     /// # Errors
-    /// As [`RemoteStorage::read`].
+    /// See [`RemoteStorage::read`].
     pub async fn max_timestamp_offset(
         &self,
         partition: &PartitionId,
@@ -72,7 +74,8 @@ impl RemoteStorage {
         Ok(best)
     }
 
-    /// The first record of a piece with its largest timestamp. The segment's may lie outside of the piece.
+    /// Returns the first record with the largest timestamp in a piece. The segment's largest
+    /// timestamp may be outside the piece.
     async fn largest_in(
         &self,
         partition: &PartitionId,
@@ -108,7 +111,7 @@ impl RemoteStorage {
         Ok(largest)
     }
 
-    /// The first record of a piece with `timestamp` or a later one.
+    /// Returns the first record in a piece with a timestamp at or after `timestamp`.
     async fn find(
         &self,
         partition: &PartitionId,
@@ -140,7 +143,7 @@ impl RemoteStorage {
     }
 }
 
-/// `max.decompressed.message.bytes`.
+/// Returns the log's `max.decompressed.message.bytes`.
 fn record_bytes_max(log: &impl LockedLog) -> Result<usize> {
     with_tiered(log, |log| {
         Ok(usize::try_from(log.config().max_decompressed_message_bytes).unwrap_or(usize::MAX))

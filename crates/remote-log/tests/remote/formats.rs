@@ -1,4 +1,4 @@
-//! Events as Kafka has them, and objects as Aiven's plugin has them.
+//! Tests that events match Kafka's format and objects match the format of Aiven's plugin.
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut, Bytes};
@@ -22,7 +22,7 @@ fn hexadecimal(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The expected bytes are those of Kafka 4.4's `RemoteLogMetadataSerde`.
+/// The expected bytes come from Kafka 4.4's `RemoteLogMetadataSerde`.
 #[test]
 fn events_have_kafkas_bytes() {
     let segment = RemoteSegment {
@@ -62,7 +62,7 @@ fn events_have_kafkas_bytes() {
     }
 }
 
-/// The expected numbers are those of Kafka 4.4's `RemoteLogMetadataTopicPartitioner`.
+/// The expected partitions come from Kafka 4.4's `RemoteLogMetadataTopicPartitioner`.
 #[test]
 fn events_go_to_kafkas_partition() {
     let found =
@@ -70,7 +70,7 @@ fn events_go_to_kafkas_partition() {
     assert_eq!(found, [9, 49, 25, 33]);
 }
 
-/// A node with three remote segments, and the key of the first without its suffix.
+/// Returns a node with three remote segments, and the first segment's key without its suffix.
 async fn copied(world: &World) -> (Node, String) {
     let (node, mut leader) = leader_with(world, config(400), nothing_local());
     round(&node, &mut leader).await;
@@ -106,7 +106,7 @@ async fn objects_have_the_names_and_the_manifest_of_the_plugin() {
     assert_eq!(world.store.get(&format!("{stem}.indexes")).await.unwrap()[30..], *b"0\n1\n0 0\n");
 }
 
-/// The plugin's list of sizes, with two bytes for each.
+/// Encodes chunk sizes in the plugin's format, with two bytes per size.
 fn chunk_list(chunks: &[Vec<u8>]) -> String {
     let (last, others) = chunks.split_last().unwrap();
     let mut list = Vec::new();

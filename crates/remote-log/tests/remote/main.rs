@@ -1,9 +1,11 @@
-//! Tiered storage on disks and a store in memory, under a paused clock.
+//! Tests of tiered storage with in-memory disks and object storage, and a paused clock.
 //!
 //! # Layout
-//! - `node`, `topic`: a broker with one replica, and `__remote_log_metadata`
-//! - `formats`: events and objects as Kafka and Aiven's plugin have them; `scenarios`: one rule each
-//! - `simulation`: three replicas under all faults, from a seed
+//! - `node`: a broker with one replica
+//! - `topic`: an in-memory `__remote_log_metadata`
+//! - `formats`: compatibility with Kafka's events and the objects of Aiven's plugin
+//! - `scenarios`: one test per rule
+//! - `simulation`: a seeded fault simulation with three replicas
 #![cfg(test)]
 mod formats;
 mod node;

@@ -1,4 +1,4 @@
-//! A broker with one replica, in place of the replica manager.
+//! A test broker with one replica, which stands in for the replica manager.
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub fn partition() -> PartitionId {
     PartitionId { topic_id: Uuid::from_halves(7, 8), partition: 0, topic: "topic".to_owned() }
 }
 
-/// Small segments that are kept for ever.
+/// Returns a configuration with small segments and unlimited retention.
 pub fn config(segment_bytes: i32) -> LogConfig {
     LogConfig {
         segment_bytes,
@@ -92,13 +92,13 @@ impl Observer for Unlimited {
 
 pub struct Replica {
     pub log: Log,
-    /// The leader epoch that it knows of.
+    /// The latest leader epoch known to this replica.
     pub epoch: i32,
-    /// Log starts that rounds have set.
+    /// The log start offsets that rounds have set.
     pub raised: Vec<Raised>,
 }
 
-/// A log right after a round has raised its start.
+/// The state of a log right after a round advanced its log start offset.
 pub struct Raised {
     pub offsets: ottla_log::Offsets,
     pub latest_epoch: Option<i32>,
@@ -152,7 +152,7 @@ impl Node {
         Self::start(world.clone(), disk, Arc::new(config), tiering, Checkpoint::default())
     }
 
-    /// Starts again, after [`MemoryDisk::crash`] or [`MemoryDisk::kill`].
+    /// Restarts the node after [`MemoryDisk::crash`] or [`MemoryDisk::kill`].
     pub fn restart(&mut self) {
         let config = Arc::clone(self.replica.lock().log.config());
         self.replica.lock().log.go_offline();
@@ -220,7 +220,7 @@ impl Node {
         self.log(|log| log.append(records, origin, options)).map(|appended| appended.base_offset)
     }
 
-    /// Reads as a consumer does, wherever the offset is.
+    /// Reads as a consumer does, from either local or remote storage.
     pub async fn read(
         &self,
         start_offset: i64,

@@ -1,4 +1,4 @@
-//! Rules of copying, expiry and reading, one at a time.
+//! Tests of the individual rules for copying, expiring and reading segments.
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use crate::node::{BEGUN_MS, DIRECTORY, Node, World, batch, config, partition};
 use crate::topic::pass;
 
 const HOUR: Duration = Duration::from_secs(3600);
-/// Bytes of a batch of [`produce`]; a segment has four.
+/// Size of each batch written by [`produce`]. A segment holds four batches.
 const BATCH_BYTES: i64 = 100;
 
 pub fn nothing_local() -> Tiering {
     Tiering { local_retention_bytes: 0, ..Tiering::default() }
 }
 
-/// A leader of epoch 0 with three closed segments and an active one, offsets 0 to 13.
+/// Returns a leader in epoch 0 with offsets 0 to 13 in three closed segments and an active segment.
 pub fn leader_with(world: &World, config: LogConfig, tiering: Tiering) -> (Node, Leader) {
     let node = Node::new(world, 1, config, tiering);
     let leader = node.lead(0);

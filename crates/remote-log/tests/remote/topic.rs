@@ -1,4 +1,4 @@
-//! `__remote_log_metadata` as a list in memory, and one node's view of it.
+//! An in-memory `__remote_log_metadata`, and one node's view of it.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,14 +8,15 @@ use ottla_remote_log::{Catalogue, Event, MetadataError, MetadataLog, PartitionId
 use ottla_sim::Dice;
 use parking_lot::Mutex;
 
-/// Lets time pass on the paused clock.
+/// Advances the paused clock.
 pub async fn pass(time: Duration) {
     let _ = tokio::time::timeout(time, std::future::pending::<()>()).await;
 }
 
 pub struct Topic {
     pub records: Mutex<Vec<Bytes>>,
-    /// One append in so many fails; it may be carried out all the same, now or minutes later. 0: none fails or waits.
+    /// One in this many appends fails. A failed append may still take effect, immediately or
+    /// minutes later. 0 disables failures and delays.
     pub failure_one_in: Mutex<u64>,
     dice: Dice,
 }
@@ -27,7 +28,7 @@ impl Topic {
     }
 }
 
-/// A node's follower of the topic. It lags until it is told to read.
+/// A node's consumer of the topic. It lags until the test tells it to read.
 pub struct Feed {
     pub topic: Arc<Topic>,
     pub catalogue: Arc<Catalogue>,

@@ -1,6 +1,7 @@
-//! Offsets in flight, in runs of equal records.
+//! The in-flight offsets, stored as runs of records with the same state.
 //!
-//! - `run`: the state of neighbouring records; `runs`: all runs, with their indexes
+//! - `run`: the state of one contiguous range
+//! - `runs`: all runs and their indexes
 mod run;
 mod runs;
 

@@ -1,4 +1,4 @@
-//! Neighbouring records with the same state.
+//! A contiguous range of records with the same state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,33 +6,33 @@ use std::time::Duration;
 use crate::dead_letters::Cause;
 use crate::storage::StoredState;
 
-/// Records from a first offset, the key of the run, to a last one.
+/// A range of records that ends at `last`. Its first offset is its key in the window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Run {
     pub last: i64,
     pub state: State,
-    /// The number of times that these records were given out.
+    /// The delivery count.
     pub deliveries: i16,
-    /// The length of the range in which they were given out first, or loaded.
+    /// Length of the range in which these records were first delivered or loaded.
     pub range_records: i64,
-    /// True while the stored state lacks a change of these records.
+    /// Whether these records have a change that still needs to be written.
     pub is_unsaved: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Can be acquired, at once or from a time on.
+    /// Can be acquired, either immediately or starting at the time `from`.
     Available {
         from: Option<Duration>,
     },
     Acquired(Lock),
     Acknowledged,
-    /// Given up; waits for its dead letter.
+    /// Waiting for its dead-letter record to be written.
     Archiving(Cause),
     Archived,
 }
 
-/// The end of a delivery.
+/// The outcome of a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Available,
@@ -52,16 +52,17 @@ impl Ending {
     }
 }
 
-/// A member's hold on records.
+/// An acquisition lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lock {
     pub member: Arc<str>,
-    /// `None` once the time is over and only a write decides.
+    /// The expiration time, or `None` if the lock has ended while an acknowledgment is being
+    /// written.
     pub until: Option<Duration>,
     pub outcome: Option<Outcome>,
 }
 
-/// A member's acknowledgement, not stored yet.
+/// An acknowledgment that has not been persisted yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub ending: Ending,
@@ -70,22 +71,22 @@ pub(crate) struct Outcome {
 }
 
 impl Run {
-    /// Records that were never given out.
+    /// Creates a run of records that have never been delivered.
     pub fn fresh(last: i64) -> Self {
         Self { state: State::Available { from: None }, ..Self::gap(last) }
     }
 
-    /// Offsets without records.
+    /// Creates a run of offsets that contain no records.
     pub fn gap(last: i64) -> Self {
         Self { last, state: State::Archived, deliveries: 0, range_records: 0, is_unsaved: false }
     }
 
-    /// True when the run needs nothing more.
+    /// Returns true if the run is in a terminal state.
     pub fn is_done(&self) -> bool {
         matches!(self.state, State::Acknowledged | State::Archived)
     }
 
-    /// True when the run is done, or will be once its write has succeeded.
+    /// Returns true if the run is in a terminal state, or will be once its write succeeds.
     pub fn is_delivered(&self) -> bool {
         let outcome = match &self.state {
             State::Acquired(lock) => lock.outcome,
@@ -95,7 +96,7 @@ impl Run {
         self.is_done() || matches!(ending, Some(Ending::Acknowledged | Ending::Archived))
     }
 
-    /// The stored state of these records; `None` for those that were never given back.
+    /// Returns the state and delivery count to persist, or `None` if no delivery has ended yet.
     pub fn stored(&self) -> Option<(StoredState, i16)> {
         let stored = match &self.state {
             State::Available { .. } => (StoredState::Available, self.deliveries),
@@ -104,14 +105,14 @@ impl Run {
             State::Archived => (StoredState::Archived, self.deliveries),
             State::Acquired(lock) => match lock.outcome {
                 Some(outcome) => (outcome.ending.stored(), self.deliveries),
-                // A delivery counts once it has ended.
+                // A delivery is counted only once it has ended.
                 None => (StoredState::Available, self.deliveries - 1),
             },
         };
         (stored != (StoredState::Available, 0)).then_some(stored)
     }
 
-    /// True when only the range differs.
+    /// Returns true if the runs differ only in their offset range.
     pub fn equals(&self, other: &Self) -> bool {
         self.deliveries == other.deliveries
             && self.range_records == other.range_records

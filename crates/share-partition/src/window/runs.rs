@@ -1,26 +1,27 @@
-//! All runs, from the start of the window to its end, without gaps between them.
+//! The in-flight window, which its runs cover without gaps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::run::{Run, State};
 
-/// The offsets in flight. Every operation costs the logarithm of the number of runs, for each run that it changes.
+/// The in-flight offsets. Each operation takes O(log n) time per changed run, where n is the number
+/// of runs.
 #[derive(Debug)]
 pub(crate) struct Window {
     start: i64,
     /// The first offset after the window.
     end: i64,
-    /// By first offset.
+    /// Keyed by first offset.
     runs: BTreeMap<i64, Run>,
     /// First offsets of the runs that can be acquired now.
     ready: BTreeSet<i64>,
-    /// Runs whose state ends with time.
+    /// Deadlines and first offsets of the runs that have a lock or a backoff.
     timers: BTreeSet<(Duration, i64)>,
-    /// Runs that wait for their dead letters.
+    /// First offsets of the runs that are waiting for the dead-letter writer.
     archiving: BTreeSet<i64>,
     unsaved: BTreeSet<i64>,
-    /// The number of offsets that are delivered or archived.
+    /// Number of acknowledged or archived offsets.
     delivered: i64,
 }
 
@@ -46,39 +47,39 @@ impl Window {
         self.end
     }
 
-    /// The number of offsets.
+    /// Returns the number of offsets in the window.
     pub fn len(&self) -> i64 {
         self.end - self.start
     }
 
-    /// The number of offsets that are delivered or archived.
+    /// Returns the number of acknowledged or archived offsets.
     pub fn delivered(&self) -> i64 {
         self.delivered
     }
 
-    /// The runs that wait for their dead letters, with their first offsets.
+    /// Returns the runs in the archiving state, with their first offsets.
     pub fn archiving(&self) -> impl Iterator<Item = (i64, &Run)> {
         self.archiving.iter().map(|first| (*first, &self.runs[first]))
     }
 
-    /// The next time at which a run changes by itself, and its first offset.
+    /// Returns the earliest deadline and the first offset of its run.
     pub fn first_timer(&self) -> Option<(Duration, i64)> {
         self.timers.first().copied()
     }
 
-    /// The first run that the stored state lacks.
+    /// Returns the first run with an unwritten change.
     pub fn first_unsaved(&self) -> Option<(i64, &Run)> {
         let first = *self.unsaved.first()?;
         Some((first, &self.runs[&first]))
     }
 
-    /// The run that holds an offset, and its first offset.
+    /// Returns the run that contains `offset`, with its first offset.
     pub fn at(&self, offset: i64) -> Option<(i64, &Run)> {
         let (first, run) = self.runs.range(..=offset).next_back()?;
         (offset <= run.last).then_some((*first, run))
     }
 
-    /// The first run ready to be acquired from an offset on, and where it begins after that offset.
+    /// Returns the first acquirable offset at or after `offset`, with its run.
     pub fn ready_from(&self, offset: i64) -> Option<(i64, &Run)> {
         if let Some((first, run)) = self.at(offset)
             && self.ready.contains(&first)
@@ -89,13 +90,13 @@ impl Window {
         Some((first, &self.runs[&first]))
     }
 
-    /// Every run from an offset to another.
+    /// Returns the runs that overlap `first..=last`.
     pub fn between(&self, first: i64, last: i64) -> impl Iterator<Item = (i64, &Run)> {
         let from = self.at(first).map_or(first, |(first, _)| first);
         self.runs.range(from..=last.max(from)).map(|(first, run)| (*first, run))
     }
 
-    /// Adds a run after the end.
+    /// Appends a run to the window.
     pub fn push(&mut self, run: Run) {
         assert!(run.last >= self.end, "runs do not overlap");
         let first = self.end;
@@ -103,7 +104,7 @@ impl Window {
         self.put(first, run);
     }
 
-    /// Changes the records from one offset to another, both within the window.
+    /// Applies `change` to the records in `first..=last`, which must be within the window.
     pub fn update(&mut self, first: i64, last: i64, mut change: impl FnMut(&mut Run)) {
         assert!(self.start <= first && last < self.end, "{first} to {last} is in the window");
         self.split(first);
@@ -117,14 +118,14 @@ impl Window {
             self.put(next, run);
             next = end + 1;
         }
-        // The run behind the changed ones may equal the last of them now.
+        // The following run may now be mergeable with the last changed run.
         if next < self.end {
             let run = self.take(next);
             self.put(next, run);
         }
     }
 
-    /// Moves the start over records that are done and need not be written, up to `limit` at the most.
+    /// Advances the start past finished records that need no write, but not beyond `limit`.
     pub fn advance(&mut self, limit: i64) {
         while let Some((&first, run)) = self.runs.first_key_value()
             && first < limit
@@ -138,7 +139,7 @@ impl Window {
         }
     }
 
-    /// Drops all that lies before `start`.
+    /// Drops everything before `start`.
     pub fn cut(&mut self, start: i64) {
         if start < self.end {
             self.split(start);
@@ -152,7 +153,7 @@ impl Window {
         self.end = self.end.max(start);
     }
 
-    /// Makes a run begin at `offset`.
+    /// Splits a run so that one of the parts starts at `offset`.
     fn split(&mut self, offset: i64) {
         let Some((first, _)) = self.at(offset).filter(|(first, _)| *first < offset) else { return };
         let rest = self.take(first);
@@ -160,7 +161,7 @@ impl Window {
         self.insert(offset, rest);
     }
 
-    /// Inserts a run, or joins it to an equal one before it.
+    /// Inserts a run, merging it with the preceding run if their states are equal.
     fn put(&mut self, first: i64, run: Run) {
         let mut from = first;
         if let Some((&before, neighbour)) = self.runs.range(..first).next_back()

@@ -1,4 +1,4 @@
-//! The stored state, merged as Kafka's share coordinator merges it.
+//! A model of the persisted state, which merges writes as Kafka's share coordinator does.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use ottla_share_partition::{NO_START, StateBatch, StoredState, StoredWindow, Wri
 pub struct Coordinator {
     pub leader_epoch: u32,
     start_offset: i64,
-    /// The number of finished records after the start offset, as the last write has reported it.
+    /// Number of finished records after the start offset, as reported by the last write.
     delivered: i64,
     /// The higher delivery count wins, then the higher state.
     records: BTreeMap<i64, (i16, StoredState)>,
@@ -19,13 +19,13 @@ impl Coordinator {
         Self { leader_epoch: 0, start_offset: NO_START, delivered: 0, records: BTreeMap::new() }
     }
 
-    /// Reads the state for a new leader. Writes of earlier ones are refused from now on.
+    /// Reads the state for a new leader and fences earlier leaders.
     pub fn read(&mut self) -> StoredWindow {
         self.leader_epoch += 1;
         self.state()
     }
 
-    /// The offset from which the group's lag is computed.
+    /// Returns the offset from which the group's lag is computed.
     pub fn progress(&self) -> i64 {
         self.start_offset + self.delivered
     }
@@ -40,7 +40,7 @@ impl Coordinator {
         StoredWindow { start_offset: self.start_offset, batches: batches.collect() }
     }
 
-    /// True when no leader will deliver the record again.
+    /// Returns true if no leader will redeliver the record.
     pub fn is_finished(&self, offset: i64) -> bool {
         let state = self.records.get(&offset).map(|(_, state)| *state);
         offset < self.start_offset || state.is_some_and(|state| state != StoredState::Available)
@@ -50,7 +50,7 @@ impl Coordinator {
         self.start_offset
     }
 
-    /// Returns false when the leader is not the latest.
+    /// Applies a write. Returns false if the leader is fenced.
     pub fn write(&mut self, leader_epoch: u32, write: &Write) -> bool {
         if leader_epoch != self.leader_epoch {
             return false;

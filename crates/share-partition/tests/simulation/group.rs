@@ -1,4 +1,4 @@
-//! A share group: the partition's leader, members, and what happens to them.
+//! A simulated share group: the partition leader, the members, and the events that affect them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::records::Records;
 
 const MEMBERS: usize = 3;
 
-/// An acknowledgement whose write is not done.
+/// An acknowledgment whose write has not completed.
 #[derive(Debug)]
 struct Waiting {
     write: u64,
@@ -29,16 +29,16 @@ pub struct Group {
     coordinator: Coordinator,
     leader_epoch: u32,
     partition: SharePartition,
-    /// The start offset with which the present leader has loaded the stored state.
+    /// The start offset that the current leader loaded.
     loaded_start: Option<i64>,
     limits: Limits,
     write: Option<Write>,
-    /// Dead letters on their way.
+    /// The dead-letter write in progress.
     letters: Option<GivenUp>,
     waiting: Vec<Waiting>,
     records: Records,
     members: [Arc<str>; MEMBERS],
-    /// Ranges that members were given, and may not have any more.
+    /// The ranges that each member acquired. Their locks may have expired since.
     held: [Vec<AcquiredRange>; MEMBERS],
 }
 
@@ -85,7 +85,7 @@ impl Group {
             95..96 => self.change_settings(),
             96..97 => self.log.compact(&self.dice),
             97..98 if self.dice.one_in(4) => self.log.delete_records(&self.dice),
-            // Often at first, while the start offset may not be stored yet.
+            // Change leaders often early on, when the start offset may not be persisted yet.
             98..100 if self.log.end < 100 || self.dice.one_in(4) => self.change_leader(),
             _ => {}
         }
@@ -119,7 +119,7 @@ impl Group {
         self.records.moved_to(start, &self.log, &self.limits);
     }
 
-    /// Compares the leader's state with the coordinator's, while no write is out.
+    /// Compares the leader's state with the coordinator's while no write is in progress.
     fn check_stored_state(&self) {
         let stored = self.coordinator.state();
         assert!(self.partition.continues(&stored), "{stored:?} for {:?}", self.partition);
@@ -187,7 +187,7 @@ impl Group {
         }
     }
 
-    /// Writes the next dead letters, or reports those that were written.
+    /// Starts the next dead-letter write, or completes the write in progress.
     fn write_dead_letters(&mut self) {
         if let Some(written) = self.letters.take() {
             self.partition.archive(&written);
@@ -199,7 +199,7 @@ impl Group {
         }
     }
 
-    /// A member acknowledges a part of what it was given, however long ago.
+    /// Makes a member acknowledge part of a range that it acquired at any earlier time.
     fn acknowledge(&mut self) {
         let member = self.dice.below(MEMBERS as u64) as usize;
         let Some(range) = self.held[member].pop() else { return };
@@ -232,7 +232,7 @@ impl Group {
         }
     }
 
-    /// Ends the write that is out: stored or not, and reported or not.
+    /// Completes the write in progress. It may fail, or succeed but be reported as failed.
     fn end_write(&mut self, may_fail: bool) {
         let Some(write) = self.write.take() else { return };
         let is_stored =
@@ -266,7 +266,8 @@ impl Group {
         }
     }
 
-    /// Another leader begins with the stored state. A write on its way may come before it, or too late.
+    /// Starts a new leader from the persisted state. A write in progress is either applied first or
+    /// arrives too late.
     fn change_leader(&mut self) {
         if let Some(write) = self.write.take()
             && self.dice.one_in(2)

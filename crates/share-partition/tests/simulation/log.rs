@@ -1,4 +1,4 @@
-//! The log of the partition: batches of records and of markers.
+//! A simulated partition log, made of record batches and markers.
 
 use ottla_share_partition::{Key, LogBatch};
 use ottla_sim::Dice;
@@ -8,7 +8,7 @@ pub struct Log {
     pub start: i64,
     pub end: i64,
     batches: Vec<LogBatch>,
-    /// By offset.
+    /// Indexed by offset.
     keys: Vec<Option<u64>>,
 }
 
@@ -21,7 +21,7 @@ impl Log {
         self.batches.push(LogBatch { first_offset, last_offset: self.end - 1, has_records });
     }
 
-    /// Removes a batch, as compaction does. The last one stays.
+    /// Removes a batch, as compaction does. The last batch is always kept.
     pub fn compact(&mut self, dice: &Dice) {
         if self.batches.len() > 1 {
             let index = dice.below(self.batches.len() as u64 - 1) as usize;
@@ -34,18 +34,18 @@ impl Log {
         self.batches.retain(|batch| batch.last_offset >= self.start);
     }
 
-    /// The next batches from the one on that holds the offset.
+    /// Returns up to `count` batches, starting with the batch that contains `offset`.
     pub fn read(&self, offset: i64, count: usize) -> Vec<LogBatch> {
         let found = self.batches.iter().filter(|batch| batch.last_offset >= offset);
         found.take(count).copied().collect()
     }
 
-    /// The key of the record at an offset, if there is one with a key.
+    /// Returns the key of the record at `offset`, if the record exists and has a key.
     pub fn key(&self, offset: i64) -> Option<u64> {
         self.keys[offset as usize].filter(|_| self.has_record(offset))
     }
 
-    /// The keys of the records from one offset up to another.
+    /// Returns the keys of the records in `first..end`.
     pub fn keys(&self, first: i64, end: i64) -> impl Iterator<Item = (i64, Key)> {
         (first..end).filter_map(|offset| Some((offset, Key::Hash(self.key(offset)?))))
     }

@@ -1,12 +1,15 @@
-//! Share groups on a partition, from seeds.
+//! Seeded simulation of a share group on one partition.
 //!
-//! The log grows, is compacted and loses its start; writes fail, or succeed and are reported as failed; leaders change
-//! while a write is out; members acknowledge late, twice or never. Some groups have dead letters, some order by key.
-//! A group begins at the latest offset, its settings change, and its state is compared with the coordinator's.
-//! Then the faults stop, and every record comes to its end.
+//! The log grows, is compacted and has its start deleted. Writes fail, or succeed but are reported
+//! as failed. Leaders change during writes. Members acknowledge late, twice or never. Some groups
+//! use a dead-letter queue, and some use key ordering. Each group starts at the latest offset, has
+//! its settings changed, and has its state compared with the coordinator's. Finally the faults
+//! stop, and every record must reach a terminal state.
 //!
-//! - `log`: the log of the partition; `coordinator`: the stored state; `records`: judges each record's way
-//! - `group`: leader, members, and what happens to them
+//! - `log`: the partition's log
+//! - `coordinator`: the persisted state
+//! - `records`: checks each record's history
+//! - `group`: the leader, the members and the simulated events
 mod coordinator;
 mod group;
 mod log;

@@ -1,4 +1,4 @@
-//! The way of each record, as its group's members see it.
+//! Tracks and checks each record's history as the members see it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,25 +9,25 @@ use crate::log::Log;
 
 #[derive(Debug, Default)]
 struct Seen {
-    /// Deliveries by the present leader.
+    /// Deliveries by the current leader.
     deliveries: i16,
-    /// The highest delivery count that a member was told.
+    /// The highest delivery count that any member has seen.
     count: i16,
-    /// True once a member has accepted or rejected it, whether or not it learnt that this holds.
+    /// Whether a member has accepted or rejected the record, with or without confirmation.
     is_judged: bool,
-    /// True once a member has learnt that its judgement holds.
+    /// Whether that acknowledgment was confirmed to the member.
     is_final: bool,
-    /// True once a member has accepted it.
+    /// Whether a member has accepted the record.
     is_accepted: bool,
     has_dead_letter: bool,
-    /// The member that is working on it, and the end of the lock that the member was promised.
+    /// The member that is processing the record, and when its lock expires.
     worker: Option<(usize, Duration)>,
 }
 
 #[derive(Debug, Default)]
 pub struct Records {
     seen: BTreeMap<i64, Seen>,
-    /// All before it are done.
+    /// All records before this offset are finished.
     start: i64,
 }
 
@@ -44,7 +44,8 @@ impl Records {
         }
     }
 
-    /// Records that a member works on a record. With `is_exclusive`, no other delivery of it may be in progress.
+    /// Notes that a member is processing a record. If `is_exclusive`, no other delivery of the
+    /// record may be in progress.
     pub fn work(
         &mut self,
         offset: i64,
@@ -91,7 +92,7 @@ impl Records {
         self.seen.range_mut(first..=last).for_each(|(_, seen)| seen.is_final = true);
     }
 
-    /// Checks the records that the window has left behind.
+    /// Checks the records that the start offset has moved past.
     pub fn moved_to(&mut self, start: i64, log: &Log, limits: &Limits) {
         for offset in self.start..start {
             let is_done =

@@ -1,6 +1,8 @@
-//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken, before they go to the controller.
+//! Checks CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken requests before
+//! they are forwarded to the controller.
 //!
-//! A token stands in for a login, so only clients that have logged in otherwise may ask for one, or change one.
+//! A token substitutes for credentials, so only clients that authenticated by other means may
+//! create or change tokens.
 
 use ottla_security::Principal;
 use ottla_security::acl::{Operation, ResourceType};
@@ -13,19 +15,20 @@ use ottla_wire::messages::{
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The version of CreateDelegationToken that has an owner beside the requester (KIP-373).
+/// First CreateDelegationToken version that distinguishes the owner from the requester (KIP-373).
 const FIRST_VERSION_WITH_REQUESTER: i16 = 3;
 
-/// The time that Kafka gives for tokens that there are not.
+/// The timestamp that Kafka returns when there is no token.
 const NO_TIME: i64 = -1;
 
-/// True for clients that may have tokens: those with a login or a client certificate, and none by token.
+/// Returns true if the client authenticated with SASL or a client certificate, but not with a
+/// token.
 pub(super) fn may_have_tokens(context: &RequestContext) -> bool {
     let connection = &context.connection;
     !connection.is_delegated && connection.principal != Principal::anonymous()
 }
 
-/// The response to a request that the broker refuses by itself.
+/// Returns an error response if the broker rejects the request without forwarding it.
 pub(in crate::api) fn refused(
     broker: &Broker,
     context: &RequestContext,
@@ -63,14 +66,14 @@ pub(in crate::api) fn refused(
     })
 }
 
-/// True for tokens of the client's own, and for those of others where it has the permission (KIP-373).
+/// Returns true if the client is `owner` or is authorized to create tokens for `owner` (KIP-373).
 fn may_create_for(broker: &Broker, context: &RequestContext, owner: &Principal) -> bool {
     let (operation, resource) = (Operation::CreateTokens, ResourceType::User);
     *owner == context.connection.principal
         || context.is_allowed(broker, operation, resource, owner.as_str())
 }
 
-/// The owner of a new token: the requester, if the request names no other.
+/// Returns the owner of a new token, which defaults to the requester.
 fn owner(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Principal {
     match request.owner_principal_name.as_deref() {
         None | Some("") => context.connection.principal.clone(),
@@ -80,7 +83,7 @@ fn owner(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Pr
     }
 }
 
-/// The response of CreateDelegationToken without a token.
+/// Builds a CreateDelegationToken error response.
 pub(in crate::api) fn not_created(
     version: i16,
     code: ErrorCode,

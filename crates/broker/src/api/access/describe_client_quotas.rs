@@ -1,6 +1,7 @@
-//! DescribeClientQuotas: the quotas whose entities match a filter.
+//! DescribeClientQuotas: returns the quotas whose entities match a filter.
 //!
-//! A filter has at most one component for each entity type. Entities may have further types, unless it is strict.
+//! A filter has at most one component per entity type. Unless the filter is strict, matching
+//! entities may have additional types.
 
 use std::collections::BTreeMap;
 
@@ -15,15 +16,15 @@ use ottla_wire::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResp
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The names that a component accepts.
+/// The entity names that a filter component matches.
 #[derive(Clone, Debug, PartialEq)]
 enum Match {
-    /// This name, or the default of the type (`None`).
+    /// Exactly this name, or the type's default entity if `None`.
     Exact(Option<String>),
     Any,
 }
 
-/// A refused filter: code and message.
+/// The error code and message for an invalid filter.
 type Refused = (ErrorCode, String);
 
 /// Describes the quotas that the request's filter matches.
@@ -55,7 +56,7 @@ pub(crate) fn describe_client_quotas(
     let matching = quotas.filter(|(entity, _)| matches(entity, &filter, request.strict));
     let entries = matching.map(|(entity, limits)| described(entity, limits)).collect();
     DescribeClientQuotasResponse {
-        // Kafka sends an empty message with success.
+        // Kafka sends an empty message on success.
         error_message: Some(String::new()),
         entries: Some(entries),
         ..DescribeClientQuotasResponse::default()

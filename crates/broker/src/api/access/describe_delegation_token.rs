@@ -1,6 +1,6 @@
-//! DescribeDelegationToken: the tokens that a client may see, with their HMACs.
+//! DescribeDelegationToken: returns the tokens that a client may see, including their HMACs.
 //!
-//! v3: the requester of a token beside its owner.
+//! Version 3 adds the token's requester.
 
 use ottla_security::Principal;
 use ottla_security::acl::{Operation, ResourceType};
@@ -18,7 +18,7 @@ use super::delegation_token_requests::may_have_tokens;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Describes the tokens of the owners that the request names, or of all (`None`).
+/// Describes the tokens of the requested owners, or of all owners if the list is null.
 pub(crate) fn describe_delegation_token(
     broker: &Broker,
     context: &RequestContext,
@@ -54,7 +54,7 @@ fn principal(owner: &DescribeDelegationTokenOwner) -> Principal {
     Principal::new(&owner.principal_type, &owner.principal_name)
 }
 
-/// True for a token's owner, its requester and its renewers.
+/// Returns true if the principal is the token's owner, requester or one of its renewers.
 fn is_among(token: &DelegationTokenRecord, principal: &Principal) -> bool {
     let principal = principal.as_str();
     let mut renewers = token.renewers.iter();
@@ -97,7 +97,7 @@ fn described(
     }
 }
 
-/// Type and name of a principal, as records have it.
+/// Splits a principal from a metadata record into its type and name.
 fn split(principal: &str) -> (String, String) {
     let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
     (kind.to_owned(), name.to_owned())

@@ -1,4 +1,5 @@
-//! DescribeUserScramCredentials: mechanisms and iterations of users, never their keys.
+//! DescribeUserScramCredentials: returns users' mechanisms and iteration counts, but never their
+//! keys.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use ottla_wire::messages::{
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Describes the users that the request names, or all.
+/// Describes the requested users, or all users if none are listed.
 pub(crate) fn describe_user_scram_credentials(
     broker: &Broker,
     context: &RequestContext,
@@ -47,7 +48,7 @@ pub(crate) fn describe_user_scram_credentials(
         ),
     });
     DescribeUserScramCredentialsResponse {
-        // Kafka sends empty messages with success.
+        // Kafka sends empty messages on success.
         error_message: Some(String::new()),
         results: results.collect(),
         ..DescribeUserScramCredentialsResponse::default()
@@ -73,7 +74,7 @@ fn described(image: &MetadataImage, user: &str) -> DescribeUserScramCredentialsR
     }
 }
 
-/// `message` is followed by the user's name.
+/// Builds an error result, appending the user name to `message`.
 fn refused(user: &str, code: ErrorCode, message: &str) -> DescribeUserScramCredentialsResult {
     DescribeUserScramCredentialsResult {
         user: user.to_owned(),

@@ -1,5 +1,5 @@
-//! SaslHandshake and SaslAuthenticate where no login is due: the listener has none, and answers its own before
-//! requests come here.
+//! Rejects unexpected SaslHandshake and SaslAuthenticate requests. A SASL listener handles
+//! authentication before requests reach the router, so any that arrive here are out of place.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};

@@ -1,7 +1,8 @@
-//! SCRAM credentials, quotas of clients and delegation tokens, as far as the broker answers for them.
+//! The broker's side of the SCRAM credential, client quota and delegation token APIs.
 //!
-//! One file an API, named for the API; `late_login` has those of a login; `delegation_token_requests` and
-//! `quota_addresses` refuse requests that would otherwise go to the controller.
+//! Each API has a file named after it. `late_login` handles the SASL APIs.
+//! `delegation_token_requests` and `quota_addresses` reject invalid requests before they are
+//! forwarded to the controller.
 pub(super) mod delegation_token_requests;
 mod describe_client_quotas;
 mod describe_delegation_token;

@@ -1,4 +1,5 @@
-//! AlterClientQuotas, before it goes to the controller, which looks up no hosts.
+//! Validates the host names in AlterClientQuotas before forwarding, because the controller does no
+//! DNS lookups.
 
 use std::net::IpAddr;
 
@@ -7,7 +8,8 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_client_quotas_request::EntryData;
 use ottla_wire::messages::{AlterClientQuotasRequest, alter_client_quotas_response as response};
 
-/// Takes out the entries whose host can't be resolved, and answers them; each with its place.
+/// Removes the entries whose host cannot be resolved. Returns the original index and an error
+/// result for each.
 pub(in crate::api) async fn take_unresolvable(
     request: &mut AlterClientQuotasRequest,
 ) -> Vec<(usize, response::EntryData)> {
@@ -28,7 +30,7 @@ pub(in crate::api) async fn take_unresolvable(
     refused
 }
 
-/// The host of an entity that is nothing else.
+/// Returns the host if the entity consists only of an IP component.
 fn host(entry: &EntryData) -> Option<&str> {
     match &entry.entity[..] {
         [part] if part.entity_type == IP => {

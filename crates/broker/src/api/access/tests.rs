@@ -1,4 +1,5 @@
-//! Credentials, quotas and tokens of an image, as the broker describes them, and requests that it refuses by itself.
+//! Tests of how the broker describes credentials, quotas and tokens, and of the requests that it
+//! rejects without forwarding.
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ use crate::api::forwarded::forwarded;
 use crate::fixture::{Fixture, START_MS, context};
 use crate::request::{Connection, Mute, RequestContext};
 
-/// The context of a client that has logged in.
+/// Returns the context of an authenticated client.
 fn logged_in(user: &str, version: i16, is_delegated: bool) -> RequestContext {
     let connection = Connection {
         id: 2,
@@ -210,7 +211,7 @@ async fn tokens_are_for_those_who_have_to_do_with_them() {
     assert_eq!(describe(&fixture, &logged_in("dan", 3, false), None), (0, String::new()));
 }
 
-/// A broker on which `User:carol` may do one thing, and others nothing.
+/// Returns a broker whose only ACL allows `User:carol` one operation.
 fn with_authorizer(operation: Operation, resource: ResourceType, name: &str) -> Fixture {
     let acl = Acl {
         resource,
@@ -240,7 +241,8 @@ async fn hmacs_are_those_of_the_secret_key() {
     }
 }
 
-/// The code of the answer to a request for the controller, which answers none of them here.
+/// Returns the error code for a forwarded request. The controller in these tests handles no
+/// requests.
 async fn code(context: &RequestContext, request: impl Into<RequestBody>) -> i16 {
     let fixture = Fixture::new();
     let answer = forwarded(&fixture.broker, context, request.into()).await;
@@ -280,7 +282,7 @@ async fn quotas_are_for_addresses_that_exist() {
         let entry = EntryData { entity: vec![part], ..EntryData::default() };
         AlterClientQuotasRequest { entries: vec![entry], ..Default::default() }
     };
-    // A label of a name has 63 characters at most.
+    // A DNS label has at most 63 characters.
     assert_eq!(code(&context(1), request(&"x".repeat(64))).await, 42);
     assert_eq!(code(&context(1), request("127.0.0.1")).await, 41);
     let deletion = alter_user_scram_credentials_request::ScramCredentialDeletion::default();

@@ -1,26 +1,26 @@
-//! Pure. The codes that the APIs for access control lists have in common.
+//! Validates the enum codes shared by the ACL APIs. Performs no I/O.
 
 use ottla_wire::messages::RequestBody;
 
-/// The code that each of Kafka's ACL enumerations has for "unknown".
+/// The `UNKNOWN` code in each of Kafka's ACL enums.
 const UNKNOWN: i8 = 0;
 
-/// Refuses an entry or filter whose codes (of resource, pattern, operation or permission) say "unknown":
-/// Kafka can't read such a request.
+/// Rejects an ACL or filter whose resource, pattern, operation or permission code is `UNKNOWN`.
+/// Kafka fails to parse such a request.
 ///
 /// # Errors
-/// The reason why the connection ends.
+/// Returns the reason for closing the connection.
 pub(super) fn check_known(codes: [i8; 4]) -> Result<(), String> {
     match codes.contains(&UNKNOWN) {
-        true => Err(format!("an access rule contains unknown elements: {codes:?}")),
+        true => Err(format!("an ACL contains unknown elements: {codes:?}")),
         false => Ok(()),
     }
 }
 
-/// Does the same for every entry and filter of a request that changes access control lists.
+/// Applies `check_known` to every ACL or filter in a CreateAcls or DeleteAcls request.
 ///
 /// # Errors
-/// The reason why the connection ends.
+/// Returns the reason for closing the connection.
 pub(crate) fn check_acl_codes(request: &RequestBody) -> Result<(), String> {
     match request {
         RequestBody::CreateAcls(request) => request.creations.iter().try_for_each(|rule| {

@@ -1,7 +1,8 @@
 //! AlterReplicaLogDirs, versions 1 and 2.
 //!
-//! Moves logs of this broker to other log directories, or names the directory of logs that do not exist
-//! yet. The answer comes when the moves have begun; DescribeLogDirs shows their progress.
+//! Moves this broker's logs to other log directories, or sets the preferred directory for logs that
+//! do not exist yet. The response is sent once the moves have started. DescribeLogDirs shows their
+//! progress.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,7 +17,7 @@ use ottla_wire::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsRespon
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Begins the moves.
+/// Starts the requested moves.
 pub(crate) async fn alter_replica_log_dirs(
     broker: &Broker,
     context: &RequestContext,
@@ -25,7 +26,7 @@ pub(crate) async fn alter_replica_log_dirs(
     if !context.is_allowed_on_cluster(broker, Operation::Alter) {
         return refused(&request);
     }
-    // A partition that is named twice goes to the last directory.
+    // If a partition is listed twice, the last directory wins.
     let mut wanted: HashMap<TopicPartition, &str> = HashMap::new();
     for directory in &request.dirs {
         for topic in &directory.topics {
@@ -60,7 +61,7 @@ pub(crate) async fn alter_replica_log_dirs(
     AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() }
 }
 
-/// The answer to a client that may not move logs: everything as the request names it.
+/// Builds a response with an authorization error for every requested partition.
 fn refused(request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let partition = |index: &i32| AlterReplicaLogDirPartitionResult {
         partition_index: *index,

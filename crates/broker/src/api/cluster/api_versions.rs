@@ -1,7 +1,10 @@
 //! ApiVersions.
 //!
-//! A version that is too new is answered in version 0 with the range that is known (KIP-511).
-//! v3: client software name and version, features.  v5: cluster and node id checks (KIP-1242).
+//! A request with an unsupported version gets a version 0 response with the supported range
+//! (KIP-511).
+//!
+//! - v3: client software name and version; features
+//! - v5: cluster ID and node ID checks (KIP-1242)
 
 use std::ops::RangeInclusive;
 
@@ -17,7 +20,7 @@ use crate::api::{FORWARDED, SERVED, SERVED_BY_CONTROLLER, is_served};
 use crate::broker::Broker;
 use crate::request::{ClientSoftware, RequestContext};
 
-/// The node id of a client that names none.
+/// The node ID sent by a client that does not specify a node.
 const NO_NODE: i32 = -1;
 
 pub(crate) fn api_versions(
@@ -43,7 +46,8 @@ pub(crate) fn api_versions(
     described(&broker.image(), context.version, served)
 }
 
-/// Narrows the versions of a forwarded API to those that the controller has, too. False if there are none.
+/// Intersects the version range of a forwarded API with the controller's range. Returns false if
+/// the ranges do not overlap.
 fn keep_common(api: &mut ApiVersion, of_controller: &[ApiVersion]) -> bool {
     if !FORWARDED.iter().any(|forwarded| forwarded.number() == api.api_key) {
         return true;
@@ -56,7 +60,8 @@ fn keep_common(api: &mut ApiVersion, of_controller: &[ApiVersion]) -> bool {
     api.min_version <= api.max_version
 }
 
-/// The response on a controller's listener. `has_unstable` is `unstable.api.versions.enable`.
+/// Builds the response for a controller listener. `has_unstable` is the value of
+/// `unstable.api.versions.enable`.
 #[must_use]
 pub fn controller_api_versions(
     image: &MetadataImage,
@@ -89,7 +94,7 @@ fn described(
     }
 }
 
-/// The response to an unknown version: version 0, with the range of this API alone.
+/// Builds the version 0 response to an unsupported version. It lists only the range of ApiVersions.
 pub(crate) fn unsupported() -> ApiVersionsResponse {
     ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
@@ -102,8 +107,8 @@ fn refusal(code: ErrorCode) -> ApiVersionsResponse {
     ApiVersionsResponse { error_code: code.code(), ..ApiVersionsResponse::default() }
 }
 
-/// The served versions: the stable ones, unless `unstable.api.versions.enable` allows those that may
-/// still change.
+/// Returns the supported versions of an API. Unstable versions require
+/// `unstable.api.versions.enable`.
 pub(crate) fn versions(broker: &Broker, api: ApiKey) -> RangeInclusive<i16> {
     if broker.settings().unstable_versions { api.versions() } else { api.stable_versions() }
 }
@@ -122,13 +127,14 @@ fn served(apis: &[ApiKey], versions: impl Fn(ApiKey) -> RangeInclusive<i16>) -> 
         .collect()
 }
 
-/// Produce is advertised from version 0, though 3 is the oldest that is served: older librdkafkas refuse
-/// to produce at all otherwise (KAFKA-18659).
+/// Advertises Produce from version 0 even though the oldest supported version is 3. Older
+/// librdkafka releases otherwise refuse to produce (KAFKA-18659).
 fn advertised(api: ApiKey, versions: RangeInclusive<i16>) -> RangeInclusive<i16> {
     if api == ApiKey::Produce { 0..=*versions.end() } else { versions }
 }
 
-/// Before version 4 clients can't read a range that begins at 0 (KAFKA-17011).
+/// Returns the supported features. Before version 4, clients cannot parse a range that starts at 0
+/// (KAFKA-17011).
 fn supported(version: i16) -> Vec<SupportedFeatureKey> {
     SUPPORTED_FEATURES
         .iter()
@@ -142,7 +148,8 @@ fn supported(version: i16) -> Vec<SupportedFeatureKey> {
         .collect()
 }
 
-/// Names and versions are letters, digits, `-` and `.`, and begin and end with a letter or digit.
+/// Checks that the software name and version contain only letters, digits, `-` and `.`, and start
+/// and end with a letter or digit.
 fn is_valid_software(request: &ApiVersionsRequest) -> bool {
     [&request.client_software_name, &request.client_software_version].into_iter().all(|text| {
         let inner = text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.');
@@ -152,12 +159,12 @@ fn is_valid_software(request: &ApiVersionsRequest) -> bool {
     })
 }
 
-/// Clients name both the cluster and the node that they mean to reach, or neither (KIP-1242).
+/// Checks that the client specified both a cluster ID and a node ID, or neither (KIP-1242).
 fn names_node_with_cluster(request: &ApiVersionsRequest) -> bool {
     request.cluster_id.is_some() == (request.node_id != NO_NODE)
 }
 
-/// True when the client meant another cluster or node and reached this one.
+/// Returns true if the client intended to reach a different cluster or node.
 fn is_misrouted(broker: &Broker, request: &ApiVersionsRequest) -> bool {
     request.cluster_id.as_ref().is_some_and(|cluster_id| {
         *cluster_id != broker.cluster_id || request.node_id != broker.node_id

@@ -1,4 +1,4 @@
-//! DescribeAcls: the access control entries that pass a filter, by the resources that they name.
+//! DescribeAcls: returns the ACLs that match a filter, grouped by resource.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// # Errors
-/// The reason why the connection ends.
+/// Returns the reason for closing the connection.
 pub(crate) fn describe_acls(
     broker: &Broker,
     context: &RequestContext,
@@ -28,7 +28,7 @@ pub(crate) fn describe_acls(
     Ok(described_acls(broker.permissions.authorizer().as_ref(), request))
 }
 
-/// The response to a client that may have one.
+/// Builds the response for an authorized client.
 pub(crate) fn described_acls(
     authorizer: Option<&Authorizer>,
     request: &DescribeAclsRequest,
@@ -37,7 +37,7 @@ pub(crate) fn described_acls(
         return refused(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker");
     };
     let mut resources: BTreeMap<_, DescribeAclsResource> = BTreeMap::new();
-    // A filter with a code that this version does not know matches nothing.
+    // A filter with an unrecognized code matches nothing.
     for acl in filter(request).iter().flat_map(|filter| authorizer.acls(filter)) {
         let pattern = (acl.resource, &acl.name, acl.pattern);
         let resource = resources.entry(pattern).or_insert_with(|| DescribeAclsResource {

@@ -1,9 +1,10 @@
 //! DescribeCluster.
 //!
-//! v1: endpoint type (brokers or controllers).  v2: fenced brokers on request.
+//! - v1: endpoint type (brokers or controllers)
+//! - v2: optionally includes fenced brokers
 //!
-//! A client that may describe the cluster can ask for this broker's [`NodeReport`], [`NodeActivity`] and
-//! [`JobFailures`].
+//! A client with Describe permission on the cluster can also request this broker's [`NodeReport`],
+//! [`NodeActivity`] and [`JobFailures`].
 
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
@@ -55,7 +56,7 @@ pub(crate) fn describe_cluster(
     }
     let asked = &request.unknown_tagged_fields;
     if !asked.is_empty() && context.may_on_cluster(broker, Operation::Describe) {
-        // In the order of their tags. Their texts are short, so they can be encoded.
+        // The fields must be in tag order. Their strings are short, so encoding cannot fail.
         if NodeReport::is_asked_for(asked) {
             response.unknown_tagged_fields.extend(broker.node_report().field().ok());
         }

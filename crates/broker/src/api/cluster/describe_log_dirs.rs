@@ -1,7 +1,8 @@
-//! DescribeLogDirs, versions 1 to 5.
+//! DescribeLogDirs, versions 1 to 5: returns the sizes of this broker's logs, by log directory.
 //!
-//! Describes the sizes of this broker's logs, by log directory.
-//! v3: error code.  v4: size of the volume.  v5: cordoned directories.
+//! - v3: top-level error code
+//! - v4: volume size
+//! - v5: cordoned directories
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -67,7 +68,7 @@ pub(crate) async fn describe_log_dirs(
     DescribeLogDirsResponse { results: results.chain(absent).collect(), ..Default::default() }
 }
 
-/// A directory that can't be used.
+/// Builds the result for an offline directory.
 fn offline(log_dir: String) -> DescribeLogDirsResult {
     let error_code = ErrorCode::KafkaStorageError.code();
     DescribeLogDirsResult { log_dir, error_code, ..DescribeLogDirsResult::default() }

@@ -1,6 +1,7 @@
-//! DescribeTopicPartitions: topics by name, a page of partitions at a time (KIP-966).
+//! DescribeTopicPartitions: describes topics by name, one page of partitions at a time (KIP-966).
 //!
-//! Without names: all topics, in name order. The cursor names the first partition of the next page.
+//! An empty topic list selects all topics, sorted by name. The cursor identifies the first
+//! partition of the next page.
 
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage};
 use ottla_security::acl::{Operation, ResourceType};
@@ -91,12 +92,12 @@ pub(crate) fn describe_topic_partitions(
     response
 }
 
-/// The start of the next page. That topic need not exist.
+/// Builds the cursor for the next page. The topic does not have to exist.
 fn cursor(topic: &str, partition_index: i32) -> Cursor {
     Cursor { topic_name: topic.to_owned(), partition_index, ..Cursor::default() }
 }
 
-/// The answer for a topic that the client may not see, whether it exists or not.
+/// Builds the result for an unauthorized topic, without revealing whether it exists.
 fn unauthorized(name: &str) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::TopicAuthorizationFailed.code(),
@@ -105,7 +106,7 @@ fn unauthorized(name: &str) -> DescribeTopicPartitionsResponseTopic {
     }
 }
 
-/// A response that refuses every topic, for a cursor that points nowhere.
+/// Builds the response to an invalid cursor, with an error for every topic.
 fn invalid(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let topic = |topic: &TopicRequest| DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::InvalidRequest.code(),

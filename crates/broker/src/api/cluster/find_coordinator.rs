@@ -1,9 +1,12 @@
-//! FindCoordinator: the broker that coordinates a group or a transactional id.
+//! FindCoordinator: returns the broker that coordinates a group or a transactional ID.
 //!
-//! v0–3: one key.  v1: key types, messages.  v4: many keys, each without a message unless the request fails as a
-//! whole: the type is wrong, or the client may not ask for share groups.  v6: share groups.
+//! - v0–3: a single key
+//! - v1: key types and error messages
+//! - v4: multiple keys. Error messages are empty unless the whole request fails, either because the
+//!   key type is invalid or because the client may not look up share coordinators.
+//! - v6: share groups
 //!
-//! The topic behind the coordinators is created by the first request for one.
+//! The first request for a coordinator creates its internal topic.
 
 use std::borrow::Cow;
 
@@ -56,7 +59,7 @@ pub(crate) async fn find_coordinator(
 
 async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str) -> Coordinator {
     let may_describe = |resource| context.is_allowed(broker, Operation::Describe, resource, key);
-    // The id of a topic can be written in several ways.
+    // A topic ID has several valid spellings, so share keys are normalized.
     let mut coordinated = Cow::Borrowed(key);
     let name = match key_type {
         GROUP if !may_describe(ResourceType::Group) => {
@@ -90,7 +93,7 @@ async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str
         .partition(partition_for(&coordinated, count))
         .and_then(|partition| image.broker(partition.leader))
         .filter(|leader| leader.is_active())
-        // Recovery may take longer than the start: there is no coordinator before the log is open.
+        // Recovery can outlast startup, and the coordinator does not exist until its log is open.
         .filter(|leader| leader.id != broker.node_id || is_here(broker, key_type, &coordinated))
         .and_then(|leader| Some((leader.id, listener(leader, context)?)));
     match endpoint {
@@ -114,7 +117,7 @@ fn is_here(broker: &Broker, key_type: i8, key: &str) -> bool {
     }
 }
 
-/// Reads `group:topic id:partition`.
+/// Parses a key of the form `group:topic_id:partition`.
 fn share_partition(key: &str) -> Option<PartitionKey> {
     let mut parts = key.rsplitn(3, ':');
     let partition = parts.next()?.parse().ok()?;
@@ -144,7 +147,7 @@ mod tests {
     use super::*;
     use crate::fixture::{BROKER, Fixture, context};
 
-    /// The node id and the error code.
+    /// Returns the node ID and the error code.
     async fn share_coordinator(fixture: &Fixture) -> (i32, ErrorCode) {
         let request = FindCoordinatorRequest {
             key_type: SHARE,

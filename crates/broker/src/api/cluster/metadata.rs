@@ -1,12 +1,17 @@
 //! Metadata.
 //!
-//! v0: an empty list asks for all topics; v1+: null does, and an empty list asks for none.
-//! v4: auto-creation by request.  v10: topic ids.  v12: asking by id.  v13: a top-level error.
+//! - v0: an empty list requests all topics
+//! - v1: null requests all topics, and an empty list requests none
+//! - v4: the request controls topic auto-creation
+//! - v10: topic IDs
+//! - v12: lookup by topic ID
+//! - v13: top-level error code
 //!
-//! A topic that the request creates is unknown in its own response. That response waits for the
-//! controller, so that the next request finds the topic.
+//! An auto-created topic is reported as unknown to the request that created it. The response still
+//! waits for the controller, so that the next request finds the topic.
 //!
-//! Topics that the client may not describe are refused whether they exist or not, and left out of a list of all.
+//! Topics that the client may not describe get an authorization error whether or not they exist,
+//! and are omitted when all topics are requested.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -96,7 +101,7 @@ pub(crate) async fn metadata(
     response
 }
 
-/// Names may be null, and ids given, only from version 12 on: earlier, the request is refused as a whole.
+/// Rejects the whole request if it uses null names or topic IDs before version 12.
 fn misused(request: &MetadataRequest, version: i16) -> Option<MetadataResponse> {
     let topics = request.topics.as_deref().unwrap_or_default();
     let wrong = version < 12
@@ -118,7 +123,7 @@ fn may_describe(broker: &Broker, context: &RequestContext, topic: &str) -> bool 
     context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)
 }
 
-/// Creates the topics that do not exist, and returns those that the client may not create.
+/// Creates the missing topics. Returns the names that the client is not authorized to create.
 async fn create_missing<'a>(
     broker: &Broker,
     context: &RequestContext,
@@ -145,12 +150,13 @@ async fn create_missing<'a>(
     refused
 }
 
-/// Names are ignored as soon as one topic has an id: clients send them empty (KIP-516).
+/// Returns true if the topic is requested by ID. If any topic is, all names are ignored, because
+/// clients send empty names (KIP-516).
 fn has_id(topic: &MetadataRequestTopic) -> bool {
     !topic.topic_id.is_zero()
 }
 
-/// The answer for a topic that the client may not see, without anything that it has not sent itself.
+/// Builds the result for an unauthorized topic, echoing only what the client sent.
 fn unauthorized(name: Option<&str>, topic_id: Uuid) -> MetadataResponseTopic {
     MetadataResponseTopic {
         error_code: ErrorCode::TopicAuthorizationFailed.code(),
@@ -200,7 +206,7 @@ fn named(
         }
         Some(_) => ErrorCode::UnknownTopicOrPartition,
     };
-    tracing::debug!(node = broker.node_id, topic = ?wanted.name, ?code, "unknown topic asked for");
+    tracing::debug!(node = broker.node_id, topic = ?wanted.name, ?code, "metadata requested for an unknown topic");
     MetadataResponseTopic {
         error_code: code.code(),
         name: wanted.name.clone(),
@@ -244,7 +250,7 @@ fn describe(
     }
 }
 
-/// Replicas on fenced or unknown brokers, or in an offline directory.
+/// Returns the replicas that are on fenced or unknown brokers, or in an offline directory.
 pub(in crate::api) fn offline(image: &MetadataImage, partition: &PartitionImage) -> Vec<i32> {
     let is_offline = |id: &i32| match image.broker(*id) {
         None => true,
@@ -256,7 +262,7 @@ pub(in crate::api) fn offline(image: &MetadataImage, partition: &PartitionImage)
     partition.replicas.iter().copied().filter(|id| is_offline(id)).collect()
 }
 
-/// The endpoint that a broker advertises on the listener of the request.
+/// Returns a broker's advertised endpoint for the listener that received the request.
 pub(crate) fn listener<'a>(
     broker: &'a BrokerImage,
     context: &RequestContext,
@@ -264,8 +270,8 @@ pub(crate) fn listener<'a>(
     broker.endpoint(&context.connection.listener)
 }
 
-/// The active brokers. While the last of them shuts down, this broker lists itself: librdkafka forgets all its brokers when it
-/// gets an empty list.
+/// Returns the active brokers. While the last broker is shutting down, this broker lists itself,
+/// because an empty list makes librdkafka forget all its brokers.
 fn brokers(
     own_id: i32,
     image: &MetadataImage,
@@ -290,7 +296,8 @@ fn brokers(
         .collect()
 }
 
-/// Clients send controller requests to the broker named here; any broker forwards them (KIP-590).
+/// Picks a random active broker to report as the controller. Any broker can forward controller
+/// requests (KIP-590).
 pub(in crate::api) fn any_active(broker: &Broker, image: &MetadataImage) -> i32 {
     let active: Vec<i32> = image
         .brokers

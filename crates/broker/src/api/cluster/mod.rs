@@ -1,6 +1,6 @@
-//! The cluster: topics, brokers, coordinators, log directories, versions.
+//! APIs that describe the cluster: topics, brokers, coordinators, log directories and versions.
 //!
-//! One file an API, named for the API.
+//! Each API has a file named after it.
 mod acl_codes;
 mod alter_replica_log_dirs;
 pub(crate) mod api_versions;

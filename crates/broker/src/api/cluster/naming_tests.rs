@@ -1,5 +1,5 @@
-//! Metadata, DescribeTopicPartitions, FindCoordinator and OffsetDelete with missing and repeated names.
-//! The responses are those of Apache Kafka 4.3.1.
+//! Tests of Metadata, DescribeTopicPartitions, FindCoordinator and OffsetDelete with missing and
+//! duplicate names. The expected responses come from Apache Kafka 4.3.1.
 
 use ottla_wire::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;

@@ -1,4 +1,4 @@
-//! Configurations of groups, client metrics subscriptions and loggers, as Apache Kafka describes them.
+//! Tests that group, client metrics and logger configurations are described as in Apache Kafka.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ fn describe(fixture: &Fixture, kind: i8, name: &str) -> DescribeConfigsResult {
         .remove(0)
 }
 
-/// `name|value|source|synonyms` of each value.
+/// Formats each setting as `name|value|source|synonyms`.
 fn lines(result: &DescribeConfigsResult) -> Vec<String> {
     let line = |config: &ottla_wire::messages::describe_configs_response::DescribeConfigsResourceResult| {
         let synonyms: Vec<String> = config

@@ -1,6 +1,8 @@
-//! DescribeConfigs: the values in force, each with its source and the values that it overrides.
+//! DescribeConfigs: returns each setting's effective value, its source, and the values that it
+//! overrides.
 //!
-//! v1: synonyms.  v3: types and documentation.
+//! - v1: synonyms
+//! - v3: types and documentation
 
 use std::collections::HashSet;
 
@@ -24,7 +26,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// # Errors
-/// The reason why the connection ends.
+/// Returns the reason for closing the connection.
 pub(crate) fn describe_configs(
     broker: &Broker,
     context: &RequestContext,
@@ -41,7 +43,7 @@ pub(crate) fn describe_configs(
         let mut result = DescribeConfigsResult {
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.clone(),
-            // An empty message goes with success, as Kafka has it.
+            // Kafka sends an empty message on success.
             error_message: Some(String::new()),
             ..DescribeConfigsResult::default()
         };
@@ -51,7 +53,7 @@ pub(crate) fn describe_configs(
         };
         match configs {
             Ok(mut configs) => {
-                // No keys are all keys, as null is.
+                // Like null, an empty list selects all settings.
                 let wanted = resource.configuration_keys.as_ref();
                 if let Some(wanted) = wanted.filter(|wanted| !wanted.is_empty()) {
                     configs.retain(|config| wanted.contains(&config.name));
@@ -69,7 +71,8 @@ pub(crate) fn describe_configs(
     let (mut seen, mut conjured) = (HashSet::new(), ResponseBudget::new());
     for resource in &request.resources {
         let result = result(resource);
-        // Any name is a group's, and a broker's number has many spellings.
+        // Any string is a valid group name and a broker ID has many spellings, so these resources
+        // always count against the budget.
         if !is_kept(resource) || !seen.insert((resource.resource_type, &resource.resource_name)) {
             conjured.take(result.configs.iter().map(weight).sum())?;
         }
@@ -78,7 +81,7 @@ pub(crate) fn describe_configs(
     Ok(DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() })
 }
 
-/// The error for a resource whose configuration the client may not see.
+/// Returns an authorization error if the client may not describe the resource's configuration.
 fn refusal(
     broker: &Broker,
     context: &RequestContext,
@@ -90,7 +93,7 @@ fn refusal(
     (!is_allowed).then_some(code)
 }
 
-/// The response to a request with an unknown resource type, which refuses all resources.
+/// Builds the response to a request with an unknown resource type. Every resource gets an error.
 fn misunderstood(request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let results = request.resources.iter().map(|resource| DescribeConfigsResult {
         error_code: ErrorCode::InvalidRequest.code(),
@@ -102,12 +105,12 @@ fn misunderstood(request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
 }
 
-/// True for resources of which the cluster holds a limited number.
+/// Returns true for resource types whose valid names are limited to what exists in the cluster.
 fn is_kept(resource: &DescribeConfigsResource) -> bool {
     ResourceType::from_code(resource.resource_type) == Some(ResourceType::Topic)
 }
 
-/// The approximate memory of a value.
+/// Estimates the memory used by one entry, in bytes.
 fn weight(config: &DescribeConfigsResourceResult) -> usize {
     let text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
     let synonyms = config.synonyms.iter().map(|synonym| {
@@ -120,7 +123,7 @@ fn weight(config: &DescribeConfigsResourceResult) -> usize {
         + synonyms.sum::<usize>()
 }
 
-/// The optional parts of each value.
+/// Selects the optional fields to include in each entry.
 #[derive(Clone, Copy)]
 struct OptionalParts {
     synonyms: bool,
@@ -189,7 +192,7 @@ fn topic_configs(
     Ok(topic::told_of(own).map(entry).collect())
 }
 
-/// The values of a group, which need not exist yet.
+/// Describes a group's settings. The group does not have to exist yet.
 fn group_configs(
     broker: &Broker,
     name: &str,
@@ -207,7 +210,7 @@ fn group_configs(
     Ok(group::described(own).map(entry).collect())
 }
 
-/// The values of a client metrics subscription. A default comes without a synonym.
+/// Describes the settings of a client metrics subscription. Default values have no synonyms.
 fn client_metrics_configs(
     broker: &Broker,
     name: &str,
@@ -234,7 +237,7 @@ fn own_values<'a>(image: &'a MetadataImage, kind: ResourceType, name: &str) -> O
     image.configs.get(&resource).map(AsRef::as_ref)
 }
 
-/// The log levels of this process, by logger.
+/// Returns the log level of each logger in this process.
 fn logger_configs(
     broker: &Broker,
     name: &str,
@@ -265,11 +268,11 @@ fn broker_configs(broker: &Broker, form: OptionalParts) -> Vec<DescribeConfigsRe
     of_table.chain(names.filter_map(|name| other_config(name, &settings.values, form))).collect()
 }
 
-/// Stands for a key that no table has.
+/// Placeholder definition for an unknown setting.
 const UNKNOWN: Key = Key::new("", Kind::Password, "");
 
-/// The description of a name that is no key by itself: a key of one listener, or of a plug-in. What a plug-in's value
-/// means is unknown, so it may be a secret.
+/// Describes a listener-prefixed setting or a plugin setting. The meaning of a plugin's value is
+/// unknown, so it is treated as a secret.
 fn other_config(
     name: &str,
     values: &BrokerValues,
@@ -290,19 +293,20 @@ fn other_config(
     Some(DescribeConfigsResourceResult { name: name.to_owned(), config_type, ..described })
 }
 
-/// The value that a key has by its own name. Synonyms may have other units: the hours of
-/// `log.retention.hours` are no value of `log.retention.ms`.
+/// Returns the value set under the setting's own name. Synonyms are ignored because their units can
+/// differ, as with `log.retention.hours` and `log.retention.ms`.
 fn own_value(key: &Key, layers: &[Layer]) -> Option<String> {
     let own = layers.iter().position(|layer| layer.name == key.name)?;
     resolve::in_force(key, &layers[own..]).filter(|_| !key.is_secret())
 }
 
-/// True for Kafka's quotas of brokers, which are no keys of the properties file and listed only when set.
+/// Returns true for Kafka's broker quota settings, which are dynamic-only and are listed only when
+/// set.
 fn is_told_when_set(entry: &broker_keys::BrokerKey) -> bool {
     broker_keys::QUOTAS.contains(&entry.key.name)
 }
 
-/// The dynamic values of all brokers, without defaults.
+/// Describes the cluster-wide dynamic broker settings that have been set explicitly.
 fn cluster_configs(broker: &Broker, form: OptionalParts) -> Vec<DescribeConfigsResourceResult> {
     let settings = broker.settings();
     let set = settings.values.cluster().iter().filter_map(|(name, value)| {
@@ -329,7 +333,7 @@ fn describe(
     let source = layers.first().map_or(resolve::Source::Default, |layer| layer.source);
     let mut synonyms = Vec::new();
     if form.synonyms {
-        // A default of null is no synonym.
+        // A null default is not listed as a synonym.
         synonyms = layers
             .into_iter()
             .filter(|layer| layer.value.is_some())

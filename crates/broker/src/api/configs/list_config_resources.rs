@@ -1,6 +1,7 @@
-//! ListConfigResources: the resources that have, or may have, configuration of their own.
+//! ListConfigResources: lists the resources that have, or can have, their own configuration.
 //!
-//! v0: client-metrics subscriptions only.  v1: any resource types; none means all (KIP-1142).
+//! - v0: client metrics subscriptions only
+//! - v1: any resource type; an empty list selects all types (KIP-1142)
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,8 @@ use ottla_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesRespon
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// `BROKER_LOGGER`, which no image holds: every broker has its own.
+/// The `BROKER_LOGGER` resource type. Loggers are local to each broker and are not in the metadata
+/// image.
 const BROKER_LOGGER: i8 = 8;
 
 pub(crate) fn list_config_resources(

@@ -1,4 +1,5 @@
-//! BROKER_LOGGER resources of IncrementalAlterConfigs: each broker has its own, the controller none.
+//! Handles the `BROKER_LOGGER` resources in IncrementalAlterConfigs. Log levels are local to each
+//! broker and are not stored by the controller.
 
 use ottla_metadata::ResourceType;
 use ottla_security::acl::Operation;
@@ -15,7 +16,8 @@ use crate::request::RequestContext;
 
 type ResourceError = (ErrorCode, String);
 
-/// Takes the loggers out of a request and alters them. Each response comes with its place in the request.
+/// Removes the logger resources from a request and applies them. Returns each result with its index
+/// in the request.
 pub(in crate::api) fn alter(
     broker: &Broker,
     context: &RequestContext,
@@ -73,7 +75,7 @@ pub(in crate::api) fn require_own(node_id: i32, name: &str) -> Result<(), Resour
     }
 }
 
-/// As [`require_own`], with Kafka's messages for alterations.
+/// Like [`require_own`], but with the messages that Kafka uses for alter requests.
 fn require_own_to_alter(node_id: i32, name: &str) -> Result<(), ResourceError> {
     let refuse = |message: String| Err((ErrorCode::InvalidRequest, message));
     match name.parse::<i32>() {
@@ -85,7 +87,7 @@ fn require_own_to_alter(node_id: i32, name: &str) -> Result<(), ResourceError> {
     }
 }
 
-/// All changes of a resource, or none.
+/// Applies either all of a resource's changes or none of them.
 fn alter_one(
     broker: &Broker,
     resource: &AlterConfigsResource,

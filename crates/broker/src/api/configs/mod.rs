@@ -1,8 +1,10 @@
-//! Configurations: described from the image, altered by the controller, log levels by this broker.
+//! Configuration APIs. Settings are described from the metadata image and altered by the
+//! controller. Log levels are altered by this broker.
 //!
 //! # Layout
-//! One file an API, named for the API.
-//! - `log_levels`: alters log levels; `own_values`: refuses changes that this process can't follow
+//! Each API has a file named after it.
+//! - `log_levels`: alters log levels
+//! - `own_values`: rejects changes that this process cannot apply
 #[cfg(test)]
 mod config_tests;
 mod describe_configs;

@@ -1,4 +1,5 @@
-//! Changes of this broker's values that only its process can judge, such as new key stores and names of its directories.
+//! Validates the configuration changes that only this broker's process can check, such as new
+//! keystores and log directory paths.
 
 use ottla_metadata::ResourceType;
 use ottla_metadata::config::{BrokerValues, cordoned, list_items, listener};
@@ -11,18 +12,19 @@ use ottla_wire::messages::incremental_alter_configs_response::AlterConfigsResour
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Checks the values that this broker would have; an error is the reason against them.
+/// Validates a proposed broker configuration. The error explains why it is invalid.
 pub type ValuesCheck = Box<dyn Fn(&BrokerValues) -> Result<(), String> + Send + Sync>;
 
-/// `AlterConfigOp.OpType` of a value that is set, and of one that is added to a list.
+/// The `AlterConfigOp.OpType` codes for setting a value and for appending to a list.
 const SET: i8 = 0;
 const APPEND: i8 = 2;
 
-/// Names directories of this broker, which the controller does not know.
+/// This setting lists the broker's directory paths, which the controller does not know.
 const CORDONED: &str = "cordoned.log.dirs";
 
-/// Takes changes that this process refuses out of a request. Each response comes with its place in the request. Without
-/// the permission nothing is looked at: the controller refuses such a request.
+/// Removes the resources that fail local validation from a request. Returns each error with its
+/// index in the request. Unauthorized requests are not validated, because the controller rejects
+/// them.
 pub(in crate::api) fn take_refused(
     broker: &Broker,
     context: &RequestContext,
@@ -66,7 +68,7 @@ fn is_judged(name: &str) -> bool {
     name == CORDONED || listener::has_prefix(name)
 }
 
-/// The reason against a change of this broker's values.
+/// Returns the reason if a change to this broker's configuration is invalid.
 fn refusal(broker: &Broker, resource: &AlterConfigsResource) -> Option<String> {
     let values = &broker.settings().values;
     let check = broker.values_check.get();
@@ -85,7 +87,7 @@ fn refusal(broker: &Broker, resource: &AlterConfigsResource) -> Option<String> {
     Some(format!("requirement failed: {reason}"))
 }
 
-/// The values after a change.
+/// Returns the configuration that would result from a change.
 fn changed(values: &BrokerValues, resource: &AlterConfigsResource) -> BrokerValues {
     let changes = resource.configs.iter().map(|config| {
         let value = config.value.clone().filter(|_| config.config_operation == SET);

@@ -1,4 +1,4 @@
-//! AlterShareGroupOffsets (KIP-932): sets start offsets of a share group without members.
+//! AlterShareGroupOffsets (KIP-932): sets the start offsets of an empty share group.
 
 use std::collections::HashMap;
 
@@ -37,7 +37,7 @@ pub(crate) async fn alter_share_group_offsets(
     let body = Body::AlterShareGroupOffsets(request);
     let (mut response, state) = match context.ask_group(broker, &group_id, body).await {
         Ok(Response::AlterShareGroupOffsets(response, state)) => (response, state),
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => return refused(code),
     };
     if response.error_code != ErrorCode::None.code() {
@@ -60,7 +60,8 @@ fn refused(code: ErrorCode) -> AlterShareGroupOffsetsResponse {
     }
 }
 
-/// Takes topics that the client may not read out of the request, with their answers.
+/// Removes the topics that the client may not read from the request, and returns their error
+/// results.
 fn take_hidden(
     broker: &Broker,
     context: &RequestContext,
@@ -90,7 +91,7 @@ fn take_hidden(
     refused.collect()
 }
 
-/// Adds the errors of the share coordinators.
+/// Copies the share coordinators' errors into the response.
 fn add_failures(
     response: &mut AlterShareGroupOffsetsResponse,
     results: &InitializeShareGroupStateResponse,

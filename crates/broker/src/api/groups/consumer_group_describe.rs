@@ -1,6 +1,6 @@
 //! ConsumerGroupDescribe (KIP-848).
 //!
-//! v1: the protocol of each member (KIP-1099).
+//! Version 1 adds each member's protocol type (KIP-1099).
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::explanations::Explanations;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Kafka's message for a group of which the client may not see everything.
+/// Kafka's error message for a group that uses a topic that the client may not describe.
 pub(super) const HIDDEN_TOPIC: &str =
     "The group has described topic(s) that the client is not authorized to describe.";
 
@@ -57,7 +57,7 @@ pub(crate) async fn consumer_group_describe(
                     .for_each(|group| explained.add_to(&mut group.unknown_tagged_fields));
                 response.groups.extend(part.groups);
             }
-            Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+            Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
             Err(code) => response.groups.push(refused(group_id, code)),
         }
     }
@@ -78,7 +78,8 @@ pub(crate) async fn consumer_group_describe(
     response
 }
 
-/// True if a member has, or is to get, partitions of a topic that the client may not describe.
+/// Returns true if any member's current or target assignment includes a topic that the client may
+/// not describe.
 fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
     let assignments =
         group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);

@@ -1,8 +1,8 @@
 //! ConsumerGroupHeartbeat (KIP-848).
 //!
-//! v1: regular expressions; members make their own ids.
+//! Version 1 adds regex subscriptions and client-generated member IDs.
 //!
-//! The protocol must be enabled, by `group.version` and `group.coordinator.rebalance.protocols`.
+//! Both `group.version` and `group.coordinator.rebalance.protocols` must enable the protocol.
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_metadata::version::GROUP_VERSION;
@@ -34,12 +34,12 @@ pub(crate) async fn consumer_group_heartbeat(
     let group_id = request.group_id.clone();
     match context.ask_group(broker, &group_id, Body::ConsumerGroupHeartbeat(request)).await {
         Ok(Response::ConsumerGroupHeartbeat(response)) => response,
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => refused(code),
     }
 }
 
-/// True if the client may describe every topic that it subscribes to by name.
+/// Returns true if the client may describe every topic that it subscribes to by name.
 fn may_describe_topics(
     broker: &Broker,
     context: &RequestContext,
@@ -48,11 +48,11 @@ fn may_describe_topics(
     let names = request.subscribed_topic_names.iter().flatten();
     let refused = names
         .filter(|name| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, name));
-    // The audit log gets them all, not just the first.
+    // Check every topic, so that the audit log records all denials and not just the first.
     refused.count() == 0
 }
 
-/// True when groups may use the consumer protocol.
+/// Returns true if the consumer rebalance protocol is enabled.
 pub(super) fn is_in_use(broker: &Broker) -> bool {
     broker.settings().consumer_protocol && broker.image().feature_level(GROUP_VERSION) > 0
 }

@@ -1,4 +1,4 @@
-//! Commits to the offsets topic: refused batches, batch sizes, time-outs.
+//! Tests of commits to the offsets topic: rejected batches, batch sizes and timeouts.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ async fn commit(fixture: &Fixture, partitions: std::ops::Range<i32>) -> i16 {
     loop {
         let response = offset_commit(&fixture.broker, &context(8), request.clone()).await;
         let code = response.topics[0].partitions[0].error_code;
-        // The coordinator may be loading yet.
+        // The coordinator may still be loading.
         if code != ErrorCode::CoordinatorLoadInProgress.code() {
             return code;
         }
@@ -47,7 +47,7 @@ async fn commit(fixture: &Fixture, partitions: std::ops::Range<i32>) -> i16 {
     }
 }
 
-/// The number of records in each batch of the offsets topic.
+/// Returns the number of records in each batch of the offsets topic.
 fn batches(fixture: &Fixture) -> Vec<i32> {
     records_per_batch(&fixture.partition(OFFSETS_TOPIC, 0))
 }
@@ -64,7 +64,7 @@ async fn commits_that_the_offsets_topic_refuses_lose_no_offsets() {
     for first in (4..40).step_by(2) {
         assert_eq!(commit(&fixture, first..first + 2).await, 0);
     }
-    // Tombstones are written in several batches, each of which the topic accepts.
+    // The tombstones are split into batches small enough for the topic to accept.
     let request = DeleteGroupsRequest { groups_names: vec!["g".to_owned()], ..Default::default() };
     let response = delete_groups(&fixture.broker, &context(2), request).await;
     assert_eq!(response.results[0].error_code, 0);
@@ -117,7 +117,8 @@ async fn commits_time_out() {
     assert_eq!(batches(&fixture), [1], "it may be committed yet");
 }
 
-/// The metadata names a leader at once; recovery of the log behind a coordinator may take long.
+/// The metadata lists a leader immediately, but recovering the coordinator's log can take a long
+/// time.
 #[tokio::test]
 async fn coordinators_are_unavailable_until_their_log_is_open() {
     let mut fixture = Fixture::new();

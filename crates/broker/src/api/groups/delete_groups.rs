@@ -1,8 +1,9 @@
 //! DeleteGroups.
 //!
-//! v3: a message for each group (KIP-1331).
+//! Version 3 adds an error message per group (KIP-1331).
 //!
-//! The state of a share group is deleted before the group, so that the deletion can be repeated.
+//! A share group's state is deleted before the group itself, so that a failed deletion can be
+//! retried.
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::Operation;
@@ -21,7 +22,7 @@ pub(crate) async fn delete_groups(
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
     let mut names = request.groups_names;
-    // A repeated name is answered once.
+    // A duplicate name gets only one result.
     let mut seen = std::collections::HashSet::new();
     names.retain(|name| seen.insert(name.clone()));
     let mut response = DeleteGroupsResponse::default();
@@ -62,6 +63,6 @@ async fn delete_group(
         Response::DeleteGroups(response) => Ok(response.results),
         // Offsets were set while the group was being deleted.
         Response::DeleteShareGroupState(_) => Err(ErrorCode::NonEmptyGroup),
-        other => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        other => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }

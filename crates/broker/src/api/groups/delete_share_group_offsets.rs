@@ -1,4 +1,4 @@
-//! DeleteShareGroupOffsets (KIP-932): forgets whole topics of a share group without members.
+//! DeleteShareGroupOffsets (KIP-932): deletes an empty share group's offsets for entire topics.
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::{Operation, ResourceType};
@@ -38,7 +38,7 @@ pub(crate) async fn delete_share_group_offsets(
     let body = Body::DeleteShareGroupOffsets(request);
     let (mut response, state) = match context.ask_group(broker, &group_id, body).await {
         Ok(Response::DeleteShareGroupOffsets(response, state)) => (response, state),
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => return refused(code),
     };
     if response.error_code != ErrorCode::None.code() {
@@ -56,7 +56,7 @@ pub(crate) async fn delete_share_group_offsets(
                 .push(DeleteShareGroupOffsetsResponseTopic { topic_id: result.topic_id, ..topic });
         }
     }
-    // Deleted ones first, as in Kafka.
+    // List successfully deleted topics first, as Kafka does.
     topics.sort_by_key(|topic| topic.error_code != ErrorCode::None.code());
     topics.append(&mut response.responses);
     topics.extend(hidden);
@@ -73,7 +73,7 @@ fn refused(code: ErrorCode) -> DeleteShareGroupOffsetsResponse {
     }
 }
 
-/// The answer for a topic; without a message if there is no error.
+/// Builds the result for a topic. It has a message only if `code` is an error.
 fn failed(topic_name: String, code: ErrorCode) -> DeleteShareGroupOffsetsResponseTopic {
     DeleteShareGroupOffsetsResponseTopic {
         topic_name,

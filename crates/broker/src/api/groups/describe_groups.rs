@@ -1,6 +1,8 @@
 //! DescribeGroups.
 //!
-//! v3: authorized operations.  v4: static members.  v6: GROUP_ID_NOT_FOUND instead of a dead group.
+//! - v3: authorized operations
+//! - v4: static members
+//! - v6: `GROUP_ID_NOT_FOUND` instead of a group in the `Dead` state
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::{Operation, ResourceType};
@@ -33,7 +35,7 @@ pub(crate) async fn describe_groups(
                     .for_each(|group| explained.add_to(&mut group.unknown_tagged_fields));
                 response.groups.extend(part.groups);
             }
-            Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+            Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
             Err(code) => response.groups.push(refused(group_id, code)),
         }
     }

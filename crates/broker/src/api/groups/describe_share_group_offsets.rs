@@ -1,6 +1,7 @@
-//! DescribeShareGroupOffsets (KIP-932): start offsets of share partitions, from the share coordinators.
+//! DescribeShareGroupOffsets (KIP-932): reads the start offsets of share partitions from the share
+//! coordinators.
 //!
-//! v1: lag (KIP-1226).
+//! Version 1 adds the lag (KIP-1226).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -28,7 +29,7 @@ use super::share_group_state::is_in_use;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Stands for an offset that is not set, and a lag that is not known.
+/// Sentinel for an unset offset or an unknown lag.
 const UNKNOWN: i64 = -1;
 
 pub(crate) async fn describe_share_group_offsets(
@@ -39,7 +40,7 @@ pub(crate) async fn describe_share_group_offsets(
     let mut response = DescribeShareGroupOffsetsResponse::default();
     for group in request.groups {
         let group_id = group.group_id.clone();
-        // Only what the coordinator refuses has a message.
+        // Only errors from the coordinator include a message.
         let (topics, has_message) = if !is_in_use(broker) {
             (Err(ErrorCode::UnsupportedVersion), false)
         } else if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
@@ -76,10 +77,11 @@ async fn describe(
     Ok(topics)
 }
 
-/// Partitions by topic, with the topics' names.
+/// The topic name and partition indexes for each topic ID.
 type Wanted = BTreeMap<Uuid, (String, Vec<i32>)>;
 
-/// Partitions that the request names. Topics that the client may not describe, or that do not exist, are refused.
+/// Resolves the requested partitions. Results for unauthorized and nonexistent topics are added to
+/// `refused`.
 fn named(
     broker: &Broker,
     context: &RequestContext,
@@ -110,7 +112,8 @@ fn named(
     wanted
 }
 
-/// All initialized partitions of the group, without topics that the client may not describe.
+/// Returns all of the group's initialized partitions, omitting topics that the client may not
+/// describe.
 async fn all(
     broker: &Broker,
     context: &RequestContext,
@@ -119,7 +122,7 @@ async fn all(
     let body = Body::SharePartitions(group_id.to_owned());
     let partitions = match context.ask_group(broker, group_id, body).await? {
         Response::SharePartitions(partitions) => partitions,
-        other => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        other => unreachable!("unexpected coordinator response: {other:?}"),
     };
     let image = broker.image();
     let topics = partitions.into_iter().filter_map(|(id, partitions)| {
@@ -172,7 +175,8 @@ async fn summary(
     topics.collect()
 }
 
-/// True if the lag of a partition can be told: it has a start offset, and the number of finished records is known.
+/// Returns true if the lag can be computed, which requires a start offset and a delivery-complete
+/// count.
 fn has_lag(result: &PartitionResult) -> bool {
     result.error_code == ErrorCode::None.code()
         && result.start_offset != UNKNOWN
@@ -190,7 +194,8 @@ fn described(
         ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidRequest => {
             return failed(result.partition, ErrorCode::None);
         }
-        // Kafka reports no start offset here too, which a client cannot tell from a group that has not begun.
+        // Kafka reports "no start offset" here too, which a client cannot distinguish from a group
+        // that has not started consuming.
         _ => return failed(result.partition, ErrorCode::CoordinatorNotAvailable),
     }
     let lag = match ends.get(&(topic.to_owned(), result.partition)) {

@@ -1,4 +1,4 @@
-//! Ends of partitions, wherever their leaders are.
+//! Looks up partition end offsets from local or remote leaders.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -11,14 +11,14 @@ use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffse
 
 use crate::broker::Broker;
 
-/// Time for another broker to answer.
+/// Timeout for a request to another broker.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Replica id of a client.
+/// The replica ID that identifies an ordinary client.
 const CLIENT: i32 = -1;
 
 type Ends = HashMap<(String, i32), Result<i64, ErrorCode>>;
 
-/// High watermarks of partitions.
+/// Returns the high watermark of each partition.
 pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<(String, i32)>) -> Ends {
     let mut ends = Ends::new();
     let mut elsewhere: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
@@ -61,7 +61,7 @@ fn own_end(broker: &Broker, topic: &str, index: i32) -> Result<i64, ErrorCode> {
     found.map(|found| found.offset).ok_or(ErrorCode::OffsetNotAvailable)
 }
 
-/// Asks the leader of partitions; `None` if it does not answer.
+/// Sends ListOffsets to the partitions' leader. Returns `None` if there is no response.
 async fn ask(broker: &Broker, leader: i32, partitions: &[(String, i32)]) -> Option<Ends> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for (topic, index) in partitions {

@@ -1,4 +1,4 @@
-//! Explanations of groups: an extension of the protocol for clients that ask for it.
+//! Group explanations, an opt-in protocol extension to the describe APIs.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::request::RequestContext;
 /// The explanations in one response.
 pub(super) struct Explanations {
     is_asked_for: bool,
-    /// Each group is explained once, however often it is named.
+    /// Groups already explained. A group listed several times is explained only once.
     explained: BTreeSet<String>,
 }
 
@@ -56,7 +56,7 @@ impl Explanations {
 }
 
 impl Explained {
-    /// Adds the explanation to a described group; the response for the other group type leaves it out.
+    /// Adds the explanation, if there is one, to a described group's tagged fields.
     pub(super) fn add_to(&self, fields: &mut Vec<RawTaggedField>) {
         fields.extend(self.0.clone());
     }

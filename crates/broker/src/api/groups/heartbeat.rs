@@ -1,6 +1,6 @@
 //! Heartbeat.
 //!
-//! v3: static members.
+//! Version 3 adds static members.
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::Operation;
@@ -26,8 +26,9 @@ pub(crate) async fn heartbeat(
 fn answer(answered: Result<Response, ErrorCode>) -> HeartbeatResponse {
     match answered {
         Ok(Response::Heartbeat(response)) => response,
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
-        // Members keep their membership while the group is loading: their sessions start anew then.
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
+        // Members stay in the group while it is loading. Their session timeouts restart once it has
+        // loaded.
         Err(ErrorCode::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
         Err(code) => HeartbeatResponse { error_code: code.code(), ..HeartbeatResponse::default() },
     }

@@ -1,7 +1,10 @@
 //! JoinGroup.
 //!
-//! v1: rebalance time-out.  v4: MEMBER_ID_REQUIRED.  v5: static members.  v8: reason (KIP-800).
-//! v9: the leader of an unchanged group may skip the assignment.
+//! - v1: rebalance timeout
+//! - v4: `MEMBER_ID_REQUIRED`
+//! - v5: static members
+//! - v8: reason (KIP-800)
+//! - v9: the leader may skip the assignment if the group is unchanged
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::Operation;
@@ -21,10 +24,10 @@ pub(crate) async fn join_group(
         .await
     {
         Ok(Response::JoinGroup(response)) => response,
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => JoinGroupResponse {
             error_code: code.code(),
-            // Later versions have null for a missing protocol.
+            // From version 7, a missing protocol is null.
             protocol_name: (context.version < 7).then(String::new),
             ..JoinGroupResponse::default()
         },

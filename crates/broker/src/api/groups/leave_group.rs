@@ -1,6 +1,7 @@
 //! LeaveGroup.
 //!
-//! v3: several members at once.  v5: reason (KIP-800).
+//! - v3: multiple members per request
+//! - v5: reason (KIP-800)
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::Operation;
@@ -20,7 +21,7 @@ pub(crate) async fn leave_group(
         .await
     {
         Ok(Response::LeaveGroup(response)) => response,
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => {
             LeaveGroupResponse { error_code: code.code(), ..LeaveGroupResponse::default() }
         }

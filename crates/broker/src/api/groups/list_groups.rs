@@ -1,8 +1,9 @@
-//! ListGroups: the groups that this broker coordinates.
+//! ListGroups: lists the groups that this broker coordinates.
 //!
-//! v4: filter by state.  v5: filter by type.
+//! - v4: filter by state
+//! - v5: filter by type
 //!
-//! A client that may not describe the cluster sees the groups that it may describe.
+//! A client without Describe permission on the cluster sees only the groups that it may describe.
 
 use ottla_group_coordinator::{Body, GroupFilter, Response};
 use ottla_security::acl::{Operation, ResourceType};
@@ -23,8 +24,9 @@ pub(crate) async fn list_groups(
     for answer in broker.groups.ask_all(ask).await {
         match answer {
             Ok(Response::ListGroups(part)) => response.groups.extend(part.groups),
-            Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
-            // A coordinator that is still loading makes the list incomplete, which the client must see.
+            Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
+            // Ignore coordinators that have moved. Report any other error, such as a coordinator
+            // that is still loading, because the list is then incomplete.
             Err(ErrorCode::NotCoordinator) => {}
             Err(code) => response.error_code = code.code(),
         }

@@ -1,9 +1,10 @@
-//! Groups, their members and offsets, served by the group coordinators.
+//! APIs for groups, their members and their offsets, handled by the group coordinators.
 //!
 //! # Layout
-//! One file an API, named for the API.
-//! - `explanations`: an extension of described groups
-//! - `share_group_state`: the share coordinators' part of decisions about share groups; `end_offsets`: for their lag
+//! Each API has a file named after it.
+//! - `explanations`: a protocol extension to the describe APIs
+//! - `share_group_state`: calls the share coordinators on behalf of the group coordinator
+//! - `end_offsets`: looks up end offsets to compute share group lag
 mod alter_share_group_offsets;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;

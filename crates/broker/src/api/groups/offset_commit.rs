@@ -1,9 +1,12 @@
 //! OffsetCommit.
 //!
-//! v2–4: retention by request.  v6: leader epochs.  v7: static members.  v9: consumer protocol.
-//! v10: topic ids instead of names.
+//! - v2–4: retention time in the request
+//! - v6: leader epochs
+//! - v7: static members
+//! - v9: consumer rebalance protocol
+//! - v10: topic IDs instead of names
 //!
-//! Partitions that don't exist are refused here; the coordinator decides about the rest.
+//! Unknown partitions are rejected here, and the rest go to the coordinator.
 
 use std::collections::HashMap;
 
@@ -46,7 +49,7 @@ pub(crate) async fn offset_commit(
         let group_id = request.group_id.clone();
         let wanted = request.topics.clone();
         match context.ask_group(broker, &group_id, Body::OffsetCommit(request)).await {
-            // Offsets without an error are answered with the topics of the request.
+            // Nothing was rejected locally, so keep the topics as the request listed them.
             Ok(Response::OffsetCommit(response)) if answered.topics.is_empty() => {
                 answered.topics = response.topics;
             }
@@ -55,7 +58,7 @@ pub(crate) async fn offset_commit(
                     answered.add(topic);
                 }
             }
-            Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+            Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
             Err(code) => {
                 for topic in wanted {
                     answered.add(refused(&topic, code));
@@ -66,7 +69,7 @@ pub(crate) async fn offset_commit(
     OffsetCommitResponse { topics: answered.topics, ..OffsetCommitResponse::default() }
 }
 
-/// The topics of a request: known ones for the coordinator, and errors for the rest.
+/// A request's topics, split into valid topics for the coordinator and error results for the rest.
 #[derive(Default)]
 struct Topics {
     accepted: Vec<OffsetCommitRequestTopic>,
@@ -87,7 +90,7 @@ impl Topics {
             image.topics.by_name(&topic.name)
         };
         let name = found.map_or(topic.name.as_str(), |found| &*found.name);
-        // An unknown id has no name to check.
+        // An unknown topic ID has no name to authorize.
         if (!by_id || found.is_some()) && !may_read(name) {
             self.answered.add(refused(&topic, ErrorCode::TopicAuthorizationFailed));
             return;
@@ -99,8 +102,8 @@ impl Topics {
             return;
         };
         topic.name = found.name.to_string();
-        // Offsets are kept with the topic's id, so that a later topic of the same name does not inherit
-        // them.
+        // Offsets are stored with the topic ID, so that a recreated topic with the same name does
+        // not inherit them.
         topic.topic_id = found.id;
         let (known, unknown): (Vec<_>, Vec<_>) = std::mem::take(&mut topic.partitions)
             .into_iter()
@@ -130,11 +133,11 @@ fn refused(topic: &OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitRes
     }
 }
 
-/// A response with each topic once.
+/// Response topics, merged so that each topic appears once.
 #[derive(Default)]
 struct ResponseTopics {
     topics: Vec<OffsetCommitResponseTopic>,
-    /// The place of a topic: by its name, or by its id where it has none.
+    /// Index into `topics`, keyed by topic name, or by ID if the name is empty.
     places: HashMap<(String, Option<Uuid>), usize>,
 }
 

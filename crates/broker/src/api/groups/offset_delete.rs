@@ -39,14 +39,14 @@ pub(crate) async fn offset_delete(
             broker.activity.changed(context.requester(), changes);
             response
         }
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => {
             OffsetDeleteResponse { error_code: code.code(), ..OffsetDeleteResponse::default() }
         }
     }
 }
 
-/// Takes partitions that the cluster does not have, or the client may not read, out of the request, with their answers.
+/// Removes unknown and unauthorized partitions from the request, and returns their error results.
 pub(in crate::api) fn take_unknown(
     image: &MetadataImage,
     request: &mut OffsetDeleteRequest,
@@ -78,7 +78,8 @@ pub(in crate::api) fn take_unknown(
     unknown
 }
 
-/// Merges the answers: unknown partitions first, known ones of the same topic with them.
+/// Merges the results. Unknown partitions come first, and known partitions of the same topic join
+/// their entry.
 fn merge(response: &mut OffsetDeleteResponse, unknown: Vec<OffsetDeleteResponseTopic>) {
     let known = std::mem::replace(&mut response.topics, unknown);
     let mut unknown_topics: HashMap<String, usize> = HashMap::new();

@@ -1,7 +1,11 @@
 //! OffsetFetch.
 //!
-//! v2: all topics when null.  v6: flexible.  v7: require stable.  v8: several groups.
-//! v9: member and epoch.  v10: topic ids instead of names.
+//! - v2: a null topic list selects all topics
+//! - v6: flexible encoding
+//! - v7: `require_stable`
+//! - v8: multiple groups
+//! - v9: member ID and epoch
+//! - v10: topic IDs instead of names
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_metadata::MetadataImage;
@@ -20,11 +24,11 @@ use crate::api::response_limits::check_duplicates;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Limits repeated names: each brings the metadata of a commit along, kilobytes for the four bytes of a
-/// partition.
+/// Limits duplicate groups and partitions. Each duplicate repeats the commit metadata, so four
+/// request bytes can produce kilobytes of response.
 ///
 /// # Errors
-/// The reason why the connection ends.
+/// Returns the reason for closing the connection.
 pub(crate) fn check_offset_fetch_duplicates(request: &OffsetFetchRequest) -> Result<(), String> {
     check_duplicates(request.groups.iter().map(|group| &group.group_id))?;
     let topics = request.topics.iter().flatten();
@@ -57,7 +61,7 @@ pub(crate) async fn offset_fetch(
     single(broker, context, request).await
 }
 
-/// One group of version 8 and later.
+/// Fetches the offsets of one group in version 8 or later.
 async fn fetch_group(
     broker: &Broker,
     context: &RequestContext,
@@ -92,7 +96,7 @@ async fn fetch_group(
         OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
     let mut answer = match context.ask_group(broker, &group_id, Body::OffsetFetch(request)).await {
         Ok(Response::OffsetFetch(mut response)) => response.groups.pop().unwrap_or_default(),
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => failed(code),
     };
     if wants_all {
@@ -100,7 +104,7 @@ async fn fetch_group(
     }
     if by_id {
         let image = broker.image();
-        // Topics that were deleted meanwhile have no name.
+        // Drop topics that have since been deleted, because they have no ID.
         answer.topics.retain_mut(|topic| match image.topics.id_of(&topic.name) {
             Some(id) => {
                 topic.topic_id = id;
@@ -119,12 +123,12 @@ fn may_describe(broker: &Broker, context: &RequestContext, topic: &str) -> bool 
     context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)
 }
 
-/// As [`may_describe`], for a topic that the client has not named.
+/// Like [`may_describe`], but for a topic that the client did not request explicitly.
 fn is_visible(broker: &Broker, context: &RequestContext, topic: &str) -> bool {
     context.may(broker, Operation::Describe, ResourceType::Topic, topic)
 }
 
-/// Gives every topic its name; unknown ids are answered here.
+/// Resolves topic IDs to names. Removes unknown IDs and returns their error results.
 fn resolve(
     image: &MetadataImage,
     topics: &mut Vec<OffsetFetchRequestTopics>,
@@ -143,7 +147,7 @@ fn resolve(
     unknown
 }
 
-/// The answer for a topic that is refused. It has the topic's name or its id, as the request has.
+/// Builds the error result for a topic, identified by name or ID to match the request.
 fn refused_topic(
     topic: &OffsetFetchRequestTopics,
     code: ErrorCode,
@@ -165,7 +169,7 @@ fn refused_topic(
     }
 }
 
-/// Fetches the one group of versions before 8.
+/// Handles versions before 8, which have a single group.
 async fn single(
     broker: &Broker,
     context: &RequestContext,
@@ -173,7 +177,7 @@ async fn single(
 ) -> OffsetFetchResponse {
     let group_id = request.group_id.clone();
     let failed = |topics: Option<Vec<OffsetFetchRequestTopic>>, code: ErrorCode| {
-        // Version 1 has an error only at each partition.
+        // Version 1 has only per-partition error codes.
         let topics = topics.into_iter().flatten().filter(|_| context.version < 2);
         OffsetFetchResponse {
             topics: topics.map(|topic| refused_old_topic(&topic, code)).collect(),
@@ -205,7 +209,7 @@ async fn single(
             }
             response
         }
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => failed(wanted, code),
     }
 }

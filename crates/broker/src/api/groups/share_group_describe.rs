@@ -59,7 +59,7 @@ async fn describe(broker: &Broker, context: &RequestContext, group_id: String) -
         Ok(Response::ShareGroupDescribe(mut part)) => {
             part.groups.pop().expect("an answer for the group that was asked for")
         }
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => refused(group_id, code),
     }
 }
@@ -68,7 +68,7 @@ fn refused(group_id: String, code: ErrorCode) -> DescribedGroup {
     DescribedGroup { error_code: code.code(), group_id, ..DescribedGroup::default() }
 }
 
-/// True if a member has partitions of a topic that the client may not describe.
+/// Returns true if any member is assigned a topic that the client may not describe.
 fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
     let topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
     let topics: BTreeSet<&str> = topics.map(|topic| topic.topic_name.as_str()).collect();

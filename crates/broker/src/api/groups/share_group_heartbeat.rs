@@ -1,6 +1,7 @@
 //! ShareGroupHeartbeat (KIP-932).
 //!
-//! The client does not wait for the state of new share partitions: it gets them with a later heartbeat.
+//! The response does not wait for new share partitions to be initialized. The client receives them
+//! in a later heartbeat.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use super::share_group_state::{initialize, is_in_use};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Longest member id, in UTF-16 units as Java counts.
+/// Maximum member ID length, in UTF-16 code units as in Java.
 const MEMBER_ID_MAX: usize = 36;
 
 pub(crate) async fn share_group_heartbeat(
@@ -38,7 +39,7 @@ pub(crate) async fn share_group_heartbeat(
     let names = request.subscribed_topic_names.iter().flatten();
     let hidden = names
         .filter(|name| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, name));
-    // The audit log gets them all, not just the first.
+    // Check every topic, so that the audit log records all denials and not just the first.
     if hidden.count() > 0 {
         return refused(ErrorCode::TopicAuthorizationFailed);
     }
@@ -46,15 +47,15 @@ pub(crate) async fn share_group_heartbeat(
     match context.ask_group(broker, &group_id, Body::ShareGroupHeartbeat(request)).await {
         Ok(Response::ShareGroupHeartbeat(response, state)) => {
             if let Some(state) = state {
-                // One at a time for each topic of a group: the next attempt comes after
-                // `group.share.initialize.retry.interval.ms`.
+                // Only one attempt runs at a time per group and topic. The next attempt starts
+                // after `group.share.initialize.retry.interval.ms`.
                 let (persister, groups) =
                     (Arc::clone(&broker.persister), Arc::clone(&broker.groups));
                 tokio::spawn(async move { initialize(&persister, &groups, state).await });
             }
             response
         }
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => refused(code),
     }
 }

@@ -1,4 +1,5 @@
-//! Requests to the share coordinators that follow from decisions about a share group, and the reports of their results.
+//! Sends the share coordinator requests that the group coordinator's decisions require, and reports
+//! the results back.
 
 use ottla_coordinator_runtime::GroupCoordinators;
 use ottla_group_coordinator::{Body, Caller, Request};
@@ -12,13 +13,14 @@ use ottla_wire::{ErrorCode, Uuid};
 use crate::broker::Broker;
 use crate::shares::Persister;
 
-/// True when there may be share groups.
+/// Returns true if share groups are enabled.
 pub(super) fn is_in_use(broker: &Broker) -> bool {
     broker.image().feature_level(SHARE_VERSION) > 0
 }
 
-/// Initializes the state of share partitions, and reports the result to the group's coordinator. The partitions fail
-/// if the report does: the coordinator would initialize them again, and replace the offsets that were set.
+/// Initializes share partition state and reports the result to the group coordinator. If the report
+/// fails, the partitions are marked as failed too, because the coordinator would initialize them
+/// again and overwrite the offsets that were just set.
 pub(super) async fn initialize(
     persister: &Persister,
     groups: &GroupCoordinators,
@@ -38,7 +40,7 @@ pub(super) async fn initialize(
     response
 }
 
-/// Deletes the state of share partitions, and reports the topics of which nothing is left.
+/// Deletes share partition state and reports the fully deleted topics to the group coordinator.
 pub(super) async fn delete(
     persister: &Persister,
     groups: &GroupCoordinators,
@@ -54,16 +56,17 @@ pub(super) async fn delete(
         response.results.iter().filter(has_gone).map(|topic| topic.topic_id).collect();
     if !topics.is_empty() {
         let body = Body::ShareStateDeleted { group_id: group_id.clone(), topics };
-        // The state is gone either way, and the deletion can be repeated.
+        // The state is gone either way, and the deletion can be retried.
         let _ = report(groups, &group_id, body).await;
     }
     response
 }
 
-/// Reports a result. If it is lost, the group's next coordinator has the request made again.
+/// Reports a result to the group coordinator. If the report is lost, the group's next coordinator
+/// reissues the request.
 async fn report(groups: &GroupCoordinators, group_id: &str, body: Body) -> Result<(), ErrorCode> {
     let request = Request { caller: Caller::default(), body };
     groups.ask(group_id, request).await.map(drop).inspect_err(|code| {
-        tracing::warn!(group = group_id, %code, "state of share partitions is not recorded");
+        tracing::warn!(group = group_id, %code, "cannot record share partition state with the group coordinator");
     })
 }

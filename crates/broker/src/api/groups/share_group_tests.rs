@@ -1,4 +1,5 @@
-//! Share groups before their broker: the feature, member ids, and what is refused.
+//! Tests of the broker's checks on share group requests: the feature level, member IDs and error
+//! responses.
 
 use ottla_metadata::version::SHARE_VERSION;
 use ottla_wire::ErrorCode;
@@ -26,7 +27,7 @@ async fn heartbeat(fixture: &Fixture, member_id: &str, epoch: i32) -> ShareGroup
     };
     loop {
         let response = share_group_heartbeat(&fixture.broker, &context(1), request.clone()).await;
-        // The coordinator may be loading yet.
+        // The coordinator may still be loading.
         if response.error_code != ErrorCode::CoordinatorLoadInProgress.code() {
             return response;
         }
@@ -68,7 +69,7 @@ async fn share_groups_are_served_once_their_feature_is() {
     assert_eq!(deleted.results[0].error_code, ErrorCode::NonEmptyGroup.code());
 }
 
-/// The controller of the fixture does not create the topic of the share coordinators.
+/// The fixture's controller does not create the share state topic.
 #[tokio::test(start_paused = true)]
 async fn unavailable_share_coordinator_is_an_error_and_not_a_missing_offset() {
     let mut fixture = Fixture::new();

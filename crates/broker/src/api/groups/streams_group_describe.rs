@@ -1,6 +1,7 @@
 //! StreamsGroupDescribe (KIP-1071).
 //!
-//! v1: the assignor, and descriptions of topologies (KIP-1331), which no plugin of this broker stores.
+//! Version 1 adds the assignor and topology descriptions (KIP-1331). This broker has no plugin to
+//! store descriptions.
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::{Operation, ResourceType};
@@ -12,7 +13,7 @@ use super::streams_group_heartbeat::is_in_use;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Kafka's message for a group of which the client may not see everything.
+/// Kafka's error message for a group that uses a topic that the client may not describe.
 const HIDDEN_TOPIC: &str =
     "The described group uses topics that the client is not authorized to describe.";
 
@@ -53,7 +54,7 @@ async fn describe(
             Some(group) => group,
             None => refused(group_id, ErrorCode::GroupIdNotFound),
         },
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => refused(group_id, code),
     };
     if request.include_authorized_operations && group.error_code == 0 {
@@ -77,7 +78,7 @@ fn refused(group_id: &str, code: ErrorCode) -> DescribedGroup {
     }
 }
 
-/// True if the topology has a topic that the client may not describe.
+/// Returns true if the topology uses a topic that the client may not describe.
 fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
     let subtopologies = group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let mut topics = subtopologies.flatten().flat_map(|subtopology| {

@@ -1,9 +1,10 @@
 //! StreamsGroupHeartbeat (KIP-1071).
 //!
-//! v1: client tags that are missing.
+//! Version 1 reports missing client tags.
 //!
-//! The protocol must be enabled, by `streams.version` and `group.coordinator.rebalance.protocols`. The broker creates the
-//! internal topics of the topology after the answer, if the client may.
+//! Both `streams.version` and `group.coordinator.rebalance.protocols` must enable the protocol. If
+//! the client is authorized to create the topology's internal topics, the broker creates them in
+//! the background.
 
 use ottla_group_coordinator::{Body, Response, StreamsHeartbeat};
 use ottla_metadata::topic_name;
@@ -18,11 +19,11 @@ use crate::broker::Broker;
 use crate::internal_topics::is_internal;
 use crate::request::RequestContext;
 
-/// Code of the status that tells a member of missing internal topics.
+/// Status code that reports missing internal topics to a member.
 const MISSING_INTERNAL_TOPICS: i8 = 3;
-/// Most failures that a status names.
+/// Maximum number of failures listed in a status.
 const NAMED_FAILURES_MAX: usize = 3;
-/// Time for which a failure is told, in heartbeats.
+/// How long a creation failure is reported, in heartbeat intervals.
 const TOLD_FOR_HEARTBEATS: i64 = 2;
 
 pub(crate) async fn streams_group_heartbeat(
@@ -46,12 +47,12 @@ pub(crate) async fn streams_group_heartbeat(
         Ok(Response::StreamsGroupHeartbeat(heartbeat)) => {
             create_topics(broker, context, *heartbeat)
         }
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => refused(code, None),
     }
 }
 
-/// True when groups of Kafka Streams are served.
+/// Returns true if streams groups are enabled.
 pub(super) fn is_in_use(broker: &Broker) -> bool {
     broker.settings().streams_protocol && broker.image().feature_level(STREAMS_VERSION) > 0
 }
@@ -64,7 +65,8 @@ fn refused(code: ErrorCode, message: Option<String>) -> StreamsGroupHeartbeatRes
     }
 }
 
-/// Refuses topics that a topology may not use, and those that the client may not see.
+/// Rejects a topology that uses Kafka's internal topics, invalid topic names, or topics that the
+/// client may not describe.
 fn check_topics(
     broker: &Broker,
     context: &RequestContext,
@@ -88,14 +90,14 @@ fn check_topics(
     let is_hidden = |topic: &&&str| {
         !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)
     };
-    // The audit log gets them all, not just the first.
+    // Check every topic, so that the audit log records all denials and not just the first.
     if topics.iter().filter(is_hidden).count() > 0 {
         return Err(Box::new(refused(ErrorCode::TopicAuthorizationFailed, None)));
     }
     Ok(())
 }
 
-/// All topics of a topology, each once.
+/// Returns the distinct topics of a topology.
 fn topics_of(topology: &Topology) -> Vec<&str> {
     let mut known = std::collections::BTreeSet::new();
     let topics = topology.subtopologies.iter().flat_map(|subtopology| {
@@ -107,7 +109,8 @@ fn topics_of(topology: &Topology) -> Vec<&str> {
     topics.map(String::as_str).filter(|topic| known.insert(*topic)).collect()
 }
 
-/// Has the missing internal topics created, or adds to their status why they are not.
+/// Starts creating the missing internal topics. If they cannot be created, adds the reason to the
+/// response status.
 fn create_topics(
     broker: &Broker,
     context: &RequestContext,

@@ -1,6 +1,7 @@
 //! StreamsGroupTopologyDescriptionUpdate (KIP-1331).
 //!
-//! Descriptions of topologies are stored by plugins, and this broker has none: no heartbeat asks for a description.
+//! Topology descriptions are stored by a plugin. This broker has no such plugin, so its heartbeat
+//! responses never request a description.
 
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;

@@ -1,6 +1,7 @@
 //! SyncGroup.
 //!
-//! v3: static members.  v5: protocol type and name are checked.
+//! - v3: static members
+//! - v5: the protocol type and name are validated
 
 use ottla_group_coordinator::{Body, Response};
 use ottla_security::acl::Operation;
@@ -28,7 +29,7 @@ pub(crate) async fn sync_group(
     let (group_id, body) = (request.group_id.clone(), Body::SyncGroup(request));
     match context.ask_group_if_allowed(broker, Operation::Read, &group_id, body).await {
         Ok(Response::SyncGroup(response)) => response,
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => refused(code),
     }
 }

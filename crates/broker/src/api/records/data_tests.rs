@@ -1,4 +1,4 @@
-//! Produce, Fetch and their look-ups, against a broker on a memory disk.
+//! Tests of Produce, Fetch and related lookups against a broker with an in-memory disk.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use super::produce::produce as append;
 use super::produce_appended::ProduceAnswer;
 use crate::fixture::{BROKER, Fixture, START_MS, batch, batch_with, context};
 
-/// A produce request of one partition.
+/// Builds a produce request for one partition.
 pub(super) fn produce_request(
     topic: &str,
     index: i32,
@@ -61,7 +61,7 @@ pub(super) fn only(response: &ProduceResponse) -> &PartitionProduceResponse {
     partition
 }
 
-/// Appends values and expects that to work.
+/// Appends values and asserts success.
 async fn put(fixture: &Fixture, topic: &str, values: &[&str]) -> i64 {
     let request = produce_request(topic, 0, -1, Some(batch(values)));
     let response = response(produce(fixture, 12, request).await);
@@ -70,7 +70,7 @@ async fn put(fixture: &Fixture, topic: &str, values: &[&str]) -> i64 {
     answer.base_offset
 }
 
-/// A fetch of partition 0 of topics, without a session.
+/// Builds a sessionless fetch for partition 0 of each topic.
 pub(super) fn fetch_request(topics: &[(&str, i64)]) -> FetchRequest {
     let topic = |(topic, fetch_offset): &(&str, i64)| FetchTopic {
         topic: (*topic).to_owned(),
@@ -89,7 +89,7 @@ pub(super) fn fetch_request(topics: &[(&str, i64)]) -> FetchRequest {
     }
 }
 
-/// Every answered partition with its topic and records.
+/// Returns every partition in the response with its topic and records.
 pub(super) fn parts(answer: &FetchAnswer) -> Vec<(String, PartitionData, Bytes)> {
     let mut parts = Vec::new();
     for topic in &answer.response.responses {
@@ -133,7 +133,7 @@ async fn produced_records_are_fetched() {
     assert_eq!((topic.as_str(), data.error_code), ("a", 0));
     assert_eq!((data.high_watermark, data.last_stable_offset, data.log_start_offset), (4, 4, 0));
     assert_eq!(data.aborted_transactions, None);
-    // Batches are whole, and the first one holds the offset that was asked for.
+    // Only complete batches are returned, and the first contains the requested offset.
     assert_eq!(offsets(records), [(0, 1), (2, 2), (3, 3)]);
 }
 
@@ -286,7 +286,7 @@ async fn acks_all_waits_for_replicas_until_the_time_out() {
     let answer = response(produce(&fixture, 9, request).await);
     assert_eq!(only(&answer).error_code, ErrorCode::RequestTimedOut.code());
     assert_eq!(only(&answer).base_offset, 0);
-    // The follower fetches the next offset: it has all records before, which commits them.
+    // By fetching the next offset, the follower confirms all earlier records, which commits them.
     let request = produce_request("a", 0, -1, Some(batch(&["y"])));
     let context_12 = context(12);
     let mut appended = append(&fixture.broker, &context_12, request).await;
@@ -299,7 +299,7 @@ async fn acks_all_waits_for_replicas_until_the_time_out() {
     assert_eq!(parts(&answer)[0].1.error_code, ErrorCode::NotLeaderOrFollower.code());
 }
 
-/// Told to send its records again, a producer that is not idempotent would have them written twice.
+/// A non-idempotent producer would write duplicates if it were told to retry.
 #[tokio::test(start_paused = true)]
 async fn former_leader_waits_a_moment_for_the_next_one_to_commit() {
     for (high_watermark, expected) in [(1, ErrorCode::None), (0, ErrorCode::NotLeaderOrFollower)] {
@@ -331,7 +331,7 @@ async fn too_few_replicas_in_sync_refuse_acks_all_only() {
     let mut fixture = Fixture::new();
     let configs = [("min.insync.replicas", "2")];
     fixture.create_replicated("a", 1, &configs, &[BROKER, 2], &[BROKER]);
-    // With one replica in all, one is enough.
+    // With a replication factor of 1, one in-sync replica is enough.
     fixture.create("alone", 1, &configs);
     for (topic, acks, expected) in [
         ("a", -1, ErrorCode::NotEnoughReplicas),
@@ -434,7 +434,7 @@ async fn fetches_exceed_limits_only_for_the_first_batch() {
     }
     let bytes = batch(&["0123456789"]).len();
     let count = |records: &Bytes| offsets(records).len();
-    // Partition limit, response limit, and how many batches of each topic come.
+    // Partition limit, response limit, and the expected number of batches per topic.
     let cases = [
         (1, 1 << 20, [1, 0]),
         (bytes, 1 << 20, [1, 1]),
@@ -466,7 +466,8 @@ async fn long_polls_end_by_time_or_with_enough_bytes() {
     let answer = fetch(&fixture.broker, &context(12), wait.clone()).await;
     assert_eq!(begun.elapsed(), Duration::from_millis(500));
     assert!(answer.slices.is_empty());
-    // One append is enough for one byte, two batches for more than one.
+    // One append satisfies a minimum of one byte. A minimum larger than one batch needs two
+    // appends.
     let bytes = i32::try_from(batch(&["x"]).len()).expect("small");
     for (min_bytes, appends) in [(1, 1), (bytes + 1, 2)] {
         let offset = fixture.partition("a", 0).log_offsets().expect("online").log_end;

@@ -1,7 +1,8 @@
 //! DeleteRecords, versions 0 to 2.
 //!
-//! Raises the log start offset and waits until every replica has done so. −1 means the high watermark.
-//! The new start is in the directory's checkpoint before the response, so a killed process does not bring records back.
+//! Advances the log start offset and waits until every replica has done the same. An offset of −1
+//! means the high watermark. The new log start offset is checkpointed before the response is sent,
+//! so deleted records do not reappear after a crash.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -70,7 +71,7 @@ pub(crate) async fn delete_records(
     }
     if !pending.is_empty() {
         let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-        // Partitions that are still incomplete keep their REQUEST_TIMED_OUT.
+        // Partitions that are still incomplete keep their `REQUEST_TIMED_OUT` error.
         let _ = tokio::time::timeout(timeout, follow(pending, &mut response)).await;
     }
     if !promised.is_empty() {
@@ -80,7 +81,8 @@ pub(crate) async fn delete_records(
     response
 }
 
-/// Writes the log start offsets to disk. Partitions of a directory that fails are answered with an error.
+/// Checkpoints the log start offsets. If a directory's checkpoint fails, its partitions get an
+/// error.
 async fn keep(
     broker: &Broker,
     promised: &[((usize, usize), usize)],
@@ -98,7 +100,7 @@ async fn keep(
     }
 }
 
-/// Each topic and partition once, with the last offset of the request.
+/// Merges duplicate topics and partitions. The last offset in the request wins.
 fn merged(topics: Vec<DeleteRecordsTopic>) -> Vec<DeleteRecordsTopic> {
     let mut merged: Vec<DeleteRecordsTopic> = Vec::with_capacity(topics.len());
     let mut places: HashMap<String, usize> = HashMap::new();

@@ -1,6 +1,6 @@
 //! DescribeProducers, version 0 (KIP-664).
 //!
-//! Lists the producers whose state a partition's log keeps.
+//! Lists the producers that have state in a partition's log.
 
 use ottla_metadata::topic_name;
 use ottla_security::acl::{Operation, ResourceType};
@@ -43,7 +43,8 @@ pub(crate) async fn describe_producers(
     DescribeProducersResponse { topics: topics.collect(), ..Default::default() }
 }
 
-/// The message for a refused topic: the reason for which it can't exist, or that of the error code.
+/// Returns the error message for a topic: why its name is invalid, or else the error code's default
+/// message.
 fn message(code: ErrorCode, topic: &str) -> String {
     topic_name::check(topic).err().unwrap_or_else(|| code.message().to_owned())
 }

@@ -1,4 +1,5 @@
-//! Produce to a topic whose records are acknowledged by the store.
+//! Tests of Produce to diskless topics, where records are acknowledged once they are in object
+//! storage.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::fixture::{Fixture, batch, metrics};
 
 const OUTAGE: Duration = Duration::from_secs(60);
 
-/// A broker with the new diskless topic `a`.
+/// Returns a broker with a new diskless topic `a`.
 fn diskless(bucket: &Bucket) -> Fixture {
     let mut fixture = Fixture::new();
     bucket.attach_all(fixture.partitions(), 1, &[]);

@@ -1,5 +1,5 @@
-//! The batches of a produce request. Each is looked at once: verification, checks and append share its
-//! header and its partition.
+//! The batches in a produce request. Each batch's header is parsed and its partition is looked up
+//! only once, then shared by transaction verification, validation and the append.
 
 use std::sync::Arc;
 
@@ -15,12 +15,12 @@ use super::produce_batch::{BatchHeader, first_header};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The first version that names topics by their id.
+/// First version that identifies topics by ID.
 pub(super) const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
 
-/// A topic of a produce request.
+/// A topic in a produce request.
 pub(super) struct IncomingTopic {
-    /// As the request has it: empty where it gives the id.
+    /// The name from the request, which is empty if the request uses topic IDs.
     pub name: String,
     pub topic_id: Uuid,
     /// The topic in the cluster's metadata, if the client may write to it.
@@ -31,17 +31,17 @@ pub(super) struct IncomingTopic {
 /// The records for one partition.
 pub(super) struct IncomingBatch {
     pub index: i32,
-    /// `None` for null.
+    /// `None` if the records field is null.
     pub bytes: Option<Bytes>,
-    /// The header of the first batch, `None` when there is no whole one.
+    /// The header of the first batch, or `None` if there is no complete batch.
     pub header: Result<Option<BatchHeader>, String>,
     /// `UNKNOWN_TOPIC_OR_PARTITION` means that the cluster has no such partition.
     pub partition: Result<Arc<Partition>, ErrorCode>,
-    /// The proof for the log that the transaction coordinator knows of the partition.
+    /// Evidence for the log that the coordinator has added the partition to the transaction.
     pub verification: Result<Verification, ErrorCode>,
 }
 
-/// Parses and looks up everything in a request.
+/// Parses the batch headers of a request and looks up its topics and partitions.
 pub(super) fn incoming(
     broker: &Broker,
     context: &RequestContext,
@@ -63,7 +63,7 @@ pub(super) fn incoming(
     topics.into_iter().map(topic).collect()
 }
 
-/// The topic that a request names, if the client may write to it.
+/// Looks up a requested topic and checks that the client may write to it.
 fn writable(
     broker: &Broker,
     context: &RequestContext,
@@ -94,7 +94,7 @@ impl IncomingBatch {
         let index = data.index;
         let bytes = match data.records {
             Some(Records::Bytes(bytes)) => Some(bytes),
-            // A request is made of bytes; slots only occur in responses.
+            // Requests always contain bytes. Slots occur only in responses.
             Some(Records::Slot { .. }) | None => None,
         };
         let header = bytes.as_deref().map_or(Ok(None), first_header);
@@ -115,7 +115,7 @@ impl IncomingBatch {
         }
     }
 
-    /// True when the cluster has the partition, and the client may write to it.
+    /// Returns true if the partition exists and the client may write to it.
     pub(super) fn is_known(&self) -> bool {
         !matches!(self.partition, Err(ErrorCode::UnknownTopicOrPartition))
     }

@@ -1,4 +1,4 @@
-//! Leaders and their endpoints, for clients that asked the wrong broker (KIP-951).
+//! Leader hints and endpoints for clients that sent a request to the wrong broker (KIP-951).
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub(super) struct Node {
     pub rack: Option<String>,
 }
 
-/// Collects the leaders that a response names.
+/// Collects the leaders that a response refers to.
 pub(super) struct Leaders<'a> {
     partitions: &'a ReplicaManager,
     image: &'a MetadataImage,
@@ -32,10 +32,11 @@ impl<'a> Leaders<'a> {
         Self { partitions, image, listener, nodes: BTreeMap::new() }
     }
 
-    /// The leader and its epoch. Notes the leader's endpoint for the response.
+    /// Returns the leader ID and epoch, and records the leader's endpoint for the response.
     ///
-    /// Without a leader both are −1, which omits the tagged field. librdkafka can crash on a response that has this field
-    /// with leader −1 next to the endpoint of another partition's leader (its issue 5280).
+    /// If there is no leader, both are −1, which omits the tagged field. librdkafka can crash on a
+    /// response that contains this field with leader −1 together with the endpoint of another
+    /// partition's leader (librdkafka issue 5280).
     pub(super) fn leader(&mut self, topic: &str, index: i32) -> (i32, i32) {
         let hosted = self.partitions.get(topic, index).map(|partition| partition.leader());
         let leader = hosted.or_else(|| {
@@ -57,7 +58,7 @@ impl<'a> Leaders<'a> {
         (id, epoch)
     }
 
-    /// The leader of a partition by its topic's id, for an error that sends the client there.
+    /// Looks up a partition's leader by topic ID if `code` is an error that redirects the client.
     pub(super) fn named(
         &mut self,
         code: ErrorCode,
@@ -70,7 +71,7 @@ impl<'a> Leaders<'a> {
         Some(self.leader(&topic.name, index))
     }
 
-    /// The noted brokers, by id.
+    /// Returns the recorded brokers, sorted by ID.
     pub(super) fn into_nodes(self) -> Vec<Node> {
         self.nodes.into_values().collect()
     }

@@ -1,11 +1,18 @@
 //! ListOffsets, versions 1 to 11.
 //!
-//! Answers from the leader only. −1 is the end of the readable records, −2 the start, −3 the record with the
-//! largest timestamp.
-//! v2: isolation level.  v4: leader epoch.  v5: OFFSET_NOT_AVAILABLE.  v7: −3.  v8: −4, local start.
-//! v9: −5, end of the tiered part.  v10: time limit.  v11: −6, start of what is not tiered yet.
+//! Only the leader serves clients. Timestamp −1 selects the end of the readable records, and −2 the
+//! log start offset.
 //!
-//! A client that asks for [`Rates`] gets them with each offset.
+//! - v2: isolation level
+//! - v4: leader epoch
+//! - v5: `OFFSET_NOT_AVAILABLE`
+//! - v7: −3, the record with the largest timestamp
+//! - v8: −4, the local log start offset
+//! - v9: −5, the last tiered offset
+//! - v10: timeout
+//! - v11: −6, the earliest offset that is pending upload
+//!
+//! A client that requests [`Rates`] receives them with each offset.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -25,9 +32,9 @@ use ottla_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The replica id of a consumer.
+/// The replica ID that identifies a consumer.
 const CONSUMER: i32 = -1;
-/// The replica id of a tool that may read from any replica.
+/// The replica ID that identifies a debugging tool, which may query any replica.
 const DEBUGGER: i32 = -2;
 
 /// The parameters that all partitions of the request share.
@@ -36,7 +43,7 @@ struct LookupParams {
     isolation: Option<Isolation>,
     only_from_leader: bool,
     tells_rates: bool,
-    /// The request's own limit for searches in remote storage.
+    /// The request's timeout for remote storage lookups.
     time_max: Option<Duration>,
 }
 
@@ -76,7 +83,7 @@ pub(crate) async fn list_offsets(
             let params = match (&params, named.get_mut(&(topic.name.as_str(), index))) {
                 _ if !may_describe => Err(ErrorCode::TopicAuthorizationFailed),
                 (None, _) => Err(ErrorCode::UnknownServerError),
-                // Later mentions of a partition are not answered again.
+                // A duplicate partition gets only one result.
                 (Some(_), Some(0) | None) => continue,
                 (Some(_), Some(count)) if *count > 1 => {
                     *count = 0;
@@ -85,7 +92,7 @@ pub(crate) async fn list_offsets(
                 (Some(params), Some(_)) => Ok(params),
             };
             let answer = answer(broker, &topic.name, partition, params);
-            // No other look-up ever waits.
+            // Only these lookups can have to wait.
             if partition.timestamp >= 0 || partition.timestamp == timestamp::MAX {
                 let at = (topics.len(), partitions.len());
                 searches.push(async move { (at, answer.await) });
@@ -99,7 +106,7 @@ pub(crate) async fn list_offsets(
             topics.push(ListOffsetsTopicResponse { name, partitions, ..Default::default() });
         }
     }
-    // KIP-1075: searches in remote storage run side by side.
+    // KIP-1075: remote storage lookups run concurrently.
     for ((topic, partition), answer) in join_all(searches).await {
         topics[topic].partitions[partition] = answer;
     }
@@ -167,7 +174,7 @@ async fn look_up(
     Ok(answer)
 }
 
-/// The first version that knows a special timestamp.
+/// Returns the first version that supports a special timestamp.
 fn first_version(special: i64) -> i16 {
     match special {
         timestamp::LATEST | timestamp::EARLIEST => 1,

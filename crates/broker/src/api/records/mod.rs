@@ -1,12 +1,16 @@
-//! Records of partitions: produced, fetched, found by time and epoch, deleted.
+//! APIs that produce, fetch and delete records, and look up offsets by timestamp or epoch.
 //!
 //! # Layout
-//! One file an API, named for the API.
-//! - `produce`: the request; `incoming_batch`: its batches; `produce_batch`: the header of one;
-//!   `produce_verify`: transactions are verified first; [`produce_appended`]: appended, not answered yet
-//! - [`fetch`]: records at once, or when there are enough; `read_replica`: the replica that a consumer should read from
-//! - [`share`]: records for share groups
-//! - `leaders`: current leaders, for requests that reach the wrong broker
+//! Each API has a file named after it.
+//! - `produce`: the Produce handler
+//! - `incoming_batch`: the batches in a produce request
+//! - `produce_batch`: batch header checks
+//! - `produce_verify`: transaction verification before the append
+//! - [`produce_appended`]: a request that has been appended and awaits its response
+//! - [`fetch`]: the Fetch handler, including long polling
+//! - `read_replica`: selects the replica that a consumer should read from
+//! - [`share`]: fetches and acknowledgments for share groups
+//! - `leaders`: leader hints for requests that reach the wrong broker
 #[cfg(test)]
 mod data_tests;
 mod delete_records;

@@ -1,8 +1,7 @@
 //! OffsetForLeaderEpoch, versions 2 to 4.
 //!
-//! Finds the ends of leader epochs, by which followers and consumers detect that their log and the
-//! leader's diverge (KIP-101, KIP-320).
-//! v3: replica id.
+//! Returns the end offsets of leader epochs, which followers and consumers use to detect divergence
+//! from the leader's log (KIP-101, KIP-320). Version 3 adds the replica ID.
 
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
@@ -15,13 +14,13 @@ use ottla_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResp
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Looks up the ends of leader epochs.
+/// Looks up the end offsets of leader epochs.
 pub(crate) async fn offset_for_leader_epoch(
     broker: &Broker,
     context: &RequestContext,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
-    // Followers ask as well as consumers.
+    // Both followers and consumers send this request.
     let is_node = context.may_on_cluster(broker, Operation::ClusterAction);
     let may_describe = |topic: &str| {
         is_node || context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)

@@ -1,9 +1,14 @@
 //! Produce, versions 3 to 13.
 //!
-//! Two stages: *appended*, when the records are in the log and their order is fixed, and *durable*, when
-//! as many replicas have them as `acks` asks for. A connection may append the next request before the
-//! previous one is durable.
-//! v5: log start offset.  v7: zstd.  v8: record errors.  v10: current leader.  v13: topic ids.
+//! A request passes through two stages. It is *appended* once its records are in the log and their
+//! order is fixed, and *durable* once as many replicas have them as `acks` requires. A connection
+//! can append its next request before the previous request is durable.
+//!
+//! - v5: log start offset
+//! - v7: zstd
+//! - v8: record errors
+//! - v10: current leader
+//! - v13: topic IDs
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry::{Occupied, Vacant};
@@ -26,11 +31,10 @@ use super::produce_verify::{verification_failure, verify_batches};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The client id of Kafka's own tools, which may write to internal topics.
+/// The client ID used by Kafka's own tools, which may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-/// Appends a request's records. Two requests that are handled one after the other have their records in
-/// that order.
+/// Appends a request's records. Records from consecutive calls are appended in call order.
 pub(crate) async fn produce(
     broker: &Broker,
     context: &RequestContext,
@@ -56,8 +60,9 @@ pub(crate) async fn produce(
     append_all(broker, context, acks, topics, appended)
 }
 
-/// Checks the request as a whole, as Kafka does before it looks at single partitions. `may_use_id` is true if the
-/// client may write with the request's transactional id.
+/// Runs the request-level checks that Kafka performs before it looks at individual partitions.
+/// `may_use_id` returns whether the client is authorized to write with the request's transactional
+/// ID.
 fn check_whole(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Result<(), Refusal> {
     let refusal = |code, message| Refusal { code, message, record_errors: Vec::new() };
     let mut has_null = false;
@@ -77,18 +82,19 @@ fn check_whole(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Resul
             Ok(_) => {}
         }
     }
-    // Apache Kafka stumbles over missing records and fails the whole request.
+    // Apache Kafka fails the whole request if a records field is null.
     if has_null { Err(refusal(ErrorCode::UnknownServerError, String::new())) } else { Ok(()) }
 }
 
-/// The partitions of a request that their leader does not serve yet.
+/// Returns the request's partitions that the leader is not serving yet.
 fn withheld(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Partition>> {
     let batches = topics.iter().flat_map(|topic| &topic.batches);
     batches.filter_map(|batch| batch.partition.as_ref().ok()).filter(|each| each.is_withheld())
 }
 
-/// Waits a moment for partitions that are taken over from the store. A new diskless topic would refuse its first records
-/// otherwise, and might take the next ones before those come again.
+/// Waits briefly for partitions that are being recovered from object storage. Otherwise a new
+/// diskless topic would reject its first records, and could accept later records before the first
+/// are retried.
 async fn wait_for_take_overs(topics: &[IncomingTopic], timeout_ms: i32) {
     let begun = Instant::now();
     let time_max = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
@@ -99,7 +105,7 @@ async fn wait_for_take_overs(topics: &[IncomingTopic], timeout_ms: i32) {
     }
 }
 
-/// The response that refuses everything.
+/// Builds a response with the same error for every partition.
 fn refused(topics: &[IncomingTopic], refusal: &Refusal) -> ProduceResponse {
     let message = (!refusal.message.is_empty()).then_some(&refusal.message);
     let partition = |batch: &IncomingBatch| PartitionProduceResponse {
@@ -155,8 +161,8 @@ struct Entry {
     batch: IncomingBatch,
 }
 
-/// Prepares the response, with errors where there is nothing to append, and lists the batches to append.
-/// A partition that is named twice is appended and answered once, with its last records.
+/// Prepares the response, with errors for invalid batches, and lists the batches to append. If a
+/// partition is listed twice, only its last records are appended and it gets one result.
 fn sort_out(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<Entry>) {
     let mut response = ProduceResponse::default();
     let mut entries: Vec<Entry> = Vec::new();
@@ -198,7 +204,7 @@ fn sort_out(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<E
     (response, entries)
 }
 
-/// Each topic once, however often the request names it.
+/// Merges duplicate topic entries.
 fn merged(topics: Vec<IncomingTopic>) -> Vec<IncomingTopic> {
     if topics.len() < 2 {
         return topics;
@@ -218,7 +224,8 @@ fn merged(topics: Vec<IncomingTopic>) -> Vec<IncomingTopic> {
     merged
 }
 
-/// Checks that there is one batch, of magic 2 and with a codec that the request's version allows.
+/// Checks that there is exactly one batch, with magic 2 and a codec that the request version
+/// allows.
 fn check_batch(version: i16, batch: &IncomingBatch) -> Result<(), ErrorCode> {
     if !batch.is_known() {
         return Err(ErrorCode::UnknownTopicOrPartition);
@@ -272,7 +279,7 @@ fn count_failure(counters: &Counters, failure: &AppendFailure, bytes: usize) {
         code if is_expected(code) => {}
         code => {
             Counters::add(&counters.failed_produce_requests, 1);
-            tracing::debug!(?code, reason = %failure.message, "produced records refused");
+            tracing::debug!(?code, reason = %failure.message, "rejected produced records");
         }
     }
 }

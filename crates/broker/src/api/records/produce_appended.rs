@@ -1,7 +1,7 @@
-//! A produce request whose records are in the log, until it is answered.
+//! Tracks a produce request from its append until its response.
 //!
-//! Records that are durable at once are answered at once. All others wait for the high watermark, the
-//! journal or a flush, and are woken by them; a wait may be dropped and begun again.
+//! If the records are already durable, the response is immediate. Otherwise the request waits to be
+//! woken by the high watermark, the write-ahead log (WAL) or a flush. The wait is cancel-safe.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +24,9 @@ use crate::broker::Broker;
 #[derive(Debug)]
 pub(crate) enum ProduceAnswer {
     Response(ProduceResponse),
-    /// `acks=0` and all went well.
+    /// An `acks=0` request succeeded, so there is no response.
     Silent,
-    /// `acks=0` and something failed, which only a closed connection can say to the producer.
+    /// An `acks=0` request failed. Closing the connection is the only way to tell the producer.
     Close(String),
 }
 
@@ -43,16 +43,16 @@ struct UnacknowledgedAppend {
     at: ResponseIndex,
     partition: Arc<Partition>,
     appended: Appended,
-    /// End of the wait for the next leader, once another broker leads.
+    /// Deadline for the new leader to commit the records. Set when this broker loses leadership.
     handover_ends: Option<Instant>,
 }
 
-/// Time for which a former leader waits until the next one has committed its copy of the records. After an error the
-/// producer would send them again, and unless it is idempotent they would be written twice.
+/// How long a former leader waits for the new leader to commit its copy of the records. An error
+/// would make the producer retry, which creates duplicates unless the producer is idempotent.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl UnacknowledgedAppend {
-    /// True once the records are as safe as `acks` asks.
+    /// Returns true once the records are as durable as `acks` requires.
     fn is_acknowledged(&mut self, acks: i16) -> Result<bool, ErrorCode> {
         let outcome = self.partition.is_acknowledged(&self.appended, acks);
         if outcome != Err(ErrorCode::NotLeaderOrFollower)
@@ -66,7 +66,7 @@ impl UnacknowledgedAppend {
     }
 }
 
-/// Waits until records of the broker itself are as safe as those of a producer with `acks=all`.
+/// Waits until records that the broker itself appended are replicated, as with `acks=all`.
 pub(crate) async fn replicated(
     partition: Arc<Partition>,
     appended: Appended,
@@ -90,12 +90,12 @@ pub(crate) struct PendingProduce {
     response: ProduceResponse,
     unacknowledged: Vec<UnacknowledgedAppend>,
     timeout: Duration,
-    /// The end of waiting; set with the first append that has to wait.
+    /// Set by the first append that has to wait.
     deadline: Option<Instant>,
 }
 
 impl PendingProduce {
-    /// A produce request before its first append.
+    /// Creates the state of a request that has no appends yet.
     pub(super) fn new(acks: i16, version: i16, timeout_ms: i32) -> PendingProduce {
         PendingProduce {
             acks,
@@ -107,7 +107,8 @@ impl PendingProduce {
         }
     }
 
-    /// Sets the response, which holds for every partition without a noted outcome.
+    /// Sets the initial response, which applies to every partition whose outcome is not recorded
+    /// later.
     pub(super) fn answered_with(self, response: ProduceResponse) -> PendingProduce {
         PendingProduce { response, ..self }
     }
@@ -116,7 +117,7 @@ impl PendingProduce {
         &mut self.response.responses[at.topic].partition_responses[at.partition]
     }
 
-    /// Notes the outcome of one partition's append.
+    /// Records the outcome of one partition's append.
     pub(super) fn note(
         &mut self,
         at: ResponseIndex,
@@ -129,9 +130,10 @@ impl PendingProduce {
                 answer.base_offset = appended.base_offset;
                 answer.log_append_time_ms = appended.log_append_time_ms;
                 answer.log_start_offset = appended.log_start_offset;
-                // With acks=0 wait too while the disk is behind: unflushed data must stay bounded.
+                // Even `acks=0` waits while the disk is lagging, to keep unflushed data bounded.
                 let waits = acks != 0 || partition.is_behind();
-                // One replica and no flush to wait for: durable already, in most cases.
+                // With a single replica and no flush to wait for, the append is usually durable
+                // already.
                 if waits && partition.is_acknowledged(&appended, acks) != Ok(true) {
                     self.deadline.get_or_insert_with(|| Instant::now() + self.timeout);
                     let handover_ends = None;
@@ -158,7 +160,7 @@ impl PendingProduce {
         }
     }
 
-    /// True unless the producer wants no response.
+    /// Returns true if the producer expects a response.
     pub(crate) fn is_acknowledged(&self) -> bool {
         self.acks != 0
     }
@@ -168,17 +170,17 @@ impl PendingProduce {
         self.response.throttle_time_ms = throttle_time_ms;
     }
 
-    /// True when there is nothing to wait for.
+    /// Returns true if there is nothing left to wait for.
     pub(crate) fn is_settled(&self) -> bool {
         self.unacknowledged.is_empty()
     }
 
-    /// True while a disk is so far behind that its producers should wait before they send more.
+    /// Returns true while a disk is lagging so much that producers should pause.
     pub(crate) fn is_behind(&self) -> bool {
         self.unacknowledged.iter().any(|each| each.partition.is_behind())
     }
 
-    /// Takes out every append that is durable or has failed; true when none is left.
+    /// Removes every append that is durable or has failed. Returns true if none remain.
     pub(crate) fn settle(&mut self) -> bool {
         let mut unacknowledged = std::mem::take(&mut self.unacknowledged);
         unacknowledged.retain_mut(|each| match each.is_acknowledged(self.acks) {
@@ -192,14 +194,14 @@ impl PendingProduce {
         self.unacknowledged.is_empty()
     }
 
-    /// Waits until the records are as safe as `acks` asks, or the request's time is over. May be dropped
-    /// and called again.
+    /// Waits until the records are as durable as `acks` requires or the request times out. The
+    /// future is cancel-safe.
     pub(crate) async fn settled(&mut self) {
         let Some(deadline) = self.deadline else { return };
         while !self.settle() {
             let waiter = Waiter::for_commit();
             let _joined: Vec<Registration> = self.join(&waiter);
-            // An append that became durable before the waiter had joined did not wake it.
+            // An append that became durable before the waiter registered would not have woken it.
             if self.settle() {
                 return;
             }
@@ -230,7 +232,7 @@ impl PendingProduce {
         }
     }
 
-    /// The answer, once everything is settled. `listener` is where the request came in.
+    /// Builds the outcome of a settled request. `listener` is the listener that received it.
     pub(crate) fn answer(&mut self, broker: &Broker, listener: &str) -> ProduceAnswer {
         assert!(self.is_settled(), "only a settled request is answered");
         if self.acks == 0 {
@@ -240,7 +242,7 @@ impl PendingProduce {
         ProduceAnswer::Response(std::mem::take(&mut self.response))
     }
 
-    /// Names the current leaders of partitions that other brokers lead (KIP-951).
+    /// Adds leader hints for partitions that are led by other brokers (KIP-951).
     fn name_leaders(&mut self, broker: &Broker, listener: &str) {
         if self.version < 10 {
             return;
@@ -302,7 +304,7 @@ impl PendingProduce {
     }
 }
 
-/// The answer for a partition whose records were not appended.
+/// Builds the result for a partition whose records were not appended.
 pub(super) fn failed(index: i32, code: ErrorCode) -> PartitionProduceResponse {
     PartitionProduceResponse {
         index,
@@ -314,7 +316,8 @@ pub(super) fn failed(index: i32, code: ErrorCode) -> PartitionProduceResponse {
     }
 }
 
-/// Failures that happen in a healthy cluster: not counted, and answered without the log start offset.
+/// Returns true for errors that also occur in a healthy cluster. They do not count as failed
+/// requests, and their results omit the log start offset.
 pub(super) fn is_expected(code: ErrorCode) -> bool {
     matches!(
         code,

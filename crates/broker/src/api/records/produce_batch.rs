@@ -1,13 +1,13 @@
-//! The header of a produced batch, as far as it is needed before the append validates the whole.
+//! Parses the batch header fields that are needed before the append validates the full batch.
 //!
-//! Reads lengths as Kafka's iterator over batches does: a truncated batch counts as none, an impossible
-//! length or magic is corrupt.
+//! Lengths are interpreted as in Kafka's batch iterator: a truncated batch is treated as absent,
+//! and an invalid length or magic as corrupt.
 
 use ottla_wire::records::{CompressionType, ProducerEpoch};
 
-/// Base offset and length, which precede a batch of any magic.
+/// Size of the base offset and length fields, which start a batch in every format version.
 const OVERHEAD_BYTES: usize = 12;
-/// Size of the smallest message of magic 0, without offset and length.
+/// Size of the smallest magic 0 message, excluding the offset and length fields.
 const LENGTH_MIN: i32 = 14;
 const MAGIC_AT: usize = 16;
 const ATTRIBUTES_AT: usize = 21;
@@ -17,9 +17,9 @@ const PRODUCER_END: usize = 57;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchHeader {
     pub magic: i8,
-    /// Size in bytes, base offset and length included.
+    /// Size in bytes, including the base offset and length fields.
     pub len: usize,
-    /// `None` for an unknown codec; validation refuses it later.
+    /// `None` for an unknown codec, which validation rejects later.
     pub compression: Option<CompressionType>,
     pub is_transactional: bool,
     /// The producer of a transactional batch, if it has one.
@@ -48,10 +48,10 @@ impl TransactionalProducer {
     }
 }
 
-/// The header of the first batch; `None` when the batch is truncated.
+/// Parses the header of the first batch. Returns `None` if the batch is truncated.
 ///
 /// # Errors
-/// Kafka's message for an impossible length or magic.
+/// Returns Kafka's error message if the length or magic is invalid.
 pub(super) fn first_header(records: &[u8]) -> Result<Option<BatchHeader>, String> {
     let Some(length) = records.get(8..OVERHEAD_BYTES) else { return Ok(None) };
     let length = i32::from_be_bytes(length.try_into().expect("four bytes"));

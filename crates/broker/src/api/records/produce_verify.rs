@@ -1,6 +1,8 @@
-//! Verifies the first batches of a transaction with its coordinator before they are appended (KIP-890).
+//! Verifies a transaction's first batch in each partition with the coordinator before it is
+//! appended (KIP-890).
 //!
-//! Produce v11: the client knows TRANSACTION_ABORTABLE.  v12: producing adds the partition to the transaction.
+//! From Produce version 11, clients understand `TRANSACTION_ABORTABLE`. From version 12, producing
+//! to a partition implicitly adds it to the transaction.
 
 use std::collections::BTreeSet;
 
@@ -25,10 +27,12 @@ fn client_support(version: i16) -> ClientSupport {
     }
 }
 
-/// Verifies every transactional batch whose partition this broker leads, and notes the outcome in it.
+/// Verifies every transactional batch whose partition this broker leads, and stores the outcome in
+/// the batch.
 ///
 /// # Errors
-/// The batches are those of several producers: nothing of the request is appended.
+/// Fails if the batches come from more than one producer. Nothing in the request is appended in
+/// that case.
 pub(super) async fn verify_batches(
     broker: &Broker,
     version: i16,
@@ -72,7 +76,8 @@ fn to_verify(batch: &IncomingBatch) -> Option<Wanted<'_>> {
     Some(Wanted { partition, base_sequence: transaction.base_sequence })
 }
 
-/// The coordinator's error as a producer understands it: older ones know none of its retriable errors.
+/// Maps a coordinator error to an error that the producer can handle. Older producers do not expect
+/// the coordinator's retriable errors in a produce response.
 pub(super) fn verification_failure(version: i16, code: ErrorCode) -> AppendFailure {
     let knows_concurrent = client_support(version) == ClientSupport::ImplicitPartitions;
     let with_message =

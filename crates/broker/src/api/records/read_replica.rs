@@ -1,12 +1,13 @@
-//! Pure. The replica that a consumer should read from (KIP-392), by Kafka's `RackAwareReplicaSelector`: the leader if it is
-//! in the consumer's rack or no follower is, else the follower there that has most.
+//! Selects the replica that a consumer should read from (KIP-392), following Kafka's
+//! `RackAwareReplicaSelector`. The leader is selected if it is in the consumer's rack or if no
+//! follower is. Otherwise the most caught-up follower in that rack is selected. Performs no I/O.
 
 use std::cmp::Reverse;
 
 use ottla_metadata::MetadataImage;
 use ottla_replicas::ReadableFollower;
 
-/// A consumer that may read from its rack.
+/// The inputs to rack-aware replica selection for one consumer.
 #[derive(Clone, Copy)]
 pub(super) struct Selection<'a> {
     pub image: &'a MetadataImage,
@@ -16,7 +17,7 @@ pub(super) struct Selection<'a> {
 }
 
 impl Selection<'_> {
-    /// The follower to read from; `None` for the leader.
+    /// Returns the follower to read from, or `None` to read from the leader.
     pub fn choose(&self, leader: i32, followers: &[ReadableFollower]) -> Option<i32> {
         if self.is_near(leader) {
             return None;
@@ -63,7 +64,7 @@ mod tests {
         image
     }
 
-    /// Preferred replica and records of a fetch from a rack.
+    /// Fetches from a rack. Returns the preferred replica and whether there were records.
     async fn fetched(fixture: &Fixture, rack: &str) -> (i32, bool) {
         let partition = FetchPartition { partition_max_bytes: 1_000, ..FetchPartition::default() };
         let topic = FetchTopic {

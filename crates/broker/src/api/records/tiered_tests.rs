@@ -1,4 +1,4 @@
-//! Fetch and ListOffsets of records that are in remote storage only.
+//! Tests of Fetch and ListOffsets for records that exist only in remote storage.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use super::data_tests::{fetch_request, offsets, parts};
 use super::{fetch, list_offsets};
 use crate::fixture::{Fixture, START_MS, append, batch, context, metrics};
 
-/// A broker whose topic `a` has 20 records, and its local log start. Record 5 is the youngest.
+/// Returns a broker whose topic `a` has 20 records, and the local log start offset. Record 5 has
+/// the largest timestamp.
 async fn tiered(bucket: &Bucket) -> (Fixture, i64) {
     let mut fixture = Fixture::new();
     bucket.attach(fixture.partitions(), &[]);
@@ -31,7 +32,7 @@ async fn tiered(bucket: &Bucket) -> (Fixture, i64) {
     (fixture, local_start)
 }
 
-/// The error and the base offsets of each partition.
+/// Returns the error code and batch base offsets of each partition.
 async fn fetched(fixture: &Fixture, request: FetchRequest) -> Vec<(i16, Vec<i64>)> {
     let answer = fetch(&fixture.broker, &context(12), request).await;
     let bases = |records: &[u8]| offsets(records).into_iter().map(|(base, _)| base).collect();

@@ -1,9 +1,10 @@
 //! InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
-//! ReadShareGroupStateSummary: what brokers ask of the share coordinators here.
+//! ReadShareGroupStateSummary: the requests that brokers send to this broker's share coordinators.
 //!
-//! WriteShareGroupState and ReadShareGroupStateSummary v1: number of completed deliveries.
+//! Version 1 of WriteShareGroupState and ReadShareGroupStateSummary adds the delivery-complete
+//! count.
 //!
-//! As in Kafka they are answered whatever the level of `share.version` is.
+//! As in Kafka, these APIs work regardless of the `share.version` level.
 
 use ottla_security::acl::Operation;
 use ottla_share_coordinator::StateRequest;

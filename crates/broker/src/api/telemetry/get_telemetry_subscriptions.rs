@@ -1,7 +1,8 @@
 //! GetTelemetrySubscriptions.
 //!
-//! A client without an instance id is given one. It may ask once in an interval, and at once after a change of the
-//! subscriptions or a push that named an old one.
+//! A client without an instance ID is assigned one. A client may send this request once per push
+//! interval, or immediately after the subscriptions change or after a push with a stale
+//! subscription ID.
 
 use ottla_wire::Uuid;
 use ottla_wire::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
@@ -12,7 +13,7 @@ use crate::broker::Broker;
 use crate::metrics::clients::Client;
 use crate::request::RequestContext;
 
-/// Clients take the first codec that they know.
+/// In order of preference. Clients use the first codec that they support.
 const CODECS: [CompressionType; 4] =
     [CompressionType::Zstd, CompressionType::Lz4, CompressionType::Gzip, CompressionType::Snappy];
 
@@ -47,7 +48,8 @@ pub(crate) fn get_telemetry_subscriptions(
 fn new_instance_id(random: &dyn Random) -> Uuid {
     let mut bytes = [0; 16];
     random.fill(&mut bytes);
-    // Its text then begins with a letter, never with a dash that a command line would take for an option.
+    // This makes the ID's string form start with a letter, never with a dash that would be parsed
+    // as a command-line option.
     bytes[0] &= 0x7f;
     Uuid::from_random(bytes)
 }

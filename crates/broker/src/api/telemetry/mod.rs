@@ -1,4 +1,4 @@
-//! APIs by which clients push their metrics (KIP-714). They need no permission.
+//! The client telemetry APIs (KIP-714). They require no authorization.
 mod get_telemetry_subscriptions;
 mod push_telemetry;
 

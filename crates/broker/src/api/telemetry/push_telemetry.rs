@@ -1,7 +1,7 @@
 //! PushTelemetry.
 //!
-//! Any broker takes a push, also one that the client has not asked for its subscription. The answer never waits for a
-//! collector.
+//! Any broker accepts a push, even if the client got its subscription from a different broker. The
+//! response never waits for a collector.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{PushTelemetryRequest, PushTelemetryResponse};

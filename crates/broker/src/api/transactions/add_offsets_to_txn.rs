@@ -1,7 +1,9 @@
 //! AddOffsetsToTxn, versions 0 to 4.
 //!
-//! Adds a group's partition of `__consumer_offsets` to a transaction that is about to commit offsets.
-//! v2: PRODUCER_FENCED.  v4: TRANSACTION_ABORTABLE.
+//! Adds a group's `__consumer_offsets` partition to a transaction that is about to commit offsets.
+//!
+//! - v2: `PRODUCER_FENCED`
+//! - v4: `TRANSACTION_ABORTABLE`
 
 use std::collections::BTreeSet;
 
@@ -33,7 +35,7 @@ pub(crate) async fn add_offsets_to_txn(
     if !context.is_allowed(broker, Operation::Read, ResourceType::Group, &request.group_id) {
         return answer(ErrorCode::GroupAuthorizationFailed);
     }
-    // The partition of a group is known before its topic exists.
+    // A group's partition can be computed even before the offsets topic exists.
     let index = broker.groups.partition_of(&request.group_id).unwrap_or_else(|| {
         partition_for(&request.group_id, broker.settings().offsets_partitions.max(1))
     });
@@ -51,10 +53,11 @@ async fn add(broker: &Broker, request: AddOffsetsToTxnRequest, index: i32) -> Er
         producer_epoch: request.producer_epoch,
     };
     let partitions = Partitions::from([(OFFSETS_TOPIC.to_owned(), BTreeSet::from([index]))]);
-    // Clients of transaction.version 2 do not send this request: the commit itself adds the partition.
+    // Clients using `transaction.version` 2 do not send this request, because the offset commit
+    // adds the partition.
     let body = Body::AddPartitions { producer, partitions, client_version: 0 };
     match ask(broker, &transactional_id, body).await {
         Ok(Response::Added(code)) | Err(code) => code,
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }

@@ -1,9 +1,11 @@
 //! AddPartitionsToTxn, versions 0 to 5.
 //!
-//! v2: PRODUCER_FENCED.  v4: many transactions, and only verifying (KIP-890), for brokers.  v5: TRANSACTION_ABORTABLE.
+//! - v2: `PRODUCER_FENCED`
+//! - v4: sent by brokers; multiple transactions and verify-only mode (KIP-890)
+//! - v5: `TRANSACTION_ABORTABLE`
 //!
-//! All partitions of a transaction are added, or none is. Before v4 the sender is a client, which may not
-//! add partitions of internal topics.
+//! Either all of a transaction's requested partitions are added or none are. Versions before 4 come
+//! from clients, which may not add partitions of internal topics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,14 +28,14 @@ use crate::broker::Broker;
 use crate::internal_topics::is_internal;
 use crate::request::RequestContext;
 
-/// Time for the transactions of a broker's request to be recorded. It is short, since produce requests of other clients
-/// wait behind the request. What takes longer is refused, and asked for again.
+/// Timeout for each transaction in a broker's request. It is short because other clients' produce
+/// requests are queued behind this request. A transaction that times out gets a retriable error.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 const FIRST_VERSION_WITH_FENCED: i16 = 2;
 const FIRST_VERSION_WITH_TRANSACTIONS: i16 = 4;
 
-/// A code for each partition, by topic.
+/// An error code for each partition, by topic.
 type Codes = BTreeMap<String, BTreeMap<i32, ErrorCode>>;
 
 pub(crate) async fn add_partitions_to_txn(
@@ -75,8 +77,8 @@ pub(crate) async fn add_partitions_to_txn(
     AddPartitionsToTxnResponse { results_by_transaction, ..AddPartitionsToTxnResponse::default() }
 }
 
-/// The code for a transaction that takes long. Older clients, for which partitions are only verified, do not expect that a
-/// transaction is changing.
+/// Returns the error for a transaction that timed out. Older clients, whose partitions are only
+/// verified, do not expect `CONCURRENT_TRANSACTIONS`.
 fn late(verify_only: bool) -> ErrorCode {
     match verify_only {
         true => ErrorCode::CoordinatorLoadInProgress,
@@ -84,7 +86,7 @@ fn late(verify_only: bool) -> ErrorCode {
     }
 }
 
-/// The sender: a client for itself, or a broker for the clients that produce to it.
+/// The sender of the request: a client, or a broker acting on behalf of its producers.
 #[derive(Clone, Copy)]
 enum Sender<'a> {
     Client(&'a RequestContext),
@@ -93,9 +95,9 @@ enum Sender<'a> {
 
 /// The outcome of one transaction.
 enum Answer {
-    /// One code for every partition.
+    /// The same error code for all partitions.
     All(ErrorCode),
-    /// A code for each partition.
+    /// A separate error code for each partition.
     Each(Codes),
 }
 
@@ -130,11 +132,12 @@ async fn one(
     match ask(broker, &transaction.transactional_id, body).await {
         Ok(Response::Verified(codes)) => Answer::Each(codes),
         Ok(Response::Added(code)) | Err(code) => Answer::All(code),
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }
 
-/// The codes of partitions that can't be added; nothing is added then.
+/// Returns per-partition errors if any partition cannot be added. No partition is added in that
+/// case.
 fn refused(broker: &Broker, sender: Sender<'_>, partitions: &Partitions) -> Option<Codes> {
     let image = broker.image();
     let may_write = |topic: &str, count| match sender {
@@ -163,7 +166,7 @@ fn refused(broker: &Broker, sender: Sender<'_>, partitions: &Partitions) -> Opti
     codes.values().flat_map(BTreeMap::values).any(is_refusal).then_some(codes)
 }
 
-/// Gives every partition of the request the same code.
+/// Builds the per-partition results, translating each error code with `spoken`.
 fn results(
     answer: Answer,
     asked: &[AddPartitionsToTxnTopic],

@@ -1,4 +1,4 @@
-//! Transactional producers on one broker, request by request.
+//! Request-level tests of transactional producers on a single broker.
 
 use ottla_log::Isolation;
 use ottla_wire::ErrorCode;
@@ -31,7 +31,7 @@ const ID: &str = "payments";
 struct Client {
     producer_id: i64,
     epoch: i16,
-    /// By partition of the one topic.
+    /// The next sequence number for each partition of the test topic.
     sequences: [i32; 2],
 }
 
@@ -145,7 +145,7 @@ impl Client {
             let answer =
                 api::transactions::txn_offset_commit(broker, &context, request.clone()).await;
             match code(answer.topics[0].partitions[0].error_code) {
-                // The coordinator of the group may be loading yet.
+                // The group coordinator may still be loading.
                 ErrorCode::CoordinatorLoadInProgress => tokio::task::yield_now().await,
                 code => return code,
             }
@@ -249,7 +249,7 @@ async fn transactions_begin_while_the_previous_one_completes() {
     let fixture = fixture();
     let mut client = init(&fixture).await;
     for round in 0..60 {
-        // Its markers arrive between the verification of the partitions and the append.
+        // The previous transaction's markers arrive between partition verification and the append.
         assert_eq!(client.commit_offset(&fixture, 5, round).await, ErrorCode::None, "{round}");
         assert_eq!(client.produce(&fixture, 12, 0).await, ErrorCode::None, "{round}");
         assert_eq!(client.end(&fixture, 5, true).await, ErrorCode::None, "{round}");
@@ -308,7 +308,8 @@ async fn older_clients_must_add_partitions_first() {
     assert_eq!((offset(&fixture, true).await, readable(&fixture, 0)), (Ok(5), 2));
 }
 
-/// A follower of `__transaction_state` hangs. Producers of Kafka 3.x would end with CONCURRENT_TRANSACTIONS.
+/// A follower of `__transaction_state` hangs. Kafka 3.x producers would treat
+/// `CONCURRENT_TRANSACTIONS` as fatal.
 #[tokio::test(start_paused = true)]
 async fn partitions_that_are_verified_late_have_a_coordinator_that_loads() {
     let mut fixture = Fixture::new();
@@ -421,7 +422,7 @@ async fn existing_transactions_are_listed() {
     assert_eq!(none.unknown_state_filters, ["Sleeping"]);
 }
 
-/// A line of the page of metrics.
+/// Returns one metric from the metrics page.
 async fn metric(fixture: &Fixture, name: &str) -> String {
     let page = crate::fixture::metrics(fixture).await;
     let line = page.lines().find_map(|line| line.strip_prefix(&format!("{name} ")));

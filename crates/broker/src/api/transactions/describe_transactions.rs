@@ -1,6 +1,6 @@
 //! DescribeTransactions, version 0 (KIP-664).
 //!
-//! Topics that the client may not describe are left out.
+//! Topics that the client may not describe are omitted.
 
 use futures_util::stream::{self, StreamExt};
 use ottla_security::acl::{Operation, ResourceType};
@@ -13,7 +13,8 @@ use super::transaction_call::{ask, is_allowed};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Ids that coordinators are asked for at a time. They may wait for a commit, together.
+/// Maximum number of concurrent coordinator lookups. A lookup can wait for a commit, so running
+/// them concurrently overlaps the waits.
 const AT_ONCE_MAX: usize = 1_000;
 
 /// Describes the state of each transactional id in the request.
@@ -45,7 +46,7 @@ async fn describe(
             });
             state
         }
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => TransactionState {
             error_code: code.code(),
             transactional_id,

@@ -1,7 +1,9 @@
 //! EndTxn, versions 0 to 5.
 //!
-//! v2: PRODUCER_FENCED.  v4: TRANSACTION_ABORTABLE.  v5: the end of a transaction raises its producer's
-//! epoch, which the response holds (KIP-890).
+//! - v2: `PRODUCER_FENCED`
+//! - v4: `TRANSACTION_ABORTABLE`
+//! - v5: ending a transaction bumps the producer epoch, and the response contains the new epoch
+//!   (KIP-890)
 
 use ottla_security::acl::Operation;
 use ottla_transaction_coordinator::{Body, EPOCH_PER_TRANSACTION, Producer, Response};
@@ -38,7 +40,7 @@ pub(crate) async fn end_txn(
     let ended = match ask(broker, &request.transactional_id, body).await {
         Ok(Response::Producer(ended)) => ended,
         Err(code) => Err(code),
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
     };
     let (code, producer) = match ended {
         Ok(producer) => (ErrorCode::None, producer),

@@ -1,8 +1,11 @@
 //! InitProducerId, versions 0 to 6.
 //!
-//! Gives an idempotent producer a new id, a transactional one the id and epoch of its coordinator.
-//! v3: producer id and epoch, to continue with an id (KIP-360).  v4: PRODUCER_FENCED.  v6: two-phase
-//! commit (KIP-939).
+//! An idempotent producer gets a new producer ID. A transactional producer gets its ID and epoch
+//! from its coordinator.
+//!
+//! - v3: the current producer ID and epoch, so that a producer can keep its ID (KIP-360)
+//! - v4: `PRODUCER_FENCED`
+//! - v6: two-phase commit (KIP-939)
 
 use ottla_security::acl::Operation;
 use ottla_transaction_coordinator::request::InitProducerId;
@@ -17,7 +20,7 @@ use crate::request::RequestContext;
 
 const FIRST_VERSION_WITH_FENCED: i16 = 4;
 
-/// Answers with the new producer id and epoch.
+/// Returns the new producer ID and epoch.
 pub(crate) async fn init_producer_id(
     broker: &Broker,
     context: &RequestContext,
@@ -48,8 +51,8 @@ pub(crate) async fn init_producer_id(
     }
 }
 
-/// The error for a client that may not have a producer id. Without a transaction one is given to clients that may write
-/// to any topic (KIP-679).
+/// Returns an authorization error if the client may not get a producer ID. For a non-transactional
+/// producer, Write permission on at least one topic is enough (KIP-679).
 fn refusal(
     broker: &Broker,
     context: &RequestContext,
@@ -65,7 +68,8 @@ fn refusal(
     (!is_allowed).then_some(ErrorCode::TransactionalIdAuthorizationFailed)
 }
 
-/// The producer's new id and epoch, and those of the prepared transaction that was kept for it.
+/// The producer's new ID and epoch, plus the ID and epoch of its prepared transaction if that was
+/// kept.
 struct Initialized {
     producer: ProducerEpoch,
     ongoing: ProducerEpoch,
@@ -104,6 +108,6 @@ async fn producer(
     match ask(broker, &transactional_id, body).await? {
         Response::Producer(answer) => answer.map(Initialized::from),
         Response::Kept { producer, ongoing } => Ok(Initialized { producer, ongoing }),
-        other => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        other => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }

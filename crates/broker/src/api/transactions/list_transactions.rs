@@ -1,8 +1,9 @@
-//! ListTransactions: the transactions that this broker coordinates (KIP-664).
+//! ListTransactions: lists the transactions that this broker coordinates (KIP-664).
 //!
-//! v1: a filter by duration.  v2: a pattern for transactional ids.
+//! - v1: filter by duration
+//! - v2: filter by transactional ID pattern
 //!
-//! A client sees the transactions whose ids it may describe.
+//! A client sees only the transactional IDs that it may describe.
 
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_transaction_coordinator::{Body, Response, listing_without_coordinator};
@@ -19,12 +20,13 @@ pub(crate) async fn list_transactions(
     let mut response = listing_without_coordinator(&request);
     for answer in broker.transactions.ask_all(|| Body::List(request.clone()).into()).await {
         match answer {
-            // Every coordinator reports an invalid request.
+            // Each coordinator would repeat the same validation errors, so only the states are
+            // merged.
             Ok(Response::Listed(part)) => {
                 response.transaction_states.extend(part.transaction_states);
             }
-            Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
-            // An incomplete list would make transactions look ended.
+            Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
+            // An incomplete list would make open transactions appear to have ended.
             Err(code) => {
                 return ListTransactionsResponse { error_code: code.code(), ..Default::default() };
             }

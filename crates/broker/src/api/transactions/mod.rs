@@ -1,12 +1,12 @@
-//! Transactions and producer ids, served by the transaction coordinators.
+//! Transaction and producer ID APIs, handled by the transaction coordinators.
 //!
 //! # Layout
-//! One file an API, named for the API.
-//! - `transaction_call`: requests to a coordinator
-//! - `other_coordinator`: asks a transaction coordinator on another broker
-//! - `verification`: verifies a partition with the coordinator before a transaction begins in it
-//!   (KIP-890)
-//! - [`producer_ids`]: blocks of ids from the controller
+//! Each API has a file named after it.
+//! - `transaction_call`: calls a local coordinator
+//! - `other_coordinator`: calls a coordinator on another broker
+//! - `verification`: verifies a partition with the coordinator before a transaction first writes to
+//!   it (KIP-890)
+//! - [`producer_ids`]: producer ID blocks allocated by the controller
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 #[cfg(test)]

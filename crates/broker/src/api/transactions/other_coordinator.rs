@@ -1,4 +1,4 @@
-//! Asks a transaction coordinator on another broker about partitions (AddPartitionsToTxn, versions 4 and 5).
+//! Sends AddPartitionsToTxn (versions 4 and 5) to a transaction coordinator on another broker.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -16,15 +16,15 @@ use super::verification::CoordinatorAnswer;
 use crate::broker::Broker;
 use crate::internal_topics::TRANSACTIONS_TOPIC;
 
-/// Name of the connections for these requests.
+/// Name of the connections used for these requests.
 const CONNECTION: &str = "partitions of transactions";
 
-/// The coordinator's task.
+/// The operation requested from the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Asked {
     /// Add the partitions to the transaction.
     Add,
-    /// Check that they are part of it.
+    /// Check that the partitions are already in the transaction.
     Verify,
 }
 
@@ -34,7 +34,8 @@ pub(super) struct OtherCoordinator<'a> {
     requests: &'a Arc<GatheredRequests<TransactionPartitions>>,
 }
 
-/// Partitions that producers write to in their transactions. The producers of one coordinator share its requests.
+/// Batches the partitions of all producers with the same coordinator into shared AddPartitionsToTxn
+/// requests.
 pub(crate) struct TransactionPartitions;
 
 impl GatheredRequest for TransactionPartitions {
@@ -42,10 +43,11 @@ impl GatheredRequest for TransactionPartitions {
     type Part = AddPartitionsToTxnTransaction;
     type Answer = CoordinatorAnswer;
 
-    /// Version 4 is the first one for brokers.
+    /// Version 4 is the first inter-broker version.
     const VERSIONS: RangeInclusive<i16> = 4..=i16::MAX;
 
-    /// The response has one result for each transactional id.
+    /// Adds a transaction unless its ID is already in the request, because the response has one
+    /// result per transactional ID.
     fn add(
         request: &mut AddPartitionsToTxnRequest,
         transaction: &AddPartitionsToTxnTransaction,
@@ -66,7 +68,8 @@ impl GatheredRequest for TransactionPartitions {
     }
 }
 
-/// The coordinator of a transactional id; `None` if it is this broker, or there is none.
+/// Returns the coordinator for a transactional ID, or `None` if the coordinator is local or
+/// unavailable.
 pub(super) fn other_coordinator<'a>(
     broker: &'a Broker,
     transactional_id: &str,
@@ -115,11 +118,11 @@ fn transaction(
     }
 }
 
-/// The codes of a transaction's partitions; one for all if the coordinator refuses the request.
+/// Extracts a transaction's per-partition error codes. A top-level error applies to all partitions.
 fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> CoordinatorAnswer {
     match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => {}
-        // The coordinator does not accept this broker; the client can't help it.
+        // The authorization failure is this broker's, so do not report it as the client's.
         ErrorCode::ClusterAuthorizationFailed => {
             return CoordinatorAnswer::All(ErrorCode::InvalidTxnState);
         }

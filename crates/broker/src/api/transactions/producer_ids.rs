@@ -1,4 +1,4 @@
-//! Producer ids, handed out of blocks that the controller allocates to this broker (KIP-730).
+//! Hands out producer IDs from blocks that the controller allocates to this broker (KIP-730).
 
 use std::ops::Range;
 
@@ -12,25 +12,27 @@ use crate::forward::Requester;
 /// The version of AllocateProducerIds that the broker sends.
 const VERSION: i16 = 0;
 
-/// The unused ids of the current block.
+/// The unused IDs in the current block.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerIds {
-    /// Held while a block is fetched, so that many producers cause one request.
+    /// Locked while a new block is requested, so that concurrent producers trigger only one
+    /// request.
     block: Mutex<Range<i64>>,
 }
 
 impl ProducerIds {
-    /// The next id.
+    /// Returns the next producer ID.
     ///
     /// # Errors
-    /// `COORDINATOR_LOAD_IN_PROGRESS` when the controller gives no block: producers try again.
+    /// Returns the retriable `COORDINATOR_LOAD_IN_PROGRESS` if the controller does not allocate a
+    /// block.
     pub(crate) async fn next(&self, broker: &Broker) -> Result<i64, ErrorCode> {
         let mut block = self.block.lock().await;
         if block.is_empty() {
             *block = allocate_producer_ids(broker).await.map_err(|code| {
                 tracing::warn!(
                     code = code.name(),
-                    "cannot get producer ids from the controller: producers try again"
+                    "cannot get producer ids from the controller; producers will retry"
                 );
                 ErrorCode::CoordinatorLoadInProgress
             })?;
@@ -39,7 +41,7 @@ impl ProducerIds {
     }
 }
 
-/// Has the active controller commit a block of ids for this broker.
+/// Asks the active controller to allocate and commit a block of producer IDs for this broker.
 pub(crate) async fn allocate_producer_ids(broker: &Broker) -> Result<Range<i64>, ErrorCode> {
     let broker_epoch = broker.image().broker(broker.node_id).map_or(-1, |broker| broker.epoch);
     let request = AllocateProducerIdsRequest {

@@ -1,5 +1,5 @@
-//! Common parts of the transaction APIs: requests to the coordinator, with a producer id when it needs
-//! one.
+//! Helpers shared by the transaction APIs, including the call to the coordinator, which supplies a
+//! new producer ID on demand.
 
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_transaction_coordinator::{Body, Partitions, Request, Response};
@@ -9,7 +9,7 @@ use ottla_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// True if the client may do that with a transactional id.
+/// Returns true if the client may perform `operation` on a transactional ID.
 pub(super) fn is_allowed(
     broker: &Broker,
     context: &RequestContext,
@@ -19,7 +19,7 @@ pub(super) fn is_allowed(
     context.is_allowed(broker, operation, ResourceType::TransactionalId, transactional_id)
 }
 
-/// Asks the coordinator of `transactional_id`.
+/// Sends a request to the coordinator of `transactional_id`.
 pub(super) async fn ask(
     broker: &Broker,
     transactional_id: &str,
@@ -37,7 +37,7 @@ pub(super) async fn ask(
     }
 }
 
-/// The code for clients that do not know PRODUCER_FENCED.
+/// Translates an error code for clients that predate `PRODUCER_FENCED`.
 pub(super) fn without_fenced(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
@@ -45,7 +45,7 @@ pub(super) fn without_fenced(code: ErrorCode) -> ErrorCode {
     }
 }
 
-/// The partitions of a request, without topics that have none.
+/// Collects a request's partitions, skipping empty topics.
 pub(super) fn partitions(topics: &[AddPartitionsToTxnTopic]) -> Partitions {
     let mut partitions = Partitions::new();
     for topic in topics.iter().filter(|topic| !topic.partitions.is_empty()) {

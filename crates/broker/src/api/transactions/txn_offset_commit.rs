@@ -1,11 +1,13 @@
-//! TxnOffsetCommit, versions 0 to 6.
+//! TxnOffsetCommit, versions 0 to 6: commits offsets that take effect when their transaction
+//! commits.
 //!
-//! Commits offsets that take effect with their transaction.
-//! v2: leader epochs.  v3: member and generation (KIP-447).  v5: adds the partition to the transaction (KIP-890).
-//! v6: topic ids instead of names.
+//! - v2: leader epochs
+//! - v3: member ID and generation (KIP-447)
+//! - v5: implicitly adds the offsets partition to the transaction (KIP-890)
+//! - v6: topic IDs instead of names
 //!
-//! Partitions that don't exist are refused here; the coordinators of the transaction and of the group
-//! decide about the rest.
+//! Unknown partitions are rejected here. The rest go through the transaction coordinator and then
+//! the group coordinator.
 
 use std::collections::HashMap;
 
@@ -64,7 +66,7 @@ pub(crate) async fn txn_offset_commit(
     TxnOffsetCommitResponse { topics: answered.topics, ..TxnOffsetCommitResponse::default() }
 }
 
-/// Separates partitions that exist from others, and gives topics their names.
+/// Resolves a topic's name and ID, and splits its partitions into accepted and rejected.
 fn sort(
     broker: &Broker,
     context: &RequestContext,
@@ -79,7 +81,7 @@ fn sort(
         false => image.topics.by_name(&topic.name),
     };
     let name = found.map_or(topic.name.as_str(), |found| &*found.name);
-    // An unknown id has no name to check.
+    // An unknown topic ID has no name to authorize.
     if (!by_id || found.is_some())
         && !context.is_allowed(broker, Operation::Read, ResourceType::Topic, name)
     {
@@ -91,7 +93,8 @@ fn sort(
         return answered.add(refused(&topic, code));
     };
     topic.name = found.name.to_string();
-    // The offsets are stored with the id, so that they do not apply to a later topic of this name.
+    // Offsets are stored with the topic ID, so that they do not apply to a recreated topic with the
+    // same name.
     topic.topic_id = found.id;
     let (known, unknown) = std::mem::take(&mut topic.partitions)
         .into_iter()
@@ -136,12 +139,12 @@ async fn commit(
     let asked = context.group_request(broker, Body::TxnOffsetCommit(request));
     match broker.groups.ask_in_transaction(&group_id, asked, verification).await? {
         Response::TxnOffsetCommit(response) => Ok(response.topics),
-        other => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        other => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }
 
-/// An error of the offsets' log or of the transaction's coordinator as one of the group's: after others the client does
-/// not look for a new one, or ends.
+/// Maps an error from the offsets log or the transaction coordinator to a group coordinator error.
+/// With the original code, the client would either fail or not rediscover its coordinator.
 fn of_coordinator(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
         ErrorCode::ConcurrentTransactions if version < FIRST_VERSION_THAT_ADDS => {
@@ -153,7 +156,7 @@ fn of_coordinator(code: ErrorCode, version: i16) -> ErrorCode {
     }
 }
 
-/// Clients before version 2 do not know COORDINATOR_LOAD_IN_PROGRESS.
+/// Translates `COORDINATOR_LOAD_IN_PROGRESS` for clients before version 2, which do not handle it.
 fn spoken(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
         ErrorCode::CoordinatorLoadInProgress if version < FIRST_VERSION_THAT_LOADS => {
@@ -177,7 +180,7 @@ fn refused(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCom
     }
 }
 
-/// The topics of the response, and the place of each name.
+/// The response topics, with an index by name.
 #[derive(Default)]
 struct ResponseTopics {
     topics: Vec<TxnOffsetCommitResponseTopic>,
@@ -185,7 +188,8 @@ struct ResponseTopics {
 }
 
 impl ResponseTopics {
-    /// Adds a topic's partitions to the response, which may have some of them already.
+    /// Adds a topic's partitions to the response, merging them into an existing entry if there is
+    /// one.
     fn add(&mut self, topic: TxnOffsetCommitResponseTopic) {
         if !topic.name.is_empty() {
             if let Some(at) = self.places.get(&topic.name) {
@@ -202,7 +206,7 @@ impl ResponseTopics {
 mod tests {
     use super::*;
 
-    /// Producers of Kafka 3.x end with any other code that they do not know.
+    /// Kafka 3.x producers treat any unexpected error code as fatal.
     #[test]
     fn older_producers_get_codes_after_which_they_commit_again() {
         let cases = [

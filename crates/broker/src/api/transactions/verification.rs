@@ -1,7 +1,25 @@
-//! Verifies a partition with the transaction coordinator before a transaction begins in it (KIP-890).
+//! Verifies a partition with the transaction coordinator before a transaction first writes to it
+//! (KIP-890).
 //!
-//! For clients of `transaction.version` 2 the broker adds the partition; for others it checks that they
-//! have added it. Either way the log asks for a proof of the coordinator's answer.
+//! The coordinator writes markers only to partitions that it knows are in the transaction. A batch
+//! written to any other partition, or a delayed batch that arrives after the marker, would open a
+//! hanging transaction that holds back the last stable offset indefinitely.
+//!
+//! Verification has three steps:
+//! 1. The broker takes a verification guard from the partition's log. If the producer's transaction
+//!    is already open in that log, there is no guard and nothing to verify.
+//! 2. The broker calls the coordinator. For `transaction.version` 2 clients it adds the partition
+//!    to the transaction. For older clients it checks that the client has added the partition,
+//!    unless verification is disabled.
+//! 3. The append presents the guard, and the log checks that the guard is still current.
+//!
+//! The guard closes the race between steps 2 and 3. If the transaction ends in between, its marker
+//! clears the guard and the append is rejected.
+//!
+//! When the broker adds the partition, it may have to wait for the previous transaction to
+//! complete, and that transaction's marker also clears the guard. The broker therefore takes the
+//! guard again after step 2. This is safe because under `transaction.version` 2 every marker bumps
+//! the producer epoch, so a batch from a transaction that has ended is fenced by its epoch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,18 +37,18 @@ use super::other_coordinator::{Asked, other_coordinator};
 use crate::broker::Broker;
 use crate::internal_topics::TRANSACTIONS_TOPIC;
 
-/// A client's support of KIP-890.
+/// The level of KIP-890 support in a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ClientSupport {
-    /// None: the client is stopped by INVALID_TXN_STATE.
+    /// No support. The client gets `INVALID_TXN_STATE` instead of `TRANSACTION_ABORTABLE`.
     None,
-    /// The error TRANSACTION_ABORTABLE.
+    /// The client understands `TRANSACTION_ABORTABLE`.
     AbortableError,
     /// Partitions join a transaction when records are produced to them.
     ImplicitPartitions,
 }
 
-/// A partition with new records of a transaction.
+/// A partition that a transaction is about to write to.
 pub(crate) struct Wanted<'a> {
     pub partition: &'a Arc<Partition>,
     pub base_sequence: i32,
@@ -39,7 +57,8 @@ pub(crate) struct Wanted<'a> {
 /// Verification guard of one partition; `None` if its transaction is already open.
 type GuardResult = Result<Option<VerificationGuard>, ErrorCode>;
 
-/// The proof for each partition's log, or the error of the partition, in the order of `wanted`.
+/// Verifies the partitions. Returns the evidence to pass to each append, or an error, in the order
+/// of `wanted`.
 pub(crate) async fn verify(
     broker: &Broker,
     producer: &Producer,
@@ -78,9 +97,9 @@ pub(crate) async fn verify(
         (false, _) if is_missing => CoordinatorAnswer::All(ErrorCode::CoordinatorNotAvailable),
         (false, true) => {
             let answer = add(broker, producer, asked).await;
-            // The marker of the previous transaction may have come meanwhile and cleared the guards. A
-            // marker of this very transaction raises the producer's epoch, and the append is refused for
-            // that.
+            // The previous transaction's marker may have cleared the guards in the meantime, so
+            // take them again. A marker for the current transaction would have bumped the producer
+            // epoch, which fences the append.
             for (before, now) in given.iter_mut().zip(guards()) {
                 if let Ok(Some(_)) = before {
                     *before = now;
@@ -108,7 +127,7 @@ pub(crate) async fn verify(
     wanted.iter().zip(given).map(judge).collect()
 }
 
-/// The answer of the coordinator.
+/// The coordinator's result, either for all partitions or per partition.
 pub(crate) enum CoordinatorAnswer {
     All(ErrorCode),
     Each(BTreeMap<String, BTreeMap<i32, ErrorCode>>),
@@ -136,8 +155,8 @@ impl CoordinatorAnswer {
     }
 }
 
-/// Adds the partitions. While the previous transaction completes a short wait is cheaper than having the
-/// records sent again.
+/// Adds the partitions to the transaction, retrying while the previous transaction completes. A
+/// short wait is cheaper than making the producer resend its records.
 async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> CoordinatorAnswer {
     let (pause, time) = {
         let settings = broker.settings();
@@ -156,7 +175,7 @@ async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> Co
                 match broker.transactions.ask(&producer.transactional_id, body.into()).await {
                     Ok(Response::Added(code)) | Err(code) => CoordinatorAnswer::All(code),
                     Ok(other) => {
-                        unreachable!("a coordinator answers what it was asked, not {other:?}")
+                        unreachable!("unexpected coordinator response: {other:?}")
                     }
                 }
             }
@@ -180,12 +199,12 @@ async fn confirm(
     let request = Request::from(body);
     match broker.transactions.ask(&producer.transactional_id, request).await {
         Ok(Response::Verified(codes)) => CoordinatorAnswer::Each(codes),
-        Ok(other) => unreachable!("a coordinator answers what it was asked, not {other:?}"),
+        Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => CoordinatorAnswer::All(code),
     }
 }
 
-/// The log's error for an error of the coordinator.
+/// Maps a coordinator error to the equivalent append error.
 fn log_error(code: ErrorCode, support: ClientSupport) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,

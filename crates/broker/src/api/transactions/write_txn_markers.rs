@@ -1,10 +1,12 @@
 //! WriteTxnMarkers, versions 1 and 2.
 //!
-//! Writes markers for a transaction coordinator, or for an operator with `kafka-transactions.sh abort`.
-//! v2: `transaction.version` of the transaction (KIP-1228).
+//! Writes markers on behalf of a transaction coordinator, or of an operator running
+//! `kafka-transactions.sh abort`. Version 2 adds the transaction's `transaction.version`
+//! (KIP-1228).
 //!
-//! All markers are appended before any is waited for. A partition whose followers are late gets REQUEST_TIMED_OUT, and the
-//! coordinator asks again: its markers for the other partitions must not wait behind it.
+//! All markers are appended before any of them is awaited. A partition with slow followers gets
+//! `REQUEST_TIMED_OUT` and the coordinator retries it, so that it does not block the coordinator's
+//! markers for other partitions.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +23,12 @@ use ottla_wire::records::{EndedTransaction, ProducerEpoch};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The values for a missing producer id and epoch.
+/// Sentinels for a missing producer ID and epoch.
 const NOBODY: i64 = -1;
 const NO_EPOCH: i16 = -1;
 
-/// Codes by producer id, topic and partition: a producer that is named twice is answered once.
+/// Error codes by producer ID, topic and partition. A producer that is listed twice gets one
+/// result.
 type Codes = BTreeMap<i64, BTreeMap<String, BTreeMap<i32, ErrorCode>>>;
 
 pub(crate) async fn write_txn_markers(
@@ -61,7 +64,7 @@ pub(crate) async fn write_txn_markers(
     }
 }
 
-/// Notes that the sender may not write the marker.
+/// Records an authorization error for each of the marker's partitions.
 fn refuse(marker: WritableTxnMarker, codes: &mut Codes) {
     let topics = codes.entry(marker.producer_id).or_default();
     for topic in marker.topics {
@@ -71,7 +74,7 @@ fn refuse(marker: WritableTxnMarker, codes: &mut Codes) {
     }
 }
 
-/// The markers of one transaction, for each of its partitions.
+/// Expands a transaction's entry into one marker per partition.
 fn markers(marker: WritableTxnMarker) -> impl Iterator<Item = TransactionMarker> {
     let (producer_id, producer_epoch) = (marker.producer_id, marker.producer_epoch);
     let ended = EndedTransaction {

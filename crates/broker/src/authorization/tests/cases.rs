@@ -1,4 +1,5 @@
-//! The table: a request for every API, with the permissions that it needs and the error without each.
+//! A table with a request for every API, the permissions that it needs, and the error when each is
+//! missing.
 
 use Operation::{
     Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
@@ -11,7 +12,7 @@ use ottla_wire::{ApiKey, ErrorCode, Records, Uuid};
 
 use crate::fixture::{batch, batch_with};
 
-/// An operation on a resource, and the error without the permission for it.
+/// A required permission, and the error returned when it is missing.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Need {
     pub operation: Operation,
@@ -20,14 +21,14 @@ pub(super) struct Need {
     pub refusal: ErrorCode,
 }
 
-/// A request and everything that it needs.
+/// A request and all the permissions that it needs.
 pub(super) struct Case {
     pub version: i16,
     pub request: RequestBody,
     pub needs: Vec<Need>,
 }
 
-/// APIs that are open to all, as far as permissions go, or leave out of their answer what the client may not see.
+/// APIs that need no permission, or that filter their response instead of failing.
 pub(super) const OPEN: &[ApiKey] = &[
     ApiKey::ApiVersions,
     ApiKey::DescribeCluster,
@@ -42,7 +43,7 @@ pub(super) const OPEN: &[ApiKey] = &[
     ApiKey::SaslHandshake,
 ];
 
-/// A structure with these fields, and defaults for the others.
+/// Builds a struct from the given fields, with defaults for the rest.
 macro_rules! with {
     ($($structure:ident)::+ { $($field:ident $(: $value:expr)?),* $(,)? }) => {
         $($structure)::+ { $($field $(: $value)?,)* ..Default::default() }
@@ -70,7 +71,7 @@ const fn group(operation: Operation) -> Need {
     named(operation, ResourceType::Group, "g", ErrorCode::GroupAuthorizationFailed)
 }
 
-/// A share group, which has no members once the cases before have had their turn.
+/// A permission on a share group that is empty once the earlier cases have run.
 const fn share_group(operation: Operation) -> Need {
     named(operation, ResourceType::Group, "s", ErrorCode::GroupAuthorizationFailed)
 }
@@ -89,7 +90,7 @@ fn text(text: &str) -> String {
     text.to_owned()
 }
 
-/// Every case. `id` is that of topic `t`.
+/// Returns every case. `id` is the ID of topic `t`.
 pub(super) fn cases(id: Uuid) -> Vec<Case> {
     let groups = [records(id), groups(id), share_groups(), shares(id)];
     let others = [transactions(), topics(id), configs(), administration(), access()];
@@ -312,7 +313,7 @@ fn share_groups() -> Vec<Case> {
         group_id: text("s"),
         topics: None,
     });
-    // A partition that does not exist: no share coordinator is asked about it.
+    // Use a nonexistent partition, so that no share coordinator is called.
     let partitions =
         vec![with!(alter_share_group_offsets_request::AlterShareGroupOffsetsRequestPartition {
             partition_index: 9,
@@ -418,7 +419,7 @@ fn transactions() -> Vec<Case> {
 
 fn shares(topic_id: Uuid) -> Vec<Case> {
     let group_id = || text("g");
-    /// A request about partition 0.
+    /// Builds a request for partition 0.
     macro_rules! state {
         ($request:ident, $($topic:ident)::+) => {{
             let topic = with!($($topic)::+ { topic_id, partitions: vec![Default::default()] });

@@ -1,8 +1,8 @@
-//! Requests against a broker with an authorizer.
+//! Tests of requests against a broker with an authorizer.
 //!
 //! # Layout
 //! - `cases`: a request for every API, with the permissions that it needs
-//! - `visibility`: answers that leave out what a client may not see
+//! - `visibility`: responses that omit what a client may not see
 mod cases;
 mod visibility;
 
@@ -32,7 +32,7 @@ use crate::forward::Requester;
 use crate::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::request::{Answer, Connection, Outcome, Piece};
 
-/// The codes that refuse a client for want of a permission.
+/// The authorization error codes.
 const REFUSALS: [ErrorCode; 5] = [
     ErrorCode::TopicAuthorizationFailed,
     ErrorCode::GroupAuthorizationFailed,
@@ -44,7 +44,7 @@ const REFUSALS: [ErrorCode; 5] = [
 /// The id of topic `t`.
 const TOPIC_ID: Uuid = Uuid::from_halves(7, 7);
 
-/// An entry that lets `User:name` do something.
+/// Returns an ACL record that allows `user` one operation.
 fn allow(user: &str, operation: Operation, resource: ResourceType, name: &str) -> MetadataRecord {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let acl = Acl {
@@ -60,7 +60,7 @@ fn allow(user: &str, operation: Operation, resource: ResourceType, name: &str) -
     MetadataRecord::AccessControlEntry(acl.to_record(id))
 }
 
-/// A broker with an authorizer, topic `t` and both coordinators.
+/// Returns a broker with an authorizer, topic `t` and both coordinators.
 fn fixture(acls: Vec<MetadataRecord>) -> Fixture {
     let topic = TopicRecord { name: "t".to_owned(), topic_id: TOPIC_ID, ..Default::default() };
     let partition = PartitionRecord {
@@ -99,7 +99,7 @@ fn fixture(acls: Vec<MetadataRecord>) -> Fixture {
     fixture
 }
 
-/// The response to a request of `User:name`, once the coordinators are loaded.
+/// Sends a request as `user`, retrying until the coordinators have loaded.
 async fn ask(fixture: &Fixture, user: &str, request: &RequestBody, version: i16) -> ResponseBody {
     let begun = Instant::now();
     loop {
@@ -133,7 +133,7 @@ async fn ask_once(
     for piece in pieces {
         match piece {
             Piece::Bytes(bytes) => response.put(bytes),
-            // Nobody looks at the records.
+            // The tests do not inspect the records.
             Piece::File(slice) => response.put_bytes(0, slice.len()),
         }
     }
@@ -143,7 +143,7 @@ async fn ask_once(
     ResponseBody::decode(api, &mut reader, version).expect("a response")
 }
 
-/// Every error code in a response.
+/// Returns every error code in a response.
 fn codes(response: &ResponseBody, version: i16) -> BTreeSet<i16> {
     let tree = response.tree(version);
     let leaves = tree.leaves().into_iter();
@@ -154,7 +154,7 @@ fn codes(response: &ResponseBody, version: i16) -> BTreeSet<i16> {
     codes.map(|code| i16::try_from(code).expect("a code")).collect()
 }
 
-/// The permissions of a user who has all of a case but one.
+/// Returns ACLs that grant `user` every permission that a case needs except `missing`.
 fn all_but(missing: Option<usize>, case: &Case, user: &str) -> Vec<MetadataRecord> {
     let given = case.needs.iter().enumerate().filter(|(at, _)| Some(*at) != missing);
     let given = given.map(|(_, Need { operation, resource, name, .. })| {
@@ -223,7 +223,7 @@ fn table_has_every_served_api() {
         cases(TOPIC_ID).iter().map(|case| case.request.api_key()).collect();
     let missing = SERVED.iter().filter(|api| !tested.contains(api) && !OPEN.contains(api));
     assert_eq!(missing.collect::<Vec<_>>(), Vec::<&ApiKey>::new());
-    // What only nodes and tools for controllers ask.
+    // APIs that only nodes and controller tools use.
     let others = ApiKey::ALL.iter().filter(|api| needed_on_cluster(**api).is_some());
     for api in others.filter(|api| !tested.contains(api) && **api != ApiKey::DescribeCluster) {
         assert!(node_error(*api, ErrorCode::ClusterAuthorizationFailed).is_some(), "{api}");

@@ -1,4 +1,4 @@
-//! Answers without what the client may not see, and the fields for authorized operations.
+//! Tests of response filtering and of the authorized operations fields.
 
 use ottla_wire::messages::*;
 
@@ -11,7 +11,8 @@ const EVERYTHING: [(ResourceType, &str); 4] = [
     (ResourceType::Cluster, "kafka-cluster"),
 ];
 
-/// Two topics, groups and transactions: `User:admin` may do everything, `User:guest` sees the first of each.
+/// Creates two topics, two groups and two transactions. `User:admin` may do everything, and
+/// `User:guest` can see the first of each.
 async fn furnished() -> Fixture {
     let all = EVERYTHING.map(|(resource, name)| allow("admin", Operation::All, resource, name));
     let some = [
@@ -49,7 +50,7 @@ async fn furnished() -> Fixture {
     fixture
 }
 
-/// The values of all fields with one of these names.
+/// Returns the values of all fields whose name is in `fields`.
 fn names(response: &ResponseBody, version: i16, fields: &[&str]) -> Vec<String> {
     let tree = response.tree(version);
     let leaves = tree.leaves().into_iter();
@@ -78,7 +79,7 @@ async fn lists_leave_out_what_a_client_may_not_describe() {
         (offsets.into(), 7, "name", &["t"], &["t", "u"]),
         (ListGroupsRequest::default().into(), 4, "groupId", &["g"], &["g", "h"]),
         (ListTransactionsRequest::default().into(), 0, "transactionalId", &["x"], &["x", "y"]),
-        // The cursor names no topic that the client may not see.
+        // The cursor must not reveal a topic that the client may not see.
         (page.into(), 0, "topicName", &[], &[internal[1]]),
     ];
     for (request, version, field, some, all) in requests {

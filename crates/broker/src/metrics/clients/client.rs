@@ -1,4 +1,4 @@
-//! The sender of a request for client metrics, as subscriptions and exporters know it.
+//! The identity of a telemetry client, as used by subscriptions and exporters.
 
 use std::net::IpAddr;
 
@@ -6,7 +6,7 @@ use ottla_wire::Uuid;
 
 use crate::request::{ClientSoftware, RequestContext, shortened};
 
-/// Kafka's word for the software of a client that has named none.
+/// Kafka's placeholder for a client that did not report its software.
 const UNKNOWN: &str = "unknown";
 
 /// One instance of a client, on one connection.
@@ -37,7 +37,7 @@ impl Client {
         }
     }
 
-    /// The text that the pattern of a selector has to match.
+    /// Returns the value that a selector's pattern is matched against.
     pub(super) fn selected(&self, selector: &str) -> Option<String> {
         match selector {
             "client_instance_id" => Some(self.instance_id.to_string()),
@@ -50,7 +50,7 @@ impl Client {
         }
     }
 
-    /// The labels that a broker adds to the metrics of a client, by their names in KIP-714.
+    /// Returns the labels that the broker adds to a client's metrics, named as in KIP-714.
     pub(super) fn attributes(&self) -> Vec<(&'static str, String)> {
         let selectors = [
             "client_id",
@@ -64,7 +64,7 @@ impl Client {
     }
 }
 
-/// An address as Java writes it: that of IPv6 has all its groups.
+/// Formats an address as Java does, without compressing IPv6 groups.
 fn host_address(address: IpAddr) -> String {
     match address {
         IpAddr::V4(address) => address.to_string(),

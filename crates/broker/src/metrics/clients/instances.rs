@@ -1,7 +1,9 @@
-//! Pure. The client instances that a broker remembers, and its decisions about their requests, in Kafka's order.
+//! Tracks client instances and validates their requests, checking in the same order as Kafka.
+//! Performs no I/O.
 //!
-//! An instance is forgotten with its connection, after three intervals without a request, or when it is the least recently
-//! used of too many. Time is an input, and there is no timer: instances whose time is up leave with the next call.
+//! An instance is removed when its connection closes, after three push intervals without a request,
+//! or by LRU eviction. Time is passed in and there is no timer, so expired instances are removed on
+//! the next call.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,10 +17,10 @@ use super::client::Client;
 use super::series::{ClientSeries, PAGE_BYTES_MAX, Update};
 use super::subscriptions::Subscriptions;
 
-/// Instances that are remembered, as in Kafka.
+/// Maximum number of tracked instances, the same as in Kafka.
 pub(super) const INSTANCES_MAX: usize = 16_384;
 
-/// Least time for which a silent instance is remembered.
+/// Minimum time for which an idle instance is kept.
 const SILENCE_MS_MIN: i64 = 60_000;
 
 /// The instances of one broker.
@@ -26,19 +28,19 @@ const SILENCE_MS_MIN: i64 = 60_000;
 pub(super) struct Instances {
     push_bytes_max: usize,
     subscriptions: Subscriptions,
-    /// Rises with each change of the subscriptions.
+    /// Incremented whenever the subscriptions change.
     version: u64,
     by_id: BTreeMap<Uuid, Instance>,
     by_last_request: BTreeSet<(i64, Uuid)>,
     by_expiry: BTreeSet<(i64, Uuid)>,
-    /// The instance that was last set up over each connection.
+    /// The instance most recently registered on each connection.
     by_connection: BTreeMap<u64, Uuid>,
-    /// Room that the series of all instances take.
+    /// Total size of all instances' series.
     page_bytes: usize,
 }
 
 struct Instance {
-    /// Its first sender, which subscriptions are matched with.
+    /// The identity from the instance's first request, which subscriptions are matched against.
     client: Client,
     /// Version of the subscriptions that `requested` comes from.
     version: u64,
@@ -48,19 +50,19 @@ struct Instance {
     series: Option<Arc<ClientSeries>>,
 }
 
-/// The state by which requests of an instance are throttled.
+/// The state used to throttle an instance's requests.
 #[derive(Default)]
 struct Pace {
     subscribed_at: Option<i64>,
     pushed_at: Option<i64>,
-    /// The first push after a subscription may come at any time, since clients spread it.
+    /// The first push after subscribing may arrive at any time, because clients add jitter to it.
     is_first_push: bool,
-    /// The last push was refused for a reason that a new subscription mends.
+    /// Whether the last push failed with an error that resubscribing fixes.
     may_subscribe: bool,
     is_terminating: bool,
 }
 
-/// A push that may be read.
+/// A push that has passed validation and can be parsed.
 pub(super) struct Admitted {
     pub(super) codec: CompressionType,
     pub(super) requested: Arc<RequestedMetrics>,
@@ -71,13 +73,13 @@ impl Instances {
         Self { push_bytes_max, ..Self::default() }
     }
 
-    /// Has every instance matched anew with its next request.
+    /// Replaces the subscriptions. Each instance is rematched on its next request.
     pub(super) fn set_subscriptions(&mut self, subscriptions: Subscriptions) {
         self.subscriptions = subscriptions;
         self.version += 1;
     }
 
-    /// Decides GetTelemetrySubscriptions.
+    /// Handles GetTelemetrySubscriptions.
     pub(super) fn subscribe(
         &mut self,
         client: &Client,
@@ -93,7 +95,7 @@ impl Instances {
         Ok(Arc::clone(requested))
     }
 
-    /// Decides PushTelemetry, as far as that is possible without reading the metrics.
+    /// Runs the PushTelemetry checks that do not require parsing the metrics.
     pub(super) fn admit(
         &mut self,
         client: &Client,
@@ -106,7 +108,7 @@ impl Instances {
         let bytes_max = self.push_bytes_max;
         let instance = self.instance(client, now);
         let checked = instance.check_push(request, bytes_max, now);
-        // As in Kafka, a push that is refused sets this too.
+        // As in Kafka, even a rejected push sets this.
         instance.pace.is_terminating = request.terminating;
         instance.pace.may_subscribe = matches!(
             checked,
@@ -115,8 +117,8 @@ impl Instances {
         Ok(Admitted { codec: checked?, requested: Arc::clone(&instance.requested) })
     }
 
-    /// Replaces the series of a client by those of its push; the last push of a client removes them. Returns the number of
-    /// values without room.
+    /// Replaces a client's series with the pushed series, or removes them if the client is
+    /// terminating. Returns the number of values that did not fit.
     pub(super) fn show(&mut self, client: Client, update: Update) -> u64 {
         let Some(mut instance) = self.remove(client.instance_id) else { return 0 };
         let before = instance.series.take();
@@ -137,14 +139,15 @@ impl Instances {
         }
     }
 
-    /// The number of instances, and the series of those that have some.
+    /// Returns the number of instances and all of their series.
     pub(super) fn snapshot(&mut self, now: i64) -> (usize, Vec<Arc<ClientSeries>>) {
         self.expire(now);
         let series = self.by_id.values().filter_map(|instance| instance.series.clone());
         (self.by_id.len(), series.collect())
     }
 
-    /// The instance of a request, by the subscriptions of now.
+    /// Returns a request's instance, creating or rematching it against the current subscriptions if
+    /// necessary.
     fn instance(&mut self, client: &Client, now: i64) -> &mut Instance {
         self.expire(now);
         let mut instance = match self.remove(client.instance_id) {
@@ -163,7 +166,8 @@ impl Instances {
         self.insert(instance)
     }
 
-    /// An instance that may ask and push at once. It keeps its series while it is asked for the same metrics.
+    /// Creates an instance that may subscribe and push immediately. It keeps the outdated
+    /// instance's series if the requested metrics are unchanged.
     fn matched(&self, client: &Client, outdated: Option<Instance>) -> Instance {
         let client = outdated.as_ref().map_or(client, |known| &known.client).clone();
         let requested = self.subscriptions.requested_of(&client);
@@ -240,7 +244,8 @@ impl Instance {
     }
 }
 
-/// True if an interval has passed since a request, or there was none.
+/// Returns true if a push interval has elapsed since the previous request, or if there was no
+/// previous request.
 fn has_passed(since: Option<i64>, requested: &RequestedMetrics, now: i64) -> bool {
     since.is_none_or(|since| now - since >= i64::from(requested.interval_ms))
 }

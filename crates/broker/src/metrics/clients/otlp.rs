@@ -1,6 +1,8 @@
-//! Pure. OpenTelemetry's `MetricsData`, the format of a push and of a request to a collector.
+//! OpenTelemetry's `MetricsData`, the format of both a push and a collector request. Performs no
+//! I/O.
 //!
-//! It nests resources, scopes, metrics and points. Gauges and sums are read; histograms and summaries are only passed on.
+//! The message nests resources, scopes, metrics and data points. Gauges and sums are parsed.
+//! Histograms and summaries are only forwarded.
 
 use std::borrow::Cow;
 
@@ -8,7 +10,7 @@ use bytes::Bytes;
 
 use super::protobuf::{Malformed, Value, fields, repeated, single, text, write};
 
-// Numbers of fields, named by their message.
+// Protobuf field numbers, prefixed with the name of their message.
 const DATA_RESOURCES: u64 = 1;
 const RESOURCE_DESCRIPTION: u64 = 1;
 const RESOURCE_SCOPES: u64 = 2;
@@ -18,7 +20,7 @@ const SCOPE_METRICS: u64 = 2;
 const METRIC_NAME: u64 = 1;
 const METRIC_GAUGE: u64 = 5;
 const METRIC_SUM: u64 = 7;
-/// Of a gauge and of a sum.
+/// The same in `Gauge` and `Sum`.
 const POINTS: u64 = 1;
 const SUM_TEMPORALITY: u64 = 2;
 const SUM_IS_MONOTONIC: u64 = 3;
@@ -32,18 +34,19 @@ const VALUE_BOOLEAN: u64 = 2;
 const VALUE_INTEGER: u64 = 3;
 const VALUE_DOUBLE: u64 = 4;
 
-/// The temporality of a sum whose points are changes.
+/// The delta aggregation temporality.
 const DELTA: u64 = 1;
 
-/// Attributes of a point that are read. One with more has just one more, which shows it.
+/// Maximum number of attributes per point. The parser keeps one extra attribute so that callers can
+/// detect the overflow.
 pub(super) const ATTRIBUTES_MAX: usize = 32;
 
-/// The meaning of a metric's values; the default is a gauge.
+/// How to interpret a metric's values. The default is a gauge.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Kind {
-    /// It only rises.
+    /// Whether the metric is monotonic.
     pub(super) is_counter: bool,
-    /// A value is the change since the last push.
+    /// Whether each value is the change since the previous push.
     pub(super) is_delta: bool,
 }
 
@@ -53,7 +56,7 @@ pub(super) struct Point<'a> {
     pub(super) name: &'a str,
     pub(super) kind: Kind,
     pub(super) attributes: Vec<(&'a str, Cow<'a, str>)>,
-    /// Not a number if there is none.
+    /// NaN if the point has no value.
     pub(super) value: f64,
 }
 
@@ -104,7 +107,7 @@ fn read_point<'a>(name: &'a str, kind: Kind, bytes: &'a [u8]) -> Result<Point<'a
     Ok(point)
 }
 
-/// A value as a text; lists, maps and bytes are an empty one.
+/// Converts an attribute value to a string. Lists, maps and bytes become the empty string.
 fn attribute_value(value: &[u8]) -> Result<Cow<'_, str>, Malformed> {
     Ok(match fields(value).last().transpose()? {
         Some((VALUE_TEXT, Value::Bytes(bytes))) => text(bytes)?.into(),
@@ -115,10 +118,11 @@ fn attribute_value(value: &[u8]) -> Result<Cow<'_, str>, Malformed> {
     })
 }
 
-/// The same metrics, with `added` among the attributes of each resource, in the place of any with the same keys. `None` if
-/// that is longer than `bytes_max`.
+/// Adds the attributes in `added` to each resource, replacing any with the same key. Returns `None`
+/// if the result exceeds `bytes_max`.
 ///
-/// Java's clients repeat their resource for each metric, so neighbours that are alike become one.
+/// The Java clients repeat their resource for every metric, so adjacent identical resources are
+/// merged.
 pub(super) fn with_attributes(
     data: &[u8],
     added: &[(&str, String)],
@@ -145,7 +149,7 @@ pub(super) fn with_attributes(
     Ok((out.len() <= bytes_max).then(|| Bytes::from(out.into_boxed_slice())))
 }
 
-/// An attribute whose value is a text.
+/// Encodes a string attribute.
 pub(super) fn attribute(key: &str, value: &str) -> Vec<u8> {
     let (mut pair, mut any) = (Vec::new(), Vec::new());
     write(&mut any, VALUE_TEXT, value.as_bytes());
@@ -154,7 +158,7 @@ pub(super) fn attribute(key: &str, value: &str) -> Vec<u8> {
     pair
 }
 
-/// The metrics of one resource, with its repeated fields as they are encoded.
+/// The metrics of one resource, with the repeated fields still encoded.
 #[derive(Default)]
 struct Resource<'a> {
     attributes: Vec<u8>,
@@ -163,7 +167,7 @@ struct Resource<'a> {
 }
 
 impl<'a> Resource<'a> {
-    /// Reads a resource without the attributes that have a key of `replaced`.
+    /// Parses a resource, dropping attributes whose key is in `replaced`.
     fn read(bytes: &'a [u8], replaced: &[(&str, String)]) -> Result<Self, Malformed> {
         let mut resource = Self { schema: single(bytes, RESOURCE_SCHEMA)?, ..Self::default() };
         for pair in repeated(single(bytes, RESOURCE_DESCRIPTION)?, DESCRIPTION_ATTRIBUTES) {
@@ -179,7 +183,7 @@ impl<'a> Resource<'a> {
         Ok(resource)
     }
 
-    /// Appends it with further attributes, unless it has no metrics.
+    /// Appends the resource with the added attributes, unless it has no metrics.
     fn write(self, data: &mut Vec<u8>, added: &[u8]) {
         if self.scopes.is_empty() {
             return;

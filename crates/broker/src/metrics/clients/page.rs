@@ -1,4 +1,4 @@
-//! The series of all clients as families of the metrics page.
+//! Renders all clients' series as metric families on the metrics page.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,17 +8,17 @@ use ottla_coordinator_runtime::metrics::Families;
 
 use super::series::{CLIENT_LABELS, ClientSeries, Key, printable};
 
-/// Begins every name, so that no client can speak for the broker.
+/// Prefix for every name, so that a client cannot spoof the broker's metrics.
 const PREFIX: &str = "kafka_client_";
 
 const HELP: &str = "Pushed by clients";
 
 type Labels = Vec<(&'static str, String)>;
 
-/// Series by the name of their family, each with the attributes of its client.
+/// Series by family name, each with its client's attributes.
 type ByName<'a> = BTreeMap<&'a str, Vec<(&'a Labels, &'a Key, f64)>>;
 
-/// Writes one series for each client that says which it is, and those that it has pushed.
+/// Writes an info series that identifies each client, followed by the pushed series.
 pub(super) fn write(metrics: &mut Families<'_>, clients: &[Arc<ClientSeries>]) -> fmt::Result {
     if clients.is_empty() {
         return Ok(());
@@ -38,7 +38,7 @@ pub(super) fn write(metrics: &mut Families<'_>, clients: &[Arc<ClientSeries>]) -
             families.entry(key.name()).or_default().push((labels, key, sample.value));
         }
     }
-    // A name that two families claim would have a scraper refuse the whole page.
+    // If two families used the same name, a scraper would reject the whole page.
     gauges.retain(|name, _| {
         let mut stems = ["", "_total", "_created"].iter().filter_map(|end| name.strip_suffix(end));
         !stems.any(|stem| counters.contains_key(stem))

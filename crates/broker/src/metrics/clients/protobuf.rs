@@ -1,8 +1,9 @@
-//! Pure. The wire format of Protobuf, one level at a time and in place: no input allocates or recurses.
+//! The Protobuf wire format. Parsing is in place and one level at a time, so no input can cause
+//! allocation or recursion. Performs no I/O.
 
 use ottla_wire::Writer;
 
-/// Bytes that are no message.
+/// The input is not a valid Protobuf message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
@@ -11,12 +12,12 @@ pub(super) struct Malformed;
 pub(super) enum Value<'a> {
     Varint(u64),
     Fixed64([u8; 8]),
-    /// A text or a message.
+    /// A string or an embedded message.
     Bytes(&'a [u8]),
     Fixed32,
 }
 
-/// The fields of a message with their numbers. They end after the first error.
+/// Iterates over a message's field numbers and values, stopping after the first error.
 pub(super) fn fields(mut rest: &[u8]) -> impl Iterator<Item = Result<(u64, Value<'_>), Malformed>> {
     std::iter::from_fn(move || {
         let field = (!rest.is_empty()).then(|| field(&mut rest))?;
@@ -27,7 +28,7 @@ pub(super) fn fields(mut rest: &[u8]) -> impl Iterator<Item = Result<(u64, Value
     })
 }
 
-/// The texts or messages in the fields of one number.
+/// Iterates over the values of a repeated string or message field.
 pub(super) fn repeated(
     message: &[u8],
     number: u64,
@@ -39,17 +40,18 @@ pub(super) fn repeated(
     })
 }
 
-/// The text or message in a field that is not repeated: the last one counts, and none is an empty one.
+/// Returns a singular string or message field. The last occurrence wins, and a missing field is
+/// empty.
 pub(super) fn single(message: &[u8], number: u64) -> Result<&[u8], Malformed> {
     repeated(message, number).try_fold(&[][..], |_, bytes| bytes)
 }
 
-/// Bytes that have to be a text.
+/// Validates bytes as UTF-8.
 pub(super) fn text(bytes: &[u8]) -> Result<&str, Malformed> {
     std::str::from_utf8(bytes).map_err(|_| Malformed)
 }
 
-/// Appends a field with a text or a message.
+/// Appends a string or message field.
 pub(super) fn write(message: &mut Vec<u8>, number: u64, bytes: &[u8]) {
     let mut head = Writer::contiguous(10);
     for varint in [(number << 3) | 2, bytes.len() as u64] {
@@ -69,7 +71,7 @@ fn field<'a>(rest: &mut &'a [u8]) -> Result<(u64, Value<'a>), Malformed> {
             Value::Bytes(take(rest, length)?)
         }
         5 => take(rest, 4).map(|_| Value::Fixed32)?,
-        // Groups, which OpenTelemetry has none of, and types that do not exist.
+        // Groups, which OpenTelemetry does not use, and invalid wire types.
         _ => return Err(Malformed),
     };
     match tag >> 3 {

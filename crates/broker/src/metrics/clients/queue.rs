@@ -1,4 +1,5 @@
-//! Pushes that wait for a collector. Adding never waits: a push without room is dropped, and counted.
+//! The queue of pushes for the collector. Adding never blocks: if the queue is full, the push is
+//! dropped and counted.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -9,10 +10,11 @@ use ottla_coordinator_runtime::metrics::Families;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Size of all pushes that wait.
+/// Maximum total size of the queued pushes.
 pub(super) const QUEUE_BYTES_MAX: usize = 16 << 20;
 
-/// A queue with one reader. Each push is a request of OTLP, and so are several in a row.
+/// A single-consumer queue. Each push is a valid OTLP request, and so is any concatenation of
+/// pushes.
 #[derive(Debug, Default)]
 pub struct ExportQueue {
     waiting: Mutex<Waiting>,
@@ -40,7 +42,7 @@ impl ExportQueue {
         }
     }
 
-    /// Waits for a push, and takes those behind it too, up to `bytes_max` in all.
+    /// Waits for at least one push, then dequeues further pushes up to a total of `bytes_max`.
     pub async fn take(&self, bytes_max: usize) -> Vec<Bytes> {
         loop {
             let taken = self.waiting.lock().take(bytes_max);
@@ -71,7 +73,7 @@ impl ExportQueue {
             outcomes,
         )?;
         let bytes = self.waiting.lock().bytes;
-        metrics.gauge("ottla_client_metrics_otlp_queue_bytes", "Pushes that wait for it", bytes)
+        metrics.gauge("ottla_client_metrics_otlp_queue_bytes", "Bytes of pushes queued for the collector", bytes)
     }
 }
 

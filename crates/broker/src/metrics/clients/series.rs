@@ -1,31 +1,33 @@
-//! Pure. The series of one client on the metrics page, under names and labels that Prometheus takes.
+//! One client's series on the metrics page, with names and labels that are valid for Prometheus.
+//! Performs no I/O.
 //!
-//! A push replaces the series before it. Sums that come as changes are added up, and stay when a push leaves them out.
+//! Each push replaces the previous series. Delta sums are the exception: they accumulate, and are
+//! kept even if a push omits them.
 
 use std::collections::BTreeMap;
 
 use super::client::Client;
 use super::otlp::{ATTRIBUTES_MAX, Kind, Point};
 
-/// Room for the series of all clients, about the size of their lines on the page.
+/// Size limit for all clients' series, approximately as rendered on the page.
 pub(super) const PAGE_BYTES_MAX: usize = 16 << 20;
 
-/// The same for one client: some 2,500 series.
+/// Size limit for one client, enough for about 2,500 series.
 pub(super) const CLIENT_BYTES_MAX: usize = 512 << 10;
 
-/// Room that a series takes beside its key and its client's id. It bounds their number.
+/// Overhead charged per series on top of its key and client ID. This bounds the number of series.
 const SERIES_BYTES: usize = 96;
 
-/// Longest name of a metric with its attributes.
+/// Maximum combined length of a metric's name and attributes.
 const KEY_BYTES_MAX: usize = 1_024;
 
-/// The labels that tell clients apart.
+/// The labels that identify a client.
 pub(super) const CLIENT_LABELS: [&str; 2] = ["client_id", "client_instance_id"];
 
-/// Stands between the parts of a key, none of which has a control character.
+/// Separates the parts of a key, which never contain control characters.
 const SEPARATOR: char = '\0';
 
-/// A name, and the names and values of its labels in their order.
+/// A metric name followed by its sorted label names and values.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key(Box<str>);
 
@@ -41,11 +43,11 @@ pub(super) struct ClientSeries {
     /// The sender of the last push.
     pub(super) client: Client,
     pub(super) samples: BTreeMap<Key, Sample>,
-    /// Room that they take.
+    /// Size charged for `samples`.
     pub(super) bytes: usize,
 }
 
-/// The points of one push, as far as a client has room for them.
+/// The points from one push that fit within the per-client limit.
 #[derive(Default)]
 pub(super) struct Update {
     samples: Vec<(Key, Sample)>,
@@ -55,7 +57,7 @@ pub(super) struct Update {
 
 impl Update {
     pub(super) fn add(&mut self, point: &Point<'_>) {
-        // Java's clients push an average of nothing as not a number.
+        // The Java clients report an average with no samples as NaN.
         if !point.value.is_finite() || point.kind.is_counter && point.value < 0.0 {
             return;
         }
@@ -68,7 +70,8 @@ impl Update {
         }
     }
 
-    /// The series after this push, within `room`, and the number of points that are left out.
+    /// Returns the client's series after this push, limited to `room` bytes, and the number of
+    /// points omitted.
     pub(super) fn apply(
         self,
         client: Client,
@@ -111,7 +114,7 @@ impl ClientSeries {
 }
 
 impl Key {
-    /// The key of a point; `None` if it is too long.
+    /// Builds the key for a point. Returns `None` if it is too long.
     fn of(point: &Point<'_>) -> Option<Self> {
         let attributes = point.attributes.iter().map(|(name, value)| name.len() + value.len());
         if point.name.len() + attributes.sum::<usize>() > KEY_BYTES_MAX
@@ -122,10 +125,11 @@ impl Key {
         let mut key =
             identifier(point.name.strip_prefix("org.apache.kafka.").unwrap_or(point.name));
         if point.kind.is_counter {
-            // The page ends the name of every counter like this.
+            // The page appends this suffix to every counter name.
             key.truncate(key.trim_end_matches("_total").len());
         }
-        // To Prometheus an empty label is none, and names that begin otherwise are invalid or its own.
+        // Prometheus treats an empty label as absent. Names that do not start with a letter are
+        // invalid or reserved.
         let labels: BTreeMap<String, &str> = point
             .attributes
             .iter()
@@ -152,7 +156,7 @@ impl Key {
     }
 }
 
-/// A text without control characters.
+/// Replaces control characters with spaces.
 pub(super) fn printable(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

@@ -1,4 +1,4 @@
-//! Pure. The subscriptions of a cluster, with their patterns compiled.
+//! The cluster's client metrics subscriptions, with their patterns compiled. Performs no I/O.
 
 use fancy_regex::{Captures, Regex};
 use ottla_metadata::config::client_metrics::{RequestedMetrics, Subscription};
@@ -10,14 +10,15 @@ use super::client::Client;
 pub(super) struct Subscriptions(Vec<(Subscription, Vec<(String, Regex)>)>);
 
 impl Subscriptions {
-    /// Compiles the patterns. A subscription with one that only Java knows is left out, with a warning.
+    /// Compiles the patterns. A subscription that uses Java-only regex syntax is skipped with a
+    /// warning.
     pub(super) fn new(subscriptions: Vec<Subscription>) -> Self {
         let compiled = subscriptions.into_iter().filter_map(|subscription| {
             let patterns = subscription.patterns.iter().map(|(selector, pattern)| {
                 let regex = whole_match(pattern).inspect_err(|error| {
                     tracing::warn!(
                         subscription = subscription.name, pattern, %error,
-                        "a subscription to client metrics matches no client: its pattern is not supported"
+                        "ignoring a client metrics subscription: its pattern is not supported"
                     );
                 });
                 Some((selector.clone(), regex.ok()?))
@@ -28,9 +29,9 @@ impl Subscriptions {
         Self(compiled.collect())
     }
 
-    /// The sum of the subscriptions that a client matches.
+    /// Returns the union of the subscriptions that match a client.
     pub(super) fn requested_of(&self, client: &Client) -> RequestedMetrics {
-        // A pattern that backtracks too long fails, and so does not match.
+        // A pattern that exceeds the backtracking limit is treated as not matching.
         let matches = |(selector, regex): &(String, Regex)| {
             client.selected(selector).is_some_and(|text| regex.is_match(&*text).unwrap_or(false))
         };
@@ -39,7 +40,8 @@ impl Subscriptions {
     }
 }
 
-/// Compiles a pattern of Java, in which text between `\Q` and `\E` stands for itself.
+/// Compiles a Java pattern, in which text between `\Q` and `\E` is literal, to match the whole
+/// input.
 fn whole_match(pattern: &str) -> Result<Regex, Box<dyn std::error::Error>> {
     let escapes = Regex::new(r"\\Q(.*?)(?:\\E|$)|\\.")?;
     let plain = escapes.replace_all(pattern, |found: &Captures<'_, str>| match found.get(1) {

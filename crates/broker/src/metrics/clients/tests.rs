@@ -1,4 +1,5 @@
-//! Subscriptions and pushes, from the request to the page and the collector's queue.
+//! Tests of subscriptions and pushes, from the request through to the metrics page and the
+//! collector queue.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +38,7 @@ fn values(pairs: &[(&str, &str)]) -> Values {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
 }
 
-/// The instance of this number, on a connection of the same.
+/// Returns a client whose instance ID and connection ID both derive from `number`.
 fn client(number: u64) -> Client {
     let mut context = context(0);
     let connection = Arc::make_mut(&mut context.connection);
@@ -52,7 +53,7 @@ fn message(number: u64, bytes: &[u8]) -> Vec<u8> {
     message
 }
 
-/// `MetricsData` with one point; several in a row are `MetricsData` too.
+/// Encodes `MetricsData` with one point. Concatenated results are also valid `MetricsData`.
 fn point(name: &str, kind: &[u8], attributes: &[(&str, &str)], value: f64) -> Vec<u8> {
     let mut point = [&[0x21][..], &value.to_le_bytes()].concat();
     for (key, value) in attributes {
@@ -84,7 +85,7 @@ impl Harness {
         self.now += Duration::from_millis(milliseconds);
     }
 
-    /// The subscription id of an instance.
+    /// Subscribes an instance and returns its subscription ID.
     fn subscribe(&self, number: u64) -> Result<i32, ErrorCode> {
         let client = client(number);
         Ok(self.metrics.subscribe(&client, self.now)?.subscription_id(client.instance_id))
@@ -94,7 +95,7 @@ impl Harness {
         self.metrics.push(client(number), request, self.now)
     }
 
-    /// Pushes an interval later, for the subscription of that time.
+    /// Advances time by one interval, then pushes with the current subscription ID.
     fn push(&mut self, number: u64, data: &[u8]) -> Result<(), ErrorCode> {
         self.pass(INTERVAL_MS);
         let subscription_id = self.subscribe(number)?;
@@ -107,7 +108,7 @@ impl Harness {
         page(move |families| metrics.write(families, now))
     }
 
-    /// The lines of pushed series, without their prefix and the labels of instance 1.
+    /// Returns the lines of the pushed series, without their prefix or instance 1's labels.
     fn series(&self) -> Vec<String> {
         let own = format!("client_id=\"test\",client_instance_id=\"{}\"", client(1).instance_id);
         let page = self.page().replace(&own, "");
@@ -338,7 +339,7 @@ fn spoiled_pushes_are_read_or_refused() {
     assert!(harness.page().ends_with("# EOF\n"));
 }
 
-/// `MetricsData` of one point, with an attribute of its resource.
+/// Encodes `MetricsData` with one point and one resource attribute.
 fn described(key: &str, value: &str) -> Vec<u8> {
     let data = point("a", GAUGE, &[], 1.0);
     let description = message(1, &message(1, &attribute(key, value)));

@@ -1,13 +1,14 @@
-//! Pure. Dead letters as Kafka writes them: headers name the record, and key and value are its own or null.
+//! Builds dead-letter records in Kafka's format. Headers identify the original record, and the key
+//! and value are either copied or null. Performs no I/O.
 
 use bytes::Bytes;
 use ottla_share_partition::{Cause, GivenUp};
 use ottla_wire::records::{BatchBuilder, BatchOptions, BuildError, HeaderView, Record};
 
-/// The size from which on a batch takes no further letter, whatever its topic allows.
+/// Size at which a batch is considered full, even if the topic allows larger batches.
 const BATCH_BYTES_ENOUGH: usize = 1 << 20;
 
-/// The share partition that dead letters come from.
+/// The share partition that the dead-letter records come from.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin<'a> {
     pub group_id: &'a str,
@@ -15,17 +16,17 @@ pub(super) struct Origin<'a> {
     pub partition: i32,
 }
 
-/// The fate of a letter that was offered to a batch.
+/// The result of adding a dead-letter record to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Added {
     Whole,
-    /// The topic takes no batch that holds its key and value.
+    /// The key and value were omitted because they exceed the topic's batch size limit.
     HeadersOnly,
-    /// It belongs into the next batch.
+    /// The batch is full, so the record must go in the next batch.
     No,
 }
 
-/// A batch of dead letters.
+/// A batch of dead-letter records.
 pub(super) struct Letters<'a> {
     origin: Origin<'a>,
     now_ms: i64,
@@ -38,7 +39,7 @@ impl<'a> Letters<'a> {
         Self { origin, now_ms, bytes_max, builder: BatchBuilder::new(BatchOptions::default()) }
     }
 
-    /// Adds the letter of one record of a range. An empty batch takes any.
+    /// Adds the dead-letter record for one offset in a range. An empty batch always accepts it.
     pub fn add(
         &mut self,
         range: &GivenUp,

@@ -1,9 +1,12 @@
-//! Dead letters (KIP-1191): the leader of a partition tells another topic of the records that a share group gives up.
+//! Dead-letter queues (KIP-1191). The partition leader writes a record to a dead-letter topic for
+//! each record that a share group gives up on.
 //!
 //! # Layout
-//! - `writer`: from records that are given up to batches that a topic has acknowledged
-//! - `topic`: the topics that may take dead letters; `letters`: their headers and batches
-//! - `originals`: the records that they copy; `settings`: the groups' dead-letter topics that cannot work
+//! - `writer`: writes the dead-letter records and archives the originals
+//! - `topic`: checks that a topic may be used as a dead-letter queue
+//! - `letters`: builds the headers and batches
+//! - `originals`: reads the original records for copying
+//! - `settings`: warns about misconfigured dead-letter topics
 mod letters;
 mod originals;
 mod settings;

@@ -1,4 +1,4 @@
-//! The records that dead letters copy.
+//! Reads the original records whose key and value are copied to the dead-letter queue.
 
 use ottla_log::Isolation;
 use ottla_replicas::Tier;
@@ -9,7 +9,7 @@ use crate::shares::ShareLeader;
 use crate::shares::acquire::read;
 use crate::shares::unpack::{unpack, unreadable};
 
-/// Reads records by rising offsets, and holds one record at a time.
+/// Reads records in ascending offset order, holding one record in memory at a time.
 pub(super) struct Originals<'a> {
     leader: &'a ShareLeader,
     /// The rest of the current batch.
@@ -25,8 +25,8 @@ impl<'a> Originals<'a> {
         Self { leader, records: None, current: None, end: 0 }
     }
 
-    /// The record at an offset. `None` if the log has lost it, or its batch can't be unpacked.
-    /// `OFFSET_MOVED_TO_TIERED_STORAGE` while it is awaited from there.
+    /// Returns the record at `offset`, or `None` if it is no longer in the log or cannot be
+    /// decoded. Fails with `OFFSET_MOVED_TO_TIERED_STORAGE` while a remote read is pending.
     pub fn get(&mut self, offset: i64) -> Result<Option<&Record>, ErrorCode> {
         if offset >= self.end {
             self.read_batch(offset)?;
@@ -37,7 +37,7 @@ impl<'a> Originals<'a> {
                 Ok(record) => self.current = record,
                 Err(error) => {
                     self.warn(offset, &error);
-                    // The batch is opened again for its later records, which may be readable.
+                    // Reopen the batch for its later records, which may still be readable.
                     self.end = offset + 1;
                 }
             }
@@ -48,7 +48,7 @@ impl<'a> Originals<'a> {
     fn read_batch(&mut self, offset: i64) -> Result<(), ErrorCode> {
         self.records = None;
         self.current = None;
-        // A read has one batch at the least.
+        // A read always returns at least one batch.
         let slice = match read(self.leader, offset, Isolation::HighWatermark, 1) {
             Err(ErrorCode::OffsetOutOfRange) => None,
             Ok((_, Tier::Awaited)) => return Err(ErrorCode::OffsetMovedToTieredStorage),
@@ -69,7 +69,7 @@ impl<'a> Originals<'a> {
     fn warn(&self, offset: i64, error: &BatchError) {
         tracing::warn!(
             topic = %self.leader.partition().topic(), partition = self.leader.id().1, offset, %error,
-            "cannot read a record: its dead letter has headers only"
+            "cannot read a record: its dead-letter record has headers only"
         );
     }
 }

@@ -1,6 +1,6 @@
-//! Pure. The dead-letter topics of all groups, and warnings for those that cannot work.
+//! Tracks each group's dead-letter topic and warns if it is unusable. Performs no I/O.
 //!
-//! A topic may be created after the group's setting, so the setting is accepted, as in Kafka.
+//! As in Kafka, the setting is accepted regardless, because the topic may be created later.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(super) struct DeadLetterSettings(BTreeMap<String, Setting>);
 #[derive(Debug, PartialEq, Eq)]
 struct Setting {
     topic: String,
-    /// The reason why the topic gets no dead-letter records.
+    /// Why the topic cannot receive dead-letter records, if it cannot.
     problem: Option<String>,
 }
 
@@ -52,8 +52,8 @@ impl DeadLetterSettings {
         let changed = self.0.iter().filter(|(group, now)| before.0.get(*group) != Some(*now));
         let warnings = changed.filter_map(|(group, Setting { topic, problem })| {
             Some(format!(
-                "share group {group} cannot use {topic} as its dead-letter topic, and drops the records that it \
-                 gives up: {}",
+                "share group {group} cannot use {topic} as its dead-letter topic, and drops \
+                 the records that it gives up on: {}",
                 problem.as_ref()?
             ))
         });

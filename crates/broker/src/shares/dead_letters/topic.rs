@@ -1,27 +1,27 @@
-//! Pure. The topics that may take dead letters.
+//! Checks that a topic may be used as a dead-letter queue. Performs no I/O.
 //!
-//! A broker writes them with its own permissions, so a topic has to say that it wants them.
+//! The broker writes dead-letter records with its own permissions, so the topic must opt in.
 
 use std::fmt;
 
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
 
-/// The key by which a topic allows dead letters.
+/// The topic setting that opts in to dead-letter records.
 pub(super) const ENABLE: &str = "errors.deadletterqueue.group.enable";
 const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
 
-/// The partition that takes the dead letters of one share partition.
+/// The partition that receives one share partition's dead-letter records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Destination {
     pub partition: i32,
-    /// -1 without a leader.
+    /// -1 if there is no leader.
     pub leader: i32,
     pub batch_bytes_max: usize,
 }
 
-/// The reason why a topic takes no dead letters.
+/// The reason why a topic cannot be used as a dead-letter queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Unfit {
     Internal,
@@ -43,7 +43,8 @@ impl fmt::Display for Unfit {
     }
 }
 
-/// The place of a partition's dead letters in a topic. `None` for a topic that is to be created.
+/// Returns the destination for a source partition's dead-letter records, or `None` if the topic
+/// must be created first.
 pub(super) fn destination(
     name: &str,
     source_partition: i32,

@@ -1,8 +1,9 @@
-//! From records that are given up to dead letters that their topic has acknowledged.
+//! Writes dead-letter records, and archives the originals once the write is acknowledged.
 //!
-//! A topic that is missing or rejects dead letters must not stop the queue: as in Kafka, the records are archived all the
-//! same, with an error in the log. A retriable error, such as a topic without a leader, is retried without a limit. The
-//! records are stored as archiving meanwhile, and the share partition's window bounds their number.
+//! A dead-letter topic that is missing or rejects the records must not block the share group. As in
+//! Kafka, the records are archived anyway and an error is logged. A retriable error, such as a
+//! partition without a leader, is retried indefinitely. The records stay in the archiving state in
+//! the meantime, and the in-flight window bounds their number.
 
 use std::fmt;
 use std::sync::Arc;
@@ -28,10 +29,10 @@ use crate::producer::{Parcel, Producer};
 use crate::shares::ShareLeader;
 use crate::shares::retries::Retries;
 
-/// Ranges of records that are looked at for one batch.
+/// Maximum number of offset ranges considered for one batch.
 const RANGES_MAX: usize = 1_000;
 
-/// Longest wait for remote records before they are asked for again.
+/// Maximum wait for a remote read before it is requested again.
 const REMOTE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 const WRITES: JobKind = JobKind {
@@ -51,7 +52,7 @@ const DROPS: JobKind = JobKind {
     grace: Duration::ZERO,
 };
 
-/// Writes the dead letters of all share partitions of a broker.
+/// Writes the dead-letter records for all share partitions on a broker.
 pub(crate) struct DeadLetterWriter {
     node_id: i32,
     producer: Producer,
@@ -66,7 +67,7 @@ pub(crate) struct DeadLetterWriter {
     settings: Mutex<DeadLetterSettings>,
 }
 
-/// The reason why dead letters were not written.
+/// The reason why dead-letter records were not written.
 enum Failure {
     Unfit(Unfit),
     Refused(ErrorCode),
@@ -111,7 +112,7 @@ impl DeadLetterWriter {
         }
     }
 
-    /// Warns of dead-letter topics that cannot work, after a change of settings or features.
+    /// Warns about unusable dead-letter topics. Called when settings or features change.
     pub fn check_settings(&self, image: &MetadataImage, broker: &BrokerValues) {
         let current = DeadLetterSettings::new(image, broker);
         let mut known = self.settings.lock();
@@ -122,12 +123,13 @@ impl DeadLetterWriter {
         *known = current;
     }
 
-    /// The number of dead letters that were written, and of those that could not be.
+    /// Returns the number of dead-letter records written and the number that failed.
     pub fn counts(&self) -> (u64, u64) {
         (self.written.load(Ordering::Relaxed), self.failed.load(Ordering::Relaxed))
     }
 
-    /// Writes the dead letters of a share partition, one batch at a time, until this broker has ceased to lead it.
+    /// Writes a share partition's dead-letter records one batch at a time, until this broker is no
+    /// longer the leader.
     pub(in crate::shares) async fn serve(&self, leader: &ShareLeader) {
         let job = self.jobs.job(&WRITES);
         let mut retries = Retries::default();
@@ -135,7 +137,7 @@ impl DeadLetterWriter {
             // Each attempt uses the group's current settings.
             let (given_up, config) = leader.given_up(RANGES_MAX).await;
             let Some(config) = &config.dead_letters else {
-                // The group had a topic when it gave them up, and wants no letters any more.
+                // The group's dead-letter topic was unset after it gave up on these records.
                 leader.archive(&given_up);
                 job.succeeded(leader);
                 continue;
@@ -148,7 +150,7 @@ impl DeadLetterWriter {
                     self.drops.succeeded(leader.group_id());
                     leader.archive(&written);
                 }
-                // The next leader writes them.
+                // The next leader will write them.
                 Err(_) if !leader.is_led_by(self.node_id) => {
                     leader.end(ErrorCode::NotLeaderOrFollower);
                     return;
@@ -176,7 +178,7 @@ impl DeadLetterWriter {
         }
     }
 
-    /// Archives records whose dead letters can never be written.
+    /// Archives records after a permanent failure to write their dead-letter records.
     fn drop_records(
         &self,
         leader: &ShareLeader,
@@ -188,14 +190,14 @@ impl DeadLetterWriter {
         let (topic, partition) = (leader.partition().topic(), leader.id().1);
         tracing::error!(
             group = %leader.group_id(), %topic, partition, offsets = %offsets(given_up),
-            "records are archived without dead letters: {error}"
+            "records are archived without dead-letter records: {error}"
         );
         self.failed.fetch_add(count(given_up), Ordering::Relaxed);
         self.drops.failed(leader.group_id(), error);
         leader.archive(given_up);
     }
 
-    /// Writes letters for as many of the records as fit into a batch, and returns those.
+    /// Writes one batch of dead-letter records and returns the ranges that it covers.
     async fn attempt(
         &self,
         leader: &ShareLeader,
@@ -215,7 +217,7 @@ impl DeadLetterWriter {
         Ok(taken)
     }
 
-    /// Finds the partition for dead letters, and creates its topic where brokers may.
+    /// Finds the destination partition, creating the topic if auto-creation is enabled.
     async fn destination(&self, topic: &str, source: i32) -> Result<Destination, Failure> {
         let find = || {
             let (image, settings) = (self.topics.image.load(), self.topics.settings.load());
@@ -230,7 +232,8 @@ impl DeadLetterWriter {
     }
 }
 
-/// Adds letters until the batch is full or a remote record is not here, and returns the records that have one.
+/// Adds dead-letter records until the batch is full or a remote read is pending. Returns the ranges
+/// that were added.
 fn fill(
     letters: &mut Letters<'_>,
     leader: &ShareLeader,
@@ -253,7 +256,8 @@ fn fill(
                 Added::Whole => {}
                 Added::HeadersOnly => tracing::warn!(
                     topic = %leader.partition().topic(), partition = leader.id().1, offset,
-                    "a dead letter has headers only: its record exceeds max.message.bytes of topic {}",
+                    "a dead-letter record has headers only: the original exceeds \
+                     max.message.bytes of topic {}",
                     config.topic
                 ),
                 Added::No => {
@@ -272,7 +276,7 @@ fn count(ranges: &[GivenUp]) -> u64 {
     ranges.iter().map(|range| range.last_offset.abs_diff(range.first_offset) + 1).sum()
 }
 
-/// Offsets for the log, such as `3,7-9`.
+/// Formats offsets for a log message, such as `3,7-9`.
 fn offsets(ranges: &[GivenUp]) -> String {
     let text = |range: &GivenUp| match (range.first_offset, range.last_offset) {
         (first, last) if first == last => first.to_string(),

@@ -1,4 +1,4 @@
-//! Reads, log starts and the store against the history.
+//! Checks reads, log start offsets and the bucket against the recorded history.
 use std::rc::Rc;
 
 use ottla_log::{AbortedTransaction, Isolation};
@@ -13,7 +13,8 @@ use crate::node::{Raised, partition};
 use crate::topic::pass;
 
 impl Cluster<'_> {
-    /// No log starts beyond the records that DeleteRecords, retention or an unclean election have given up.
+    /// Checks that no log start offset has passed records other than those removed by
+    /// DeleteRecords, retention or an unclean election.
     pub fn check_log_starts(&mut self) {
         for index in 0..3 {
             let config = self.node(index).log(|log| log.config().clone());
@@ -31,7 +32,7 @@ impl Cluster<'_> {
                     config.retention_ms >= 0
                         && self.world.now_ms() - batch.header.max_timestamp > config.retention_ms
                 };
-                // Bytes of segments that overlap are estimated.
+                // The sizes of overlapping segments are estimates.
                 let kept_bytes = kept.iter().map(|batch| batch.bytes.len() as i64).sum::<i64>()
                     + SEGMENT_BYTES_MAX / 2;
                 let is_by_size = (0..=kept_bytes).contains(&config.retention_bytes);
@@ -53,7 +54,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// A new leader knows the open transactions, also those that began before its local records.
+    /// Checks that a new leader knows all open transactions, including any that started before its
+    /// local records.
     pub fn check_producers(&self) {
         let batches = &self.history.by_epoch[&self.epoch];
         let (from, known) = (
@@ -75,7 +77,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// Reads a few times from a random offset on, and looks up two timestamps.
+    /// Reads several times starting at a random offset, and looks up two timestamps.
     pub async fn check_read(&mut self, index: usize) {
         self.node(index).feed.read_to_end();
         let offsets = self.node(index).log(|log| log.offsets());
@@ -165,7 +167,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// A broker's batches, and the offset from which they have to be readable; `None` once its disk has stopped.
+    /// Returns a broker's batches and the offset from which they must be readable, or `None` if its
+    /// disk has failed.
     fn promised(&mut self, index: usize) -> Option<(Vec<Rc<Batch>>, i64)> {
         self.check_log_starts();
         let (node, history) = (self.node(index), &self.history);
@@ -175,7 +178,8 @@ impl Cluster<'_> {
         (!node.disk.is_stopped()).then(|| (node.log(|log| history.of(log).to_vec()), from))
     }
 
-    /// Ends the run in one of two ways, after which the store has to be empty.
+    /// Ends the run by deleting either the topic or all records, and checks that the bucket is
+    /// empty.
     pub async fn finish(&mut self) {
         if self.dice.one_in(2) {
             self.delete_topic().await
@@ -195,7 +199,7 @@ impl Cluster<'_> {
         *self.world.topic.failure_one_in.lock() = 0;
     }
 
-    /// The leader hears of it last, and dies in the middle of its round.
+    /// Deletes the topic. The leader finds out last, and crashes in the middle of a round.
     async fn delete_topic(&mut self) {
         self.begin_round(self.leader).await;
         let node = self.node((self.leader + 1) % 3);
@@ -224,7 +228,8 @@ impl Cluster<'_> {
         }
         self.restart_stopped();
         pass(HOUR / 4).await;
-        // Followers can begin after the segment that has these, wherever an unclean election has cut the others.
+        // Followers can bootstrap from the segment with these records, even if an unclean election
+        // truncated the other segments.
         (0..8).for_each(|_| self.produce(self.leader));
         for producer in self.node(self.leader).log(|log| log.active_producers()) {
             if producer.current_transaction_start_offset >= 0 {
@@ -258,7 +263,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// All is read, and the disk is within its limit.
+    /// Checks that every record is readable and that the local log is within its size limit.
     async fn check_whole(&mut self, index: usize, end: i64) {
         let mut offset = self.node(index).log(|log| log.log_start_offset());
         while offset < end {

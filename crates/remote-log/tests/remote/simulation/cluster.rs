@@ -1,4 +1,5 @@
-//! The steps of a run. Rounds are tasks, so they go on beside later steps and on deposed leaders.
+//! The steps of a simulation run. Rounds are tasks, so they overlap with later steps and keep
+//! running on deposed leaders.
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ pub const HOUR: Duration = Duration::from_secs(3600);
 
 pub struct Broker {
     pub node: Node,
-    /// Kept until it hears of the next leader.
+    /// Kept until the broker learns of a new leader.
     pub leader: Option<Arc<tokio::sync::Mutex<Leader>>>,
     pub round: Option<JoinHandle<()>>,
 }
@@ -35,7 +36,7 @@ pub struct Cluster<'a> {
     pub epoch: i32,
     pub history: History,
     pub seen: &'a mut Seen,
-    /// Prints the state before each step.
+    /// Whether to print the state before each step.
     pub is_told: bool,
     allows_unclean: bool,
     producers: i64,
@@ -137,7 +138,7 @@ impl<'a> Cluster<'a> {
         &self.brokers[index].node
     }
 
-    /// Appends a batch or a marker, if the broker takes itself for the leader.
+    /// Appends a batch or a marker if the broker believes that it is the leader.
     pub fn produce(&mut self, index: usize) {
         if self.brokers[index].leader.is_none() {
             return;
@@ -155,7 +156,7 @@ impl<'a> Cluster<'a> {
             .rev()
             .filter(|batch| !batch.header.is_control())
             .nth(self.dice.below(8) as usize);
-        // A producer with records that were given up may be unknown.
+        // A producer whose records were discarded may be unknown.
         let is_known = |id: &i64| {
             batches.iter().all(|batch| {
                 batch.header.producer_id != *id || batch.header.base_offset >= promised_from
@@ -211,7 +212,7 @@ impl<'a> Cluster<'a> {
             Err(AppendError::Refused(refusal)) => {
                 panic!("the leader has lost a producer: {refusal}")
             }
-            // It may be on the disk.
+            // The batch may have reached the disk anyway.
             Err(AppendError::Fault(_)) => {}
         }
         let bytes = [&header.encode()[..], &records[HEADER_BYTES..]].concat().into();
@@ -248,7 +249,7 @@ impl<'a> Cluster<'a> {
         }));
     }
 
-    /// Retention, a flush and a checkpoint. Errors are those of a disk that has stopped.
+    /// Runs retention, a flush and a checkpoint. Errors can only come from a failed disk.
     pub fn maintain(&mut self, index: usize) {
         let (node, now_ms) = (&mut self.brokers[index].node, self.world.now_ms());
         node.feed.read_to_end();
@@ -273,8 +274,8 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Elects a broker that has all committed records, where that is asked for and there is one. The old leader hears of
-    /// it with its next fetch.
+    /// Elects a leader. For a clean election, picks a broker that has all committed records, if
+    /// there is one. The old leader finds out on its next fetch.
     pub fn elect(&mut self) {
         let committed = self.node(self.leader).log(|log| {
             self.history.before(log.latest_epoch(), log.high_watermark()).last().cloned()

@@ -1,4 +1,4 @@
-//! The batches that each leader's log has had, and those that may be gone.
+//! Records the batches in each leader's log, and which of them may legitimately be lost.
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,14 +9,14 @@ use ottla_wire::records::BatchHeader;
 
 #[derive(Debug)]
 pub struct Batch {
-    /// As the log has it.
+    /// The batch as stored in the log.
     pub bytes: Bytes,
     pub header: BatchHeader,
     pub timestamps: Vec<i64>,
-    /// First offset of its transaction; none for a marker.
+    /// First offset of the batch's transaction, or `None` for a marker.
     pub transaction: Option<i64>,
     pub is_abort: bool,
-    /// A leader was elected that lacked it.
+    /// Whether a replica without this batch was ever elected leader.
     pub is_forfeited: Cell<bool>,
 }
 
@@ -24,12 +24,12 @@ pub struct Batch {
 pub struct History {
     /// The whole log of each epoch's leader.
     pub by_epoch: BTreeMap<i32, Vec<Rc<Batch>>>,
-    /// DeleteRecords and retention have given up the offsets before.
+    /// DeleteRecords and retention have removed the offsets before this.
     pub floor: i64,
 }
 
 impl History {
-    /// The batches that a log stands for, from its very first on.
+    /// Returns a log's full history, including batches that it no longer stores.
     pub fn of(&self, log: &Log) -> &[Rc<Batch>] {
         self.before(log.latest_epoch(), log.log_end_offset())
     }
@@ -52,19 +52,19 @@ impl History {
         self.by_epoch.insert(epoch, kept);
     }
 
-    /// Offset from which none of these committed batches may be missing.
+    /// Returns the offset from which all of these committed batches must be readable.
     pub fn promised_from(&self, committed: &[Rc<Batch>]) -> i64 {
         let forfeited = committed.iter().rfind(|batch| batch.is_forfeited.get());
         forfeited.map_or(0, |batch| batch.header.next_offset()).max(self.floor)
     }
 }
 
-/// The last batch or marker of a producer.
+/// Returns a producer's last batch or marker.
 pub fn last_of(batches: &[Rc<Batch>], producer_id: i64) -> Option<&Rc<Batch>> {
     batches.iter().rfind(|batch| batch.header.producer_id == producer_id)
 }
 
-/// True when the transaction of this batch ends with an abort marker.
+/// Returns true if this batch's transaction ends with an abort marker.
 pub fn is_aborted(batches: &[Rc<Batch>], batch: &Batch) -> bool {
     let later = batches.iter().filter(|other| other.header.base_offset > batch.header.base_offset);
     let mut own = later.filter(|other| other.header.producer_id == batch.header.producer_id);

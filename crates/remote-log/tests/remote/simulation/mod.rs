@@ -1,10 +1,13 @@
-//! Three replicas of a partition, with elections, crashes and a store that fails.
+//! Simulates three replicas of a partition, with elections, crashes and object storage failures.
 //!
-//! `OTTLA_TEST_ROUNDS=20000` runs more seeds; `OTTLA_TEST_SEED` runs one, and prints the logs before each step.
+//! `OTTLA_TEST_ROUNDS=20000` runs more seeds. `OTTLA_TEST_SEED` runs a single seed and prints the
+//! logs before each step.
 //!
 //! # Layout
-//! - `cluster`: the steps; `replication`: a follower's fetch
-//! - `history`: the records that were written; `checks`: reads and the store against them
+//! - `cluster`: the simulation steps
+//! - `replication`: follower fetches
+//! - `history`: the records that were written
+//! - `checks`: checks reads and the bucket against the history
 mod checks;
 mod cluster;
 mod history;
@@ -17,7 +20,7 @@ use cluster::Cluster;
 const SEEDS: u64 = 200;
 const STEPS: usize = 90;
 
-/// Numbers of the cases that a run has met.
+/// Counts of the cases that a run has covered.
 #[derive(Debug, Default)]
 struct Seen {
     remote_batches: u64,

@@ -1,4 +1,4 @@
-//! A follower's fetch, by the rules of the replica manager.
+//! Simulates follower fetches using the replica manager's rules.
 use ottla_log::{AppendError, EpochEnd, Isolation, Log, ReadOptions};
 use ottla_remote_log::{Error, LeaderStart};
 use ottla_world::Clock;
@@ -7,8 +7,8 @@ use super::cluster::Cluster;
 use crate::node::partition;
 
 impl Cluster<'_> {
-    /// Has a broker follow the leader for a few fetches. Two replicas commit a record. Errors of a log are those of a
-    /// disk that has stopped.
+    /// Runs a few fetches from a follower to the leader. A record is committed once two replicas
+    /// have it. Log errors can only come from a failed disk.
     pub async fn fetch(&mut self, index: usize) {
         if index == self.leader {
             return;
@@ -41,7 +41,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// The offset to truncate to, if the follower has records that the leader has not.
+    /// Returns the offset to truncate to if the follower's log diverges from the leader's.
     fn divergence(&self, index: usize) -> Option<i64> {
         let (epoch, end) = self.node(index).log(|log| (log.latest_epoch(), log.log_end_offset()));
         let theirs = self.node(self.leader).log(|log| log.end_offset_for_epoch(epoch?))?;
@@ -85,7 +85,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// False when there were no records.
+    /// Appends the leader's next records to the follower. Returns false if there were none.
     fn append_fetched(&self, index: usize, end: i64) -> bool {
         let options = ReadOptions {
             start_offset: end,

@@ -1,16 +1,27 @@
 //! Fetch, versions 4 to 18.
 //!
-//! Finds the records of many partitions, waits (woken by appends) until there are enough of them, and
-//! answers with slices of files that the transport sends without copying. Records in remote storage are
-//! read beside the request, which waits for them only while it has no others.
-//! v5: log start offset.  v7: sessions.  v9: leader epochs.  v11: read from followers.  v12: diverging
-//! epochs.  v13: topic ids.  v15: replica state.  v16: leaders' endpoints.
+//! Locates the records of the requested partitions and, if there are too few, waits to be woken by
+//! appends. The response consists of file slices that the transport sends without copying. Records
+//! in remote storage are read in the background, and the request waits for them only if it does not
+//! have enough other data.
+//!
+//! - v5: log start offset
+//! - v7: fetch sessions
+//! - v9: leader epochs
+//! - v11: follower fetching
+//! - v12: diverging epochs
+//! - v13: topic IDs
+//! - v15: replica state
+//! - v16: leader endpoints
 //!
 //! # Layout
-//! - `request`: the request from its session to its response; `params`: its parameters
-//! - `selection`: partitions that the sender may read, and errors for the others
-//! - `wait`: waits until there are enough records; `read`: reads all partitions once
-//! - `quota`: consumers over their quota; `response`: the response of each partition, and of the whole
+//! - `request`: the top-level handler
+//! - `params`: request parameters
+//! - `selection`: separates readable partitions from those that get an error
+//! - `wait`: waits until there are enough records
+//! - `read`: reads every partition once
+//! - `quota`: throttles consumers that exceed their quota
+//! - `response`: builds the response
 mod params;
 mod quota;
 mod read;

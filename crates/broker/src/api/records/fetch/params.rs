@@ -15,18 +15,19 @@ use tokio::time::Instant;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The first version in which a consumer may read from followers, and names its rack.
+/// First version in which a consumer can send its rack and fetch from followers.
 const FIRST_WITH_RACK: i16 = 11;
 
-/// The parameters of the request as a whole.
+/// The parameters that apply to all partitions in the request.
 pub(super) struct FetchParams {
     pub replica: Option<i32>,
     pub replica_epoch: i64,
     pub version: i16,
     pub isolation: Isolation,
-    /// Rack of a consumer that may be sent to a follower there.
+    /// The consumer's rack, if the consumer may be redirected to a follower in that rack.
     pub rack: Option<String>,
-    /// True when followers get a higher high watermark at once, since consumers read from them.
+    /// Whether to respond to a follower as soon as the high watermark advances, because consumers
+    /// read from followers.
     pub sends_high_watermark: bool,
     pub bytes_min: usize,
     pub bytes_max: usize,
@@ -34,7 +35,7 @@ pub(super) struct FetchParams {
 }
 
 impl FetchParams {
-    /// `None` for an unknown isolation level.
+    /// Returns `None` if the isolation level is unknown.
     pub(super) fn of(
         broker: &Broker,
         context: &RequestContext,
@@ -57,7 +58,7 @@ impl FetchParams {
             && quota.is_set()
             && let Some(burst) = quota.burst(context)
         {
-            // A larger response would exceed the quota at every attempt.
+            // A larger response would exceed the quota on every attempt.
             bytes_max = bytes_max.min(burst as i32);
         }
         let selects_by_rack = broker.settings().selects_by_rack;
@@ -90,7 +91,7 @@ impl FetchParams {
     }
 }
 
-/// The request as fetch sessions take it.
+/// Converts the request to the form that the fetch session cache uses.
 pub(super) fn session_request(request: FetchRequest, version: i16) -> SessionRequest {
     let uses_topic_ids = version >= 13;
     let key = |name: &str, id: Uuid| {
@@ -132,7 +133,7 @@ fn epoch(raw: i32) -> Option<i32> {
     (raw >= 0).then_some(raw)
 }
 
-/// The name of a topic that may be given by its id.
+/// Resolves a topic name or ID to a name.
 pub(super) fn name_of(topic: &TopicKey, image: &MetadataImage) -> Option<Arc<str>> {
     match topic {
         TopicKey::Name(name) => Some(Arc::clone(name)),

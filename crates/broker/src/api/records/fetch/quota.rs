@@ -1,4 +1,4 @@
-//! Consumers over their quota (KIP-219).
+//! Throttles consumers that exceed their quota (KIP-219).
 
 use ottla_replicas::fetch_session::{Opened, PartitionKey};
 use ottla_wire::messages::FetchResponse;
@@ -8,10 +8,11 @@ use super::response::{FetchAnswer, PartitionResponse};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Size of a partition in a response, records not counted; and of the response without partitions.
+/// Estimated response overhead per partition, excluding records. Also used for the top-level
+/// fields.
 const PARTITION_BYTES: usize = 64;
 
-/// Counts a consumer's request, and returns the delay for its next one.
+/// Records a consumer's request against its quotas and returns the throttle time in milliseconds.
 pub(super) fn throttle(
     broker: &Broker,
     context: &RequestContext,
@@ -26,14 +27,14 @@ pub(super) fn throttle(
         let now = broker.monotonic();
         delay = delay.max(quota.record(context, bytes as f64, now));
         if delay > 0 {
-            // These bytes are not sent.
+            // A throttled response is empty, so these bytes are never sent.
             quota.unrecord(context, bytes as f64, now);
         }
     }
     broker.throttle(context, ApiKey::Fetch, delay)
 }
 
-/// The response to a consumer over its quota: no records, and the time until its next request.
+/// Builds the response to a throttled consumer, with a throttle time and no records.
 pub(super) fn over_quota(opened: Opened, throttle_time_ms: i32) -> FetchAnswer {
     let (error, session_id) = match opened.hold_back() {
         Ok(session_id) => (ErrorCode::None, session_id),

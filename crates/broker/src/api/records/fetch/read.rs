@@ -1,4 +1,4 @@
-//! Reads of all partitions of a request.
+//! Reads the partitions of a fetch request.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub(super) struct PartitionRead {
     pub outcome: Result<FoundRecords, ErrorCode>,
 }
 
-/// The records of a partition, or its error.
+/// The result of successfully reading a partition.
 pub(super) struct FoundRecords {
     pub partition: Arc<Partition>,
     pub fetched: Fetched,
@@ -28,7 +28,7 @@ pub(super) struct FoundRecords {
     pub preferred_replica: Option<i32>,
 }
 
-/// Reads every partition once, in order, as far as the limits go; returns the bytes that were found.
+/// Reads every partition once, in order, within the size limits. Returns the number of bytes found.
 pub(super) fn read_all(
     broker: &Broker,
     listener: &str,
@@ -46,7 +46,7 @@ pub(super) fn read_all(
             params.rack.as_deref().map(|rack| Selection { image: &image, listener, rack });
         reading.outcome = read_one(broker, &image, reading, &fetch, selection, is_first);
         let found = reading.outcome.as_ref().map_or(0, |read| read.fetched.len());
-        // Once there are records, no batch may exceed the limits (KIP-74).
+        // Only the first batch in the response may exceed the limits (KIP-74).
         min_one_batch &= found == 0;
         bytes_left = bytes_left.saturating_sub(found);
         bytes += found;

@@ -1,4 +1,4 @@
-//! A fetch request, from its session to its response.
+//! Handles a fetch request, from opening its session to building its response.
 
 use ottla_replicas::fetch_session::PartitionKey;
 use ottla_wire::ErrorCode;
@@ -12,7 +12,7 @@ use super::wait::read_enough;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Answers a fetch, once there are enough records or it has waited long enough.
+/// Handles a fetch, returning when there are enough records or the maximum wait time has elapsed.
 pub(crate) async fn fetch(
     broker: &Broker,
     context: &RequestContext,

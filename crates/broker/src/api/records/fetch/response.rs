@@ -1,4 +1,4 @@
-//! The response: that of each partition, and the whole.
+//! Builds the per-partition results and assembles the fetch response.
 
 use std::sync::Arc;
 
@@ -19,14 +19,14 @@ use crate::api::records::leaders::Leaders;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// A response, and the slices that its records' slots stand for.
+/// A response and the file slices that its record slots refer to.
 #[derive(Debug, Default)]
 pub(crate) struct FetchAnswer {
     pub response: FetchResponse,
     pub slices: Vec<FileSlice>,
 }
 
-/// The response of one partition.
+/// The result for one partition.
 pub(super) struct PartitionResponse {
     pub topic: Option<Arc<str>>,
     pub data: PartitionData,
@@ -34,7 +34,7 @@ pub(super) struct PartitionResponse {
     pub partition: Option<Arc<Partition>>,
 }
 
-/// The response of one partition.
+/// Converts a partition read into its result.
 pub(super) fn part(
     reading: PartitionRead,
     params: &FetchParams,
@@ -44,7 +44,7 @@ pub(super) fn part(
     let (data, slice, partition) = match outcome {
         Err(error) => {
             let error = match error {
-                // Clients of those versions do not know the error.
+                // Clients that use these versions do not recognize this error.
                 ErrorCode::KafkaStorageError if params.version <= 5 => {
                     ErrorCode::NotLeaderOrFollower
                 }
@@ -85,7 +85,7 @@ pub(super) fn part(
     (asked.key, PartitionResponse { topic: Some(topic), data, slice, partition })
 }
 
-/// The response of a partition that can't be read.
+/// Builds the result for a partition that cannot be read.
 pub(super) fn error_data(partition_index: i32, error: ErrorCode) -> PartitionData {
     PartitionData {
         partition_index,
@@ -96,7 +96,7 @@ pub(super) fn error_data(partition_index: i32, error: ErrorCode) -> PartitionDat
     }
 }
 
-/// The state of a partition that its fetch session remembers.
+/// Returns the partition state to cache in the fetch session.
 pub(super) fn reported_state(part: &PartitionResponse) -> ReportedState {
     ReportedState {
         high_watermark: part.data.high_watermark,
@@ -107,7 +107,7 @@ pub(super) fn reported_state(part: &PartitionResponse) -> ReportedState {
     }
 }
 
-/// The response to the whole request.
+/// Assembles the partition results into a response.
 pub(super) fn assemble(
     broker: &Broker,
     context: &RequestContext,
@@ -137,7 +137,8 @@ pub(super) fn assemble(
             TopicKey::Id(id) => (String::new(), id),
             TopicKey::Name(name) => (name.to_string(), Uuid::ZERO),
         };
-        // Neighbours share a topic; Kafka repeats a topic whose partitions lie apart.
+        // Adjacent partitions share a topic entry. As in Kafka, a topic is repeated if its
+        // partitions are not adjacent.
         match responses.last_mut() {
             Some(last) if last.topic_id == topic_id && last.topic == topic => {
                 last.partitions.push(part.data);
@@ -150,7 +151,7 @@ pub(super) fn assemble(
             }),
         }
     }
-    // Followers know the brokers.
+    // Followers already know the brokers' endpoints.
     let nodes = if params.replica.is_none() { leaders.into_nodes() } else { Vec::new() };
     let node_endpoints = nodes.into_iter().map(|node| NodeEndpoint {
         node_id: node.id,
@@ -181,9 +182,10 @@ fn count_out(partition: Option<&Partition>, params: &FetchParams, bytes: usize) 
     }
 }
 
-/// The response to a request that failed as a whole.
+/// Builds the response for a request-level error.
 pub(super) fn failed(request: &FetchRequest, version: i16, code: ErrorCode) -> FetchAnswer {
-    // Since version 13 the error is at the top, before that at each partition.
+    // From version 13 the error is only at the top level. Earlier versions repeat it for each
+    // partition.
     let topics = request.topics.iter().filter(|_| version < 13);
     let responses = topics.map(|topic| FetchableTopicResponse {
         topic: topic.topic.clone(),

@@ -1,4 +1,4 @@
-//! The partitions that the sender may read, and errors for the others.
+//! Separates the partitions that the client may read from those that get an error.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use super::response::{PartitionResponse, error_data};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Topics that the sender may not read: consumers need permission for each, followers one for all.
+/// Topics that the client may not read. Consumers are authorized per topic, and followers once for
+/// the whole cluster.
 pub(super) enum Unreadable {
     All,
     Topics(HashSet<Arc<str>>),

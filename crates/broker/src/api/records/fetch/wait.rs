@@ -1,4 +1,4 @@
-//! The wait for enough records.
+//! Delays a fetch until enough records are available.
 
 use ottla_log::{FileSlice, Isolation};
 use ottla_replicas::{Fetched, Registration, Tier, Until, Waiter};
@@ -8,7 +8,7 @@ use super::params::FetchParams;
 use super::read::{FoundRecords, PartitionRead, read_all};
 use crate::broker::Broker;
 
-/// Reads until there are enough records, a partition fails, or the time is over.
+/// Reads until there are enough records, a partition fails, or the deadline passes.
 pub(super) async fn read_enough(
     broker: &Broker,
     listener: &str,
@@ -40,12 +40,12 @@ pub(super) async fn read_enough(
         let missing = i64::try_from(params.bytes_min - bytes).unwrap_or(i64::MAX);
         let waiter = Waiter::for_bytes(missing);
         let _joined = join(&readings, &waiter, params);
-        // An append between the read and the joining did not wake this request.
+        // An append between the read and the registration would not have woken this request.
         if readings.iter().any(|reading| has_moved(reading, params)) {
             continue;
         }
         if params.replica.is_none() {
-            // When the time is over the last read decides.
+            // After a timeout, the next iteration does a final read.
             let _ = tokio::time::timeout_at(deadline, waiter.woken()).await;
         } else if has_more_to_fetch(broker, &waiter, deadline).await {
             return readings;
@@ -53,7 +53,8 @@ pub(super) async fn read_enough(
     }
 }
 
-/// Waits for remote records by `remote.fetch.max.wait.ms`, as Kafka does, and not by the request's own limit.
+/// Waits for remote records. As in Kafka, the limit is `remote.fetch.max.wait.ms` and not the
+/// request's maximum wait time.
 async fn read_remote(
     broker: &Broker,
     listener: &str,
@@ -72,7 +73,7 @@ async fn read_remote(
     }
 }
 
-/// True while remote records are on their way, and the response has no other reason to leave.
+/// Returns true if a remote read is in progress and there is no other reason to respond yet.
 fn awaits_remote(readings: &[PartitionRead], bytes: usize, params: &FetchParams) -> bool {
     bytes < params.bytes_min.max(1)
         && !is_urgent(readings)
@@ -83,7 +84,8 @@ fn tier(reading: &PartitionRead) -> Tier {
     reading.outcome.as_ref().map_or(Tier::Local, |read| read.tier)
 }
 
-/// True when the sender has to do something else than wait.
+/// Returns true if the client must act on an error, a diverging epoch or a preferred replica
+/// without waiting.
 fn is_urgent(readings: &[PartitionRead]) -> bool {
     readings.iter().any(|reading| match &reading.outcome {
         Ok(read) => read.fetched.diverging.is_some() || read.preferred_replica.is_some(),
@@ -91,8 +93,8 @@ fn is_urgent(readings: &[PartitionRead]) -> bool {
     })
 }
 
-/// Waits with a follower's fetch. Returns true if the follower should ask again, since this broker leads more partitions
-/// than it may have asked for.
+/// Waits on behalf of a follower's fetch. Returns true if the follower should fetch again because
+/// this broker may now lead partitions that the request does not include.
 async fn has_more_to_fetch(broker: &Broker, waiter: &Waiter, deadline: Instant) -> bool {
     let soon = broker.replicas.follower_wait_max().map(|wait| Instant::now() + wait);
     let until = soon.filter(|soon| *soon < deadline);
@@ -117,13 +119,14 @@ fn join(readings: &[PartitionRead], waiter: &Waiter, params: &FetchParams) -> Ve
     joined
 }
 
-/// The sum of the high watermarks, which rises with any of them.
+/// Returns the sum of the high watermarks, which increases whenever any of them does.
 fn high_watermarks(readings: &[PartitionRead]) -> i64 {
     let read = readings.iter().filter_map(|reading| reading.outcome.as_ref().ok());
     read.map(|read| read.fetched.offsets.high_watermark).sum()
 }
 
-/// True when replication throttling keeps all records from a follower: further ones make no difference.
+/// Returns true if replication throttling withheld all records from a follower, so that new appends
+/// make no difference.
 fn is_throttled(reading: &PartitionRead, params: &FetchParams) -> bool {
     let is_throttled = |fetched: &Fetched| {
         fetched.slice.as_ref().is_some_and(FileSlice::is_empty)

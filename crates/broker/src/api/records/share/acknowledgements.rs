@@ -1,4 +1,4 @@
-//! Acknowledgements of a request, from their shape to their results.
+//! Validates and applies the acknowledgments in a request, and collects their results.
 
 use ottla_share_partition::{AcknowledgeType, Acknowledgement, Refusal};
 use ottla_wire::ErrorCode;
@@ -8,27 +8,27 @@ use super::topics::Topics;
 use crate::broker::Broker;
 use crate::shares::{Acknowledged, Member, PartitionId};
 
-/// Neighbouring offsets with one type for all, or one for each.
+/// A contiguous offset range with either one acknowledgment type or one type per offset.
 pub(super) struct Given<'a> {
     pub first_offset: i64,
     pub last_offset: i64,
     pub types: &'a [i8],
 }
 
-/// Acknowledgements of one partition.
+/// The acknowledgments for one partition.
 pub(super) struct GivenPartition<'a> {
     pub id: PartitionId,
     pub batches: Vec<Given<'a>>,
 }
 
-/// The result in one partition.
+/// The result for one partition.
 pub(super) struct AcknowledgeResult {
     pub id: PartitionId,
     pub code: ErrorCode,
     pub message: Option<String>,
 }
 
-/// Results that may still have to be stored.
+/// Acknowledgment results, some of which may still be waiting to be persisted.
 pub(super) struct Acknowledging(Vec<(PartitionId, Pending)>);
 
 enum Pending {
@@ -36,7 +36,7 @@ enum Pending {
     Storing(oneshot::Receiver<ErrorCode>),
 }
 
-/// Has the leaders of the share partitions take acknowledgements in, each partition's all or none.
+/// Applies acknowledgments to the share partitions, atomically per partition.
 pub(super) fn acknowledge(
     broker: &Broker,
     topics: &mut Topics<'_>,
@@ -87,7 +87,7 @@ fn take_in(
 }
 
 impl Acknowledging {
-    /// The results, once everything is stored.
+    /// Waits until all acknowledgments are persisted and returns the results.
     pub async fn results(self) -> Vec<AcknowledgeResult> {
         let mut results = Vec::with_capacity(self.0.len());
         for (id, pending) in self.0 {
@@ -105,7 +105,8 @@ impl Acknowledging {
     }
 }
 
-/// Reads the acknowledgements of a partition, in the order of Kafka's checks.
+/// Validates and converts a partition's acknowledgments. The checks run in the same order as in
+/// Kafka.
 fn read(batches: &[Given<'_>], may_renew: bool) -> Result<Vec<Acknowledgement>, ErrorCode> {
     let mut given: Vec<Acknowledgement> = Vec::with_capacity(batches.len());
     let mut previous_end = -1;

@@ -1,4 +1,4 @@
-//! The checks that both requests of a share group's member begin with.
+//! The initial checks shared by ShareFetch and ShareAcknowledge.
 
 use ottla_metadata::version::SHARE_VERSION;
 use ottla_security::acl::Operation;
@@ -8,10 +8,11 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::Member;
 
-/// Characters of a member id, at the most.
+/// Maximum member ID length, in UTF-16 code units.
 const MEMBER_ID_MAX: usize = 36;
 
-/// The member that a request is from, if share groups are served and it may read the group.
+/// Identifies the requesting member, after checking that share groups are enabled and the client
+/// may read the group.
 pub(super) fn member(
     broker: &Broker,
     context: &RequestContext,

@@ -1,12 +1,15 @@
-//! Records for share groups (KIP-932): each record to one member, which acknowledges it.
+//! Record delivery for share groups (KIP-932). Each record is delivered to one member at a time,
+//! and that member acknowledges it.
 //!
 //! # Layout
-//! - `share_fetch`: acknowledgements, and records at once or when there are some; `share_acknowledge`: the former alone
-//! - `caller`: checks that both begin with; `acknowledgements`: checked, taken in, and waited for
+//! - `share_fetch`: applies acknowledgments and returns records, waiting if necessary
+//! - `share_acknowledge`: applies acknowledgments only
+//! - `caller`: the initial checks for both APIs
+//! - `acknowledgements`: validates and applies acknowledgments, and waits until they are persisted
 //! - `reading`: waits for records and acquires them
-//! - `topics`: partitions by topic id, and errors for those that the member may not read
+//! - `topics`: looks up and authorizes partitions by topic ID
 //!
-//! Sessions and records in flight are in `crate::shares`.
+//! Share sessions and in-flight records are managed in `crate::shares`.
 mod acknowledgements;
 mod caller;
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Dead letters, order by key and pauses, against a broker on a memory disk.
+//! Tests of dead-letter queues, key ordering and retry backoff against a broker with an in-memory
+//! disk.
 
 use std::time::Duration;
 
@@ -49,14 +50,15 @@ impl Queue {
         }));
     }
 
-    /// The names and subjects of the jobs that would be listed as failing after their grace period.
+    /// Returns the names and subjects of the jobs that would be listed as failing after their grace
+    /// period.
     fn failing_jobs(&self) -> Vec<String> {
         self.fixture.clock.advance(JobKind::GRACE);
         let failing = self.fixture.partitions().jobs().failing();
         failing.iter().map(|job| format!("{} {}", job.kind.name, job.subjects.join(","))).collect()
     }
 
-    /// Acknowledges records, and waits for the next ones.
+    /// Acknowledges records and waits for more.
     async fn next(&mut self, given: &[(i64, i64, i8)]) -> Vec<(i64, i64, i16)> {
         self.fetch(given, 10_000).await
     }
@@ -69,13 +71,13 @@ impl Queue {
         if answer.response.responses.is_empty() { Vec::new() } else { acquired(&answer) }
     }
 
-    /// Waits until every record is done.
+    /// Waits until no records are in flight.
     async fn until_done(&self) {
         let groups = &self.fixture.broker.share_groups;
         until(|| groups.in_flight().iter().all(|(_, count)| *count == 0)).await;
     }
 
-    /// The value and the values of the headers of each dead letter.
+    /// Returns the value and header values of each dead-letter record.
     fn letters(&self) -> Vec<String> {
         let request = PartitionRequest {
             fetch_offset: 0,
@@ -224,7 +226,8 @@ async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() 
         delivered.extend(ranges.into_iter().flat_map(|(first, last, _)| first..=last));
     }
     assert_eq!(delivered, (0..12).collect::<Vec<i64>>());
-    // Without the records that were read, and for longer than dead letters are tried otherwise.
+    // Drop the cached records, then make object storage unavailable for longer than dead-letter
+    // writes are normally retried.
     replicas.stop_remote_storage().await;
     bucket.attach(&replicas, &[]);
     bucket.store.go_away(Duration::from_secs(100));
@@ -325,7 +328,8 @@ async fn offsets_set_in_a_later_leader_epoch_are_not_taken_for_a_truncated_log()
     queue.fixture.lead_elsewhere(queue.topic_id, queue.fixture.broker.node_id);
     for round in 0..3 {
         put(&queue.fixture, &["x"]);
-        // After the reset the state names leader epoch 0, although it has batches of the current one.
+        // After the reset, the state has leader epoch 0 even though it contains batches from the
+        // current epoch.
         let expected = if round == 1 { (0, 1, 1) } else { (round, round, 1) };
         queue.epoch = 0;
         assert_eq!(queue.next(&[]).await, [expected]);

@@ -1,4 +1,4 @@
-//! The wait for records, and their acquisition.
+//! Waits for records and acquires them for a member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::{AcquiredRecords, Member, OpenedSession, PartitionId, ShareFetch, ShareLeader};
 
-/// Acquire mode in which the number of records is no more than what is asked for (KIP-1206).
+/// The acquire mode in which the requested number of records is a strict limit (KIP-1206).
 const EXACT: i8 = 1;
 
-/// The limits of a request as a whole.
+/// The limits that apply to the whole request.
 pub(super) struct Wanted {
     bytes_min: usize,
     bytes_max: usize,
@@ -26,7 +26,7 @@ pub(super) struct Wanted {
     pub deadline: Instant,
 }
 
-/// The outcome in one partition. `None` without records.
+/// The outcome for one partition, which is `Ok(None)` if there are no records.
 pub(super) struct Reading {
     pub id: PartitionId,
     pub outcome: Result<Option<AcquiredRecords>, ErrorCode>,
@@ -53,8 +53,8 @@ impl Wanted {
     }
 }
 
-/// Acquires records for a member, as soon as there are some, every partition fails, one has another leader, or the time
-/// is over.
+/// Acquires records for a member. Returns as soon as there are records, every partition has failed,
+/// a partition's leader has changed, or the deadline has passed.
 pub(super) async fn read(
     broker: &Broker,
     context: &RequestContext,
@@ -84,10 +84,11 @@ pub(super) async fn read(
             return readings;
         }
         if joined.is_some() {
-            // When the time is over the next look decides.
+            // After a timeout, the next iteration makes a final attempt.
             let _ = tokio::time::timeout_at(wanted.deadline, waiter.woken()).await;
         } else {
-            // What happened since the look did not wake this request: it looks again before it sleeps.
+            // Changes between the attempt and the registration would not wake this request, so try
+            // once more before sleeping.
             joined = Some(join(&leaders, &waiter));
         }
     }
@@ -96,7 +97,8 @@ pub(super) async fn read(
 /// A share partition, or the reason why the member can't read it here.
 type Led = (PartitionId, Result<Arc<ShareLeader>, ErrorCode>);
 
-/// The share partitions of a request. Those that nobody has fetched from yet begin to load.
+/// Looks up the request's share partitions, and starts loading any that have not been fetched from
+/// yet.
 fn leaders(
     broker: &Broker,
     context: &RequestContext,
@@ -112,14 +114,15 @@ fn leaders(
     partitions.iter().map(|id| (*id, leader(*id))).collect()
 }
 
-/// Has a waiter woken by appends, and by records that are given back.
+/// Registers a waiter to be woken by appends and by released records.
 fn join(leaders: &[Led], waiter: &Waiter) -> Vec<Registration> {
     let found = leaders.iter().filter_map(|(_, leader)| leader.as_ref().ok());
     let waiters = found.flat_map(|leader| [leader.partition().waiters(), leader.waiters()]);
     waiters.map(|waiters| waiters.join(waiter, Until::Bytes)).collect()
 }
 
-/// True when the partitions together have the bytes that a request wants at the least, or one of them has ended.
+/// Returns true if the partitions have `min_bytes` available in total, or if this broker no longer
+/// leads one of them.
 fn has_enough(leaders: &[Led], wanted: &Wanted, fetch: &ShareFetch) -> bool {
     if wanted.bytes_min <= 1 {
         return true;
@@ -131,7 +134,7 @@ fn has_enough(leaders: &[Led], wanted: &Wanted, fetch: &ShareFetch) -> bool {
     found.map(|leader| leader.readable_bytes(fetch)).sum::<usize>() >= wanted.bytes_min
 }
 
-/// Acquires records in one partition after the other, as far as the limits go.
+/// Acquires records from each partition in turn, within the limits.
 fn acquire(leaders: &[Led], fetch: &ShareFetch) -> Vec<Reading> {
     let mut records_left = fetch.records_max;
     let readings = leaders.iter().map(|(id, leader)| {
@@ -152,7 +155,7 @@ fn acquire(leaders: &[Led], fetch: &ShareFetch) -> Vec<Reading> {
 }
 
 impl Wanted {
-    /// The part of one of the session's partitions: each has the same number of bytes.
+    /// Returns the limits for one of the session's partitions. The byte limit is split evenly.
     fn of_partition(&self, member: &Member, opened: &OpenedSession) -> ShareFetch {
         ShareFetch {
             member_id: Arc::clone(&member.member_id),
@@ -165,8 +168,8 @@ impl Wanted {
     }
 }
 
-/// True when a response should not wait: with records, for a client that must find another leader, and without any
-/// partition to wait for.
+/// Returns true if the response should be sent now: there are records, the client must find a new
+/// leader, or no partition is left to wait for.
 fn is_complete(readings: &[Reading]) -> bool {
     let is_moved = |code: &ErrorCode| {
         matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch)

@@ -1,7 +1,7 @@
 //! ShareAcknowledge, versions 1 and 2.
 //!
-//! The answer waits until the acknowledgements are stored. Epoch -1 closes the session.
-//! v2: renewals.
+//! The response is sent once the acknowledgments are persisted. Epoch -1 closes the share session.
+//! Version 2 adds lock renewal.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::share_acknowledge_response::{
@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::FINAL_EPOCH;
 
-/// Takes in what a member says of the records that it has acquired.
+/// Applies a member's acknowledgments of the records that it has acquired.
 pub(crate) async fn share_acknowledge(
     broker: &Broker,
     context: &RequestContext,

@@ -1,8 +1,8 @@
 //! ShareFetch, versions 1 and 2.
 //!
-//! Takes acknowledgements in, and gives out records that no other member has, as slices of files that the transport
-//! sends without copying. Epoch 0 opens the member's session on this broker, -1 closes it.
-//! v2: renewals, and exact limits of records.
+//! Applies acknowledgments and returns records that no other member has acquired, as file slices
+//! that the transport sends without copying. Epoch 0 opens the member's share session on this
+//! broker, and epoch -1 closes it. Version 2 adds lock renewal and strict record limits.
 
 use std::collections::HashMap;
 
@@ -23,7 +23,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::{FINAL_EPOCH, OpenedSession, PartitionId, SessionRequest};
 
-/// A response, and the slices that its records' slots stand for.
+/// A response and the file slices that its record slots refer to.
 #[derive(Debug, Default)]
 pub(crate) struct ShareFetchAnswer {
     pub response: ShareFetchResponse,
@@ -38,7 +38,7 @@ impl ShareFetchAnswer {
     }
 }
 
-/// Answers a member's fetch, once there are records or it has waited long enough.
+/// Handles a share fetch, returning when there are records or the maximum wait time has elapsed.
 pub(crate) async fn share_fetch(
     broker: &Broker,
     context: &RequestContext,
@@ -59,7 +59,8 @@ pub(crate) async fn share_fetch(
     let wanted = Wanted::of(broker, context, &request);
     let mut opened = open();
     if matches!(opened, Err(ErrorCode::ShareSessionLimitReached)) {
-        // The client would try again at once. A session may end meanwhile: that of a connection which it has closed.
+        // Delay the error, because the client would retry immediately. A slot may also free up in
+        // the meantime, if the client has closed an earlier connection.
         tokio::time::sleep_until(wanted.deadline).await;
         opened = open();
     }
@@ -123,7 +124,8 @@ fn given(request: &ShareFetchRequest) -> Vec<GivenPartition<'_>> {
     partitions.collect()
 }
 
-/// The response to the whole request: partitions with records, errors or acknowledgements, and all of them at first.
+/// Assembles the response. A session's first response lists every partition. Later responses list
+/// only partitions with records, errors or acknowledgments.
 fn assemble(
     broker: &Broker,
     context: &RequestContext,
@@ -208,8 +210,8 @@ fn empty((_, partition_index): PartitionId) -> PartitionData {
     }
 }
 
-/// Counts the request, and returns the delay for the next one. The records are sent all the same: they are locked for
-/// the member.
+/// Records the request against its quotas and returns the throttle time in milliseconds. A
+/// throttled response still contains the records, because they are already locked for the member.
 fn throttle(broker: &Broker, context: &RequestContext, slices: &[FileSlice]) -> i32 {
     let mut delay = broker.count_request_time(context);
     let quota = &broker.quotas.fetched_bytes;

@@ -1,4 +1,5 @@
-//! Share groups against a broker on a memory disk, whose share coordinator is its own.
+//! Tests of share groups against a broker that has an in-memory disk and hosts the share
+//! coordinator.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,7 +28,7 @@ use crate::request::{Connection, RequestContext};
 pub(super) const ACCEPT: i8 = 1;
 pub(super) const RELEASE: i8 = 2;
 
-/// A broker with topic `a`, from whose start group `g` reads.
+/// Returns a broker with topic `a`, which group `g` reads from the beginning.
 pub(super) async fn fixture() -> (Fixture, Uuid) {
     let mut fixture = Fixture::new();
     fixture.apply([MetadataRecord::FeatureLevel(FeatureLevelRecord {
@@ -60,21 +61,21 @@ pub(super) fn put(fixture: &Fixture, values: &[&str]) {
     fixture.partition("a", 0).append(batch(values), append(1)).expect("a valid batch");
 }
 
-/// Returns once a fetch waits for the partition.
+/// Returns once a fetch is waiting on the partition.
 async fn until_waiting(fixture: &Fixture) {
     while fixture.partition("a", 0).waiters().is_empty() {
         tokio::task::yield_now().await;
     }
 }
 
-/// The context of a member's connection.
+/// Returns a request context for the given connection ID.
 pub(super) fn on_connection(id: u64) -> RequestContext {
     let context = context(2);
     let connection = Connection { id, ..Connection::clone(&context.connection) };
     RequestContext { connection: Arc::new(connection), ..context }
 }
 
-/// A fetch of partition 0 that acknowledges ranges.
+/// Builds a fetch for partition 0 that also acknowledges the given ranges.
 pub(super) fn request(
     member: &str,
     epoch: i32,
@@ -111,7 +112,7 @@ fn only(answer: &ShareFetchAnswer) -> &PartitionData {
     partition
 }
 
-/// First offset, last offset and delivery count of what was acquired.
+/// Returns the first offset, last offset and delivery count of each acquired range.
 pub(super) fn acquired(answer: &ShareFetchAnswer) -> Vec<(i64, i64, i16)> {
     let ranges = only(answer).acquired_records.iter();
     ranges.map(|range| (range.first_offset, range.last_offset, range.delivery_count)).collect()
@@ -138,7 +139,7 @@ async fn records_go_to_one_member_until_it_releases_them() {
     let renewed = share_fetch(broker, &first, request("m", 1, topic, &given)).await;
     assert_eq!(acquired(&renewed), [(1, 1, 2)]);
     assert_eq!(only(&renewed).acknowledge_error_code, 0);
-    // What is left of a member goes to the next one.
+    // A departed member's unacknowledged records go to the next member.
     let begun = Instant::now();
     let waiting = share_fetch(broker, &second, request("n", 1, topic, &[]));
     let (rest, ()) = tokio::join!(waiting, async {
@@ -212,7 +213,7 @@ async fn acknowledgements_are_stored_before_they_are_answered() {
     assert_eq!(acknowledge(1, 1, 1, ACCEPT).await, ErrorCode::None);
     assert_eq!(acknowledge(2, 1, 2, ACCEPT).await, ErrorCode::InvalidRecordState);
     assert_eq!(acknowledge(3, 2, 3, ACCEPT).await, ErrorCode::InvalidRequest);
-    // The last request closes the session, and gives back the record that is left.
+    // The final request closes the session and releases the remaining record.
     assert_eq!(acknowledge(-1, 0, 0, ACCEPT).await, ErrorCode::None);
     let again = share_fetch(broker, member, request("m", 0, topic_id, &[])).await;
     assert_eq!(acquired(&again), [(2, 2, 2)]);

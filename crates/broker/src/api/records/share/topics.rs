@@ -1,4 +1,4 @@
-//! Partitions by the ids of their topics.
+//! Looks up and authorizes partitions by topic ID.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ impl<'a> Topics<'a> {
         Self { broker, context, image, known: HashMap::new() }
     }
 
-    /// The partition, if the member may read it.
+    /// Returns the partition if the member may read it.
     pub fn find(&mut self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {
         let (broker, context, image) = (self.broker, self.context, self.image);
         let name = self.known.entry(topic_id).or_insert_with(|| {
