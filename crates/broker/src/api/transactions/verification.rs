@@ -17,9 +17,9 @@
 //! clears the guard and the append is rejected.
 //!
 //! When the broker adds the partition, it may have to wait for the previous transaction to
-//! complete, and that transaction's marker also clears the guard. The broker therefore takes the
-//! guard again after step 2. This is safe because under `transaction.version` 2 every marker bumps
-//! the producer epoch, so a batch from a transaction that has ended is fenced by its epoch.
+//! complete, and the guard may be cleared during that wait. The broker therefore takes the guard
+//! again after step 2. This is safe because under `transaction.version` 2 every marker bumps the
+//! producer epoch, so a batch from a transaction that has ended is fenced by its epoch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
