@@ -1,4 +1,5 @@
-//! Changes, refusals and refused logins, as the brokers remember them. Only Ottla's do (`docs/adr/0009`).
+//! Audit events that brokers keep: changes, denied requests and failed logins. Only Ottla brokers
+//! provide these events (`docs/adr/0009`).
 
 use std::cmp::Reverse;
 
@@ -13,11 +14,11 @@ use crate::traffic::{Untold, ask_brokers};
 /// The events of all brokers.
 #[derive(Clone, Debug, Default)]
 pub struct Activity {
-    /// Each with the id of its broker, the latest first.
+    /// Events with the ID of the reporting broker, newest first.
     pub events: Vec<(i32, Event)>,
-    /// Time since which no event of the brokers that told is missing.
+    /// Time since which the events of all responding brokers are complete.
     pub complete_since_ms: Option<i64>,
-    /// Brokers that told nothing.
+    /// Brokers that did not report their events, with the reason.
     pub untold: Vec<(i32, Untold)>,
 }
 
@@ -37,15 +38,17 @@ pub async fn activity(admin: &Admin, image: &MetadataImage) -> Activity {
     all
 }
 
-/// The operation for which the authorizer refused a request, and the type of its resource.
+/// Returns the operation that the authorizer denied, and the resource type.
 #[must_use]
 pub fn missing_permission(event: &Event) -> Option<(AclOperation, ResourceType)> {
     let operation = AclOperation::from_code(event.missing_operation?)?;
     Some((operation, ResourceType::from_code(event.resource_type)?))
 }
 
-/// Arguments of `ottla acls` that allow what the authorizer refused. `None` where a name was cut, and for the name `*`,
-/// which in an ACL stands for all: a client could have an administrator allow it more than it asked for.
+/// Returns the `ottla acls` arguments that allow the denied operation.
+///
+/// Returns `None` if a name was truncated or is `*`. In an ACL, `*` is a wildcard, so a client
+/// could trick an administrator into granting more than it requested.
 #[must_use]
 pub fn allowing_arguments(event: &Event) -> Option<Vec<String>> {
     let (operation, resource_type) = missing_permission(event)?;
@@ -55,7 +58,7 @@ pub fn allowing_arguments(event: &Event) -> Option<Vec<String>> {
     if is_wildcard || !is_exact(&event.resource) || !is_exact(&event.principal) {
         return None;
     }
-    // With `=`, a name that begins with a dash is not taken for an option.
+    // The `=` keeps a name that starts with a dash from being parsed as an option.
     let named = |option: &str| format!("--{option}={}", event.resource);
     let resource = match resource_type {
         ResourceType::Topic => named("topic"),

@@ -1,10 +1,10 @@
-//! Numbers, sizes and times for reading. Pure.
+//! Human-readable formatting of numbers, sizes and times. No I/O.
 
 use std::fmt::Display;
 
 use jiff::Timestamp;
 
-/// A whole number with commas between thousands: `18,403,129`.
+/// Formats an integer with thousands separators: `18,403,129`.
 #[must_use]
 pub fn count(number: impl TryInto<i128>) -> String {
     let number = number.try_into().unwrap_or(i128::MAX);
@@ -19,7 +19,7 @@ pub fn count(number: impl TryInto<i128>) -> String {
     text
 }
 
-/// A number with its noun, which gets an `s` unless there is one: `1 topic`, `1,204 topics`.
+/// Formats a number with a noun, adding an `s` for the plural: `1 topic`, `1,204 topics`.
 #[must_use]
 pub fn counted(number: impl TryInto<i128>, noun: &str) -> String {
     let number = count(number);
@@ -27,7 +27,7 @@ pub fn counted(number: impl TryInto<i128>, noun: &str) -> String {
     format!("{number} {noun}{plural}")
 }
 
-/// Names with commas between them: the first `names_max`, and the number of the others.
+/// Joins the first `names_max` names with commas, followed by a count of the rest.
 pub fn first_of(names: impl IntoIterator<Item = impl Display>, names_max: usize) -> String {
     let mut names = names.into_iter();
     let first: Vec<String> = names.by_ref().take(names_max).map(|name| name.to_string()).collect();
@@ -37,7 +37,7 @@ pub fn first_of(names: impl IntoIterator<Item = impl Display>, names_max: usize)
     }
 }
 
-/// A rate, with a decimal below ten: `0.4`, `1,312`.
+/// Formats a rate, with one decimal place if it is below 10: `0.4`, `1,312`.
 #[must_use]
 pub fn rate(per_second: f64) -> String {
     match per_second.abs() {
@@ -47,7 +47,7 @@ pub fn rate(per_second: f64) -> String {
     }
 }
 
-/// A size in powers of a thousand: `512 B`, `6.4 GB`, `118 GB`.
+/// Formats a size in decimal units: `512 B`, `6.4 GB`, `118 GB`.
 #[must_use]
 pub fn bytes(size: i64) -> String {
     let (mut scaled, mut unit) = (size as f64, "B");
@@ -61,7 +61,7 @@ pub fn bytes(size: i64) -> String {
     format!("{scaled:.decimals$} {unit}")
 }
 
-/// A span of time in its two largest units: `18 ms`, `3.1 s`, `2 h 10 min`, `7 d`.
+/// Formats a duration using its two largest units: `18 ms`, `3.1 s`, `2 h 10 min`, `7 d`.
 #[must_use]
 pub fn duration(ms: i64) -> String {
     const UNITS: [(i64, &str); 4] = [(86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")];
@@ -80,7 +80,8 @@ pub fn duration(ms: i64) -> String {
     }
 }
 
-/// A moment in UTC: `2026-03-01T14:31:07.912Z`. `None` for milliseconds outside the calendar, which records may carry.
+/// Formats a timestamp in UTC: `2026-03-01T14:31:07.912Z`. Returns `None` if the timestamp is out
+/// of range, which can happen with record timestamps.
 #[must_use]
 pub fn moment(epoch_ms: i64) -> Option<String> {
     Timestamp::from_millisecond(epoch_ms).ok().map(|moment| format!("{moment:.3}"))

@@ -1,8 +1,11 @@
-//! Writers and readers of a topic: groups, queries and connectors, with the topics on their other side.
+//! Data flow around a topic: the groups, queries and connectors that write or read it, and their
+//! upstream and downstream topics.
 //!
 //! # Layout
-//! - `sources`: asks brokers, workers and the SQL server; `way`: the fate of one record with each reader
-//! - `backlog`: records that wait for a sink or a query; `derived`: records that came of one
+//! - `sources`: queries the brokers, Connect workers and SQL server
+//! - `way`: the status of one record for each reader
+//! - `backlog`: records that a sink or query has not processed yet
+//! - `derived`: downstream records derived from a given record
 
 mod backlog;
 mod derived;
@@ -16,14 +19,14 @@ use crate::groups::{Group, Position};
 use crate::services::connect::{Connector, FAILED, Failure};
 use crate::services::sql::{Catalog, Query};
 
-/// The neighbours of a topic.
+/// The writers and readers of a topic.
 #[derive(Debug, Default)]
 pub struct Flow {
     pub writers: Vec<Neighbour>,
     pub readers: Vec<Neighbour>,
-    /// Contents of the SQL server, if it has answered.
+    /// The SQL server's catalog. Empty if the server did not respond.
     pub catalog: Catalog,
-    /// Reasons why some may be missing.
+    /// Reasons why the lists may be incomplete.
     pub gaps: Vec<String>,
 }
 
@@ -41,21 +44,22 @@ pub struct Neighbour {
     pub name: String,
     pub state: String,
     pub has_failed: bool,
-    /// Topics that it reads; not known of a group.
+    /// Input topics. Unknown for a group.
     pub inputs: Vec<String>,
-    /// Topics that it writes; not known of a group.
+    /// Output topics. Unknown for a group.
     pub outputs: Vec<String>,
-    /// Places of a reader in the topic.
+    /// A reader's positions in the topic.
     pub positions: Vec<Position>,
     /// Failures of a connector's tasks.
     failures: Vec<Failure>,
-    /// The group by which a query or a sink reads.
+    /// The consumer group of a query or sink.
     group: Option<String>,
 }
 
 impl Flow {
-    /// Sorts out the neighbours of `topic`. `groups` are its readers; each connector comes with the topics that it has
-    /// used. The group of a query or a sink is not listed beside it.
+    /// Finds the writers and readers of `topic`. `groups` are the groups that consume the topic,
+    /// and each connector is paired with its active topics. The group of a query or sink is not
+    /// listed separately.
     fn of(
         topic: &str,
         mut groups: Vec<Group>,
@@ -82,7 +86,7 @@ impl Flow {
 }
 
 impl Neighbour {
-    /// Records of the topic that wait for it, in partitions where it has an offset.
+    /// Returns the total lag across the topic's partitions in which this reader has an offset.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
         self.positions.iter().filter_map(Position::lag).reduce(i64::saturating_add)

@@ -1,13 +1,15 @@
-//! Groups of all kinds with their members and lag.
+//! Groups of all types, with their members and lag.
 //!
-//! Each broker is asked for all groups that it coordinates at once, so the number of requests follows that of brokers. A
-//! broker that does not answer in time is named, and the groups of the others are there.
+//! Groups are described in batches per coordinator, so the number of requests scales with the
+//! number of brokers. If a broker times out, it is reported and the groups of the other brokers are
+//! still returned.
 //!
 //! # Layout
-//! - `group`: a group and its positions in partitions
-//! - `coordinator`: the groups of one broker; `members`: their members
-//! - `logs`: offsets of partitions, and lag in time
-//! - [`reset`]: new offsets for a group
+//! - `group`: a group and its position in each partition
+//! - `coordinator`: fetches the groups of one broker
+//! - `members`: fetches group members
+//! - `logs`: log offsets and time lag
+//! - [`reset`]: offset resets
 
 mod coordinator;
 mod group;
@@ -34,21 +36,21 @@ pub struct Groups {
     pub silent: Vec<(i32, Error)>,
 }
 
-/// All groups.
+/// Returns all groups.
 ///
 /// # Errors
-/// No broker answers.
+/// Fails if no broker responds.
 pub async fn all(admin: &Admin) -> Result<Groups, Error> {
     let mut found = without_logs(admin).await?;
     logs::add_to(admin, &mut found.groups).await;
     Ok(found)
 }
 
-/// Groups that have an offset or an assignment in a topic. They come with their positions in this topic alone, and with
-/// all their members.
+/// Returns the groups that have an offset or an assignment in `topic`. Each group includes all its
+/// members, but only its positions in this topic.
 ///
 /// # Errors
-/// No broker answers.
+/// Fails if no broker responds.
 pub async fn of_topic(admin: &Admin, topic: &str) -> Result<Groups, Error> {
     let mut found = without_logs(admin).await?;
     found.groups.retain_mut(|group| {
@@ -59,12 +61,12 @@ pub async fn of_topic(admin: &Admin, topic: &str) -> Result<Groups, Error> {
     Ok(found)
 }
 
-/// The group of this id; `None` if there is none that the user may describe.
+/// Returns the group with this ID, or `None` if it does not exist or the user may not describe it.
 ///
 /// # Errors
-/// A broker that may be its coordinator does not answer.
+/// Fails if a broker that could be the group's coordinator does not respond.
 pub async fn one(admin: &Admin, id: &str) -> Result<Option<Group>, Error> {
-    // FindCoordinator would create the offsets topic, and would not tell the kind of the group.
+    // FindCoordinator would create the offsets topic, and it does not return the group type.
     let image = admin.cluster().refresh(Topics::None).await?;
     let ask = |broker: &i32| coordinator::groups(admin.cluster(), *broker, Some(id));
     let mut answers: FuturesUnordered<_> = image.nodes.keys().map(ask).collect();
@@ -94,7 +96,7 @@ async fn without_logs(admin: &Admin) -> Result<Groups, Error> {
         }
     }
     found.groups.sort_by(|left, right| left.id.cmp(&right.id));
-    // Two brokers may list a group while it moves.
+    // Two brokers may list the same group during a coordinator change.
     found.groups.dedup_by(|left, right| left.id == right.id);
     Ok(found)
 }

@@ -1,11 +1,15 @@
-//! The faults of a cluster that need a person, each with its cause, what is at stake, and the next step.
+//! Cluster health checks: problems that need attention, each with its cause, impact and next step.
 //!
-//! Facts are gathered once for each look, and rules are pure functions of them. Nothing is kept from one look to the next:
-//! trends come from rates that brokers tell. A source that is silent or forbidden leaves a [`Gap`], never good news.
+//! Each check gathers facts once, and the rules are pure functions of those facts. No state is kept
+//! between checks; trends come from the rates that brokers report. A source that does not respond
+//! or denies access is reported as a [`Gap`] and is never assumed to be healthy.
 //!
 //! # Layout
-//! - `facts`: all that the rules know; `gather`: asks for it; `servers`: a part of that
-//! - `finding`: a result of a rule; `rules`: the rules
+//! - `facts`: the input of the rules
+//! - `gather`: collects the facts
+//! - `servers`: collects facts from the HTTP services
+//! - `finding`: the output of a rule
+//! - `rules`: the rules
 
 mod facts;
 mod finding;
@@ -21,30 +25,31 @@ pub use finding::{Finding, Subject, Urgency};
 use crate::Properties;
 use crate::services::{ServiceKind, Services};
 
-/// Sources of facts beside the brokers.
+/// Sources of facts other than the brokers.
 pub struct Sources<'a> {
-    /// Settings of a consumer, for the processing log of the SQL server.
+    /// Consumer settings for reading the SQL server's processing log.
     pub client: &'a Properties,
     pub services: &'a Services,
-    /// Servers that have a default address, and need not run.
+    /// Services that use a default address and are not required to be running.
     pub optional: &'a [ServiceKind],
-    /// True if the servers' logins are settled, so that a refused one is a fault.
+    /// Whether credentials for the services are configured, so that an authentication failure is a
+    /// fault.
     pub has_logins: bool,
 }
 
-/// The result of one look at a cluster.
+/// The result of one health check.
 #[derive(Debug)]
 pub struct Health {
     pub facts: Facts,
-    /// The most urgent first; those of one rule stand together.
+    /// Most urgent first, grouped by rule.
     pub findings: Vec<Finding>,
 }
 
 impl Health {
-    /// Looks at a cluster and its servers.
+    /// Checks a cluster and its services.
     ///
     /// # Errors
-    /// No broker answers.
+    /// Fails if no broker responds.
     pub async fn look(admin: &Admin, sources: &Sources<'_>) -> Result<Self, Error> {
         Ok(Self::of(gather::facts(admin, sources).await?))
     }
@@ -54,24 +59,24 @@ impl Health {
         Self { findings: rules::findings(&facts), facts }
     }
 
-    /// True if there is a finding that cannot wait, or a source that should answer and does not.
+    /// Returns whether there is an urgent finding, or a required source did not respond.
     #[must_use]
     pub fn needs_person(&self) -> bool {
         self.findings.iter().any(|finding| finding.urgency < Urgency::Look)
             || self.facts.gaps.iter().any(|gap| gap.is_fault)
     }
 
-    /// The result in a few words.
+    /// Returns a one-line summary.
     #[must_use]
     pub fn verdict(&self) -> &'static str {
         match (self.needs_person(), self.facts.gaps.is_empty()) {
-            (true, _) => "Something needs a person",
+            (true, _) => "Something needs attention",
             (false, true) => "All is well",
-            (false, false) => "Nothing needs a person in the parts that could be looked at",
+            (false, false) => "Nothing needs attention in the parts that could be checked",
         }
     }
 
-    /// The findings, rule by rule.
+    /// Returns the findings grouped by rule.
     pub fn by_rule(&self) -> impl Iterator<Item = &[Finding]> {
         self.findings.chunk_by(|left, right| {
             // One rule covers all kinds of background jobs, and each kind has its own next step.

@@ -1,22 +1,26 @@
-//! A cluster as a person sees it: the facts behind the console, `ottla status` and `ottla tail`.
+//! An operator's view of a cluster: the data shown by the console, `ottla status` and `ottla tail`.
 //!
-//! Asks brokers through `ottla-client` and the other servers over HTTP, with the rights of the client that it is given.
-//! Knows no HTML and no terminal.
+//! This crate queries brokers through `ottla-client` and the other services over HTTP, with the
+//! permissions of the client that the caller passes in. It knows nothing about HTML or terminals.
 //!
 //! # Layout
-//! - [`topics`]: records and bytes of topics
+//! - [`topics`]: record counts and sizes of topics
 //! - [`groups`]: groups with their members and lag
-//! - [`health`]: the faults that need a person
-//! - [`patience`]: a time limit for each source of facts
-//! - [`partitions`]: the cause of an outage, and the producers of partitions
-//! - [`traffic`]: rates of partitions, history of nodes; [`activity`]: changes and refusals
-//! - [`moves`]: brokers, and replicas that move between them; [`transactions`]: those that are open
-//! - [`records`]: records read, decoded, filtered and written
-//! - [`rights`]: operations that a user is authorized for; [`permissions`]: decisions of ACLs
-//! - [`logins`]: passwords and tokens of users, tried at the cluster
-//! - [`flow`]: writers and readers of a topic, and the way of a record
+//! - [`health`]: problems that need attention
+//! - [`patience`]: the timeout for each data source
+//! - [`partitions`]: outage causes and active producers of partitions
+//! - [`traffic`]: partition rates and node history
+//! - [`activity`]: changes and denied requests
+//! - [`moves`]: brokers and partition reassignments
+//! - [`transactions`]: open transactions
+//! - [`records`]: reading, decoding, filtering and producing records
+//! - [`rights`]: a user's authorized operations
+//! - [`permissions`]: ACL evaluation
+//! - [`logins`]: verifying users' passwords and tokens against the cluster
+//! - [`flow`]: writers and readers of a topic, and the path of a record
 //! - [`services`]: Kafka Connect, the schema registry and SQL
-//! - [`figures`]: numbers, sizes and times for reading; [`text`]: text that users wrote
+//! - [`figures`]: formatting of numbers, sizes and times
+//! - [`text`]: safe display of user-supplied text
 
 pub mod activity;
 pub mod figures;
@@ -36,5 +40,5 @@ pub mod topics;
 pub mod traffic;
 pub mod transactions;
 
-/// Settings of a client by Kafka's names, with its login.
+/// Kafka client settings by name, including credentials.
 pub type Properties = std::collections::BTreeMap<String, String>;

@@ -1,4 +1,5 @@
-//! Logins of the users of a server in front of a cluster, which are tried at the cluster itself.
+//! Authenticates the users of a server that fronts a cluster, by trying their credentials against
+//! the cluster itself.
 
 mod brake;
 mod pending;
@@ -10,10 +11,10 @@ pub use self::brake::Brake;
 pub use self::pending::{PendingLogin, PendingLogins};
 use crate::Properties;
 
-/// The mechanism of SASL that takes bearer tokens.
+/// The SASL mechanism for bearer tokens.
 pub const BEARER: &str = "OAUTHBEARER";
 
-/// Mechanisms of SASL that take a name and a password.
+/// SASL mechanisms that use a username and password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
     ScramSha512,
@@ -22,7 +23,7 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    /// All of them, the strongest first.
+    /// All mechanisms, strongest first.
     pub const ALL: [Self; 3] = [Self::ScramSha512, Self::ScramSha256, Self::Plain];
 
     #[must_use]
@@ -34,7 +35,7 @@ impl Mechanism {
         }
     }
 
-    /// Settings of a client that logs in by this mechanism.
+    /// Returns the client settings for authenticating with this mechanism.
     #[must_use]
     pub fn settings(
         self,
@@ -59,7 +60,7 @@ impl Mechanism {
     }
 }
 
-/// Settings of a client that logs in by this token.
+/// Returns the client settings for authenticating with this token.
 #[must_use]
 pub fn bearer_settings(client: &Properties, token: &str) -> Properties {
     const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
@@ -70,16 +71,17 @@ pub fn bearer_settings(client: &Properties, token: &str) -> Properties {
     settings
 }
 
-/// True for a text that can be sent as a bearer token. Other signs would end it within the message of the login.
+/// Returns whether `text` can be sent as a bearer token. Other characters would terminate the token
+/// early in the SASL message.
 #[must_use]
 pub fn is_bearer_token(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-/// True if the cluster takes the login of a client.
+/// Returns whether the cluster accepts the client's credentials.
 ///
 /// # Errors
-/// No broker answers.
+/// Fails if no broker responds.
 pub async fn is_let_in(client: &Cluster) -> Result<bool, Error> {
     match client.refresh(Topics::None).await {
         Ok(_) => Ok(true),
@@ -90,7 +92,7 @@ pub async fn is_let_in(client: &Cluster) -> Result<bool, Error> {
     }
 }
 
-/// A value in the syntax of JAAS.
+/// Quotes a value in JAAS syntax.
 fn quoted(text: &str) -> String {
     let text = text.replace('\\', r"\\").replace('"', r#"\""#);
     format!("\"{}\"", text.replace('\n', r"\n").replace('\r', r"\r"))

@@ -1,14 +1,16 @@
-//! Replicas that move between brokers: plans, their start, their progress and their end.
+//! Partition reassignments ("moves"): planning, starting, tracking and cleaning up.
 //!
-//! The controller carries a move out, so it goes on without the program that has started it. Everything here is found
-//! again in the cluster, and nothing is stored beside it.
+//! The controller executes a reassignment, so it continues even if the program that started it
+//! exits. All state is read back from the cluster, and nothing is stored elsewhere.
 //!
 //! # Layout
-//! Here: starting and cancelling moves, and cordons.
-//! - `placement`: brokers, their disks, and the replicas on them; `progress`: bytes that moves have copied
-//! - `plan`: the moves that empty a broker or spread partitions; `obstacle`: reasons why there is no plan
-//! - `drain`: the steps of a drain, from one look at the cluster to the next
-//! - [`throttle`]: limits while replicas move
+//! This file starts and cancels reassignments and cordons brokers.
+//! - `placement`: brokers, their disks and their replicas
+//! - `progress`: bytes copied so far
+//! - `plan`: reassignments that drain a broker or spread partitions
+//! - `obstacle`: planning errors
+//! - `drain`: the drain state machine
+//! - [`throttle`]: replication throttles
 
 mod drain;
 #[cfg(test)]
@@ -28,16 +30,19 @@ pub use self::placement::{Broker, BrokerState, Load, Partition, Placement};
 pub use self::plan::{Move, Plan};
 pub use self::progress::Progress;
 
-/// Key of the log directories that take no new replicas (KIP-1066).
+/// The setting that lists the log directories that accept no new replicas (KIP-1066).
 pub const CORDONED: &str = "cordoned.log.dirs";
 
-/// Partitions of one request; controllers bound the records that a request may cause.
+/// Maximum partitions per request. Controllers limit the number of metadata records that one
+/// request may generate.
 const PARTITIONS_A_REQUEST_MAX: usize = 1000;
 
-/// Starts the moves of a plan. With a `rate` in bytes a second, they and the moves under way are throttled first.
+/// Starts a plan's reassignments. If `rate` (bytes per second) is set, first throttles them and the
+/// reassignments already in progress.
 ///
 /// # Errors
-/// The cluster does not answer, or refuses. Moves that have begun by then go on.
+/// Fails if the cluster does not respond or rejects a request. Reassignments that have already
+/// started continue.
 pub async fn start(
     admin: &Admin,
     placement: &Placement,
@@ -54,24 +59,24 @@ pub async fn start(
     };
     let outcome = started.await;
     if outcome.is_err() && rate.is_some() {
-        // The first error is the one to tell.
+        // Report the original error, even if the cleanup fails.
         let _ = throttle::remove_if_idle(admin).await;
     }
     outcome
 }
 
-/// Takes moves back: their partitions keep the replicas that they had.
+/// Cancels reassignments. The partitions keep their original replicas.
 ///
 /// # Errors
-/// The cluster does not answer, or refuses.
+/// Fails if the cluster does not respond or rejects the request.
 pub async fn cancel(admin: &Admin, partitions: &[TopicPartition]) -> Result<(), Error> {
     reassign(admin, &partitions.iter().map(|key| (key.clone(), None)).collect::<Vec<_>>()).await
 }
 
-/// Keeps new replicas off a broker that runs, or lets them come again.
+/// Cordons a running broker so that it receives no new replicas, or uncordons it.
 ///
 /// # Errors
-/// The broker does not answer, or refuses, as those before Kafka 4.3 do.
+/// Fails if the broker does not respond or rejects the change, as brokers before Kafka 4.3 do.
 pub async fn cordon(admin: &Admin, broker: i32, is_cordoned: bool) -> Result<(), Error> {
     let change = match is_cordoned {
         true => AlterConfigOp::Set("*".to_owned()),
@@ -85,11 +90,12 @@ async fn reassign(
     admin: &Admin,
     targets: &[(TopicPartition, Option<Vec<i32>>)],
 ) -> Result<(), Error> {
-    // The topic was deleted, or the move has ended, since the last look.
+    // The topic was deleted, or the reassignment finished, since the placement was read.
     const OVERTAKEN: [ErrorCode; 2] =
         [ErrorCode::UnknownTopicOrPartition, ErrorCode::NoReassignmentInProgress];
     for targets in targets.chunks(PARTITIONS_A_REQUEST_MAX) {
-        // KIP-860: the controller refuses a plan from stale metadata that would change a replication factor.
+        // KIP-860: the controller rejects a plan based on stale metadata if it would change a
+        // replication factor.
         let outcomes = match admin.alter_partition_reassignments(targets, false).await {
             Err(Error::UnsupportedVersion { .. }) => {
                 admin.alter_partition_reassignments(targets, true).await

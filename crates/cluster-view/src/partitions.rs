@@ -1,4 +1,4 @@
-//! Facts of single partitions: the cause of an outage, and the producers that write to them.
+//! Per-partition details: the cause of an outage, and the active producers.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use ottla_client::admin::PartitionDescription;
 use ottla_client::cluster::{Node, PartitionMetadata};
 use ottla_client::{Admin, Error, TopicPartition};
 
-/// An idempotent or transactional producer, over all partitions that were asked for.
+/// An idempotent or transactional producer, aggregated across the requested partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Writer {
     pub producer_id: i64,
@@ -17,7 +17,7 @@ pub struct Writer {
     pub is_in_transaction: bool,
 }
 
-/// True if a partition's first replica could lead it, and does not.
+/// Returns whether the preferred replica is in sync but is not the leader.
 #[must_use]
 pub fn awaits_preferred_leader(partition: &PartitionMetadata) -> bool {
     let (Some(leader), Some(preferred)) = (partition.leader, partition.replicas.first()) else {
@@ -26,7 +26,7 @@ pub fn awaits_preferred_leader(partition: &PartitionMetadata) -> bool {
     leader != *preferred && partition.in_sync.contains(preferred)
 }
 
-/// The reason why a partition has no leader, and the step that brings it back.
+/// Explains why a partition has no leader and how to restore it.
 #[must_use]
 pub fn outage(partition: &PartitionDescription) -> String {
     let eligible = partition.eligible_leaders.iter().flatten();
@@ -38,10 +38,10 @@ pub fn outage(partition: &PartitionDescription) -> String {
     let step = |node: &&Node| match (node.host.is_empty(), is_offline(node)) {
         (true, _) => format!("broker {} is down: start it", node.id),
         (false, true) => format!(
-            "broker {} has it in a log directory that has failed: mend the disk, and restart the broker",
+            "broker {} has it in a failed log directory: repair the disk and restart the broker",
             node.id
         ),
-        (false, false) => format!("broker {} is back, and is about to lead", node.id),
+        (false, false) => format!("broker {} is back and is about to become the leader", node.id),
     };
     let steps: Vec<String> = complete.iter().map(step).collect();
     let mut words = match steps.is_empty() {
@@ -53,18 +53,19 @@ pub fn outage(partition: &PartitionDescription) -> String {
     };
     if let Some(behind) = partition.replicas.iter().find(is_behind) {
         words += &format!(
-            " As a last resort, an unclean election has a replica lead that is behind, such as that of broker {}: \
-             the records that it lacks are lost.",
+            " As a last resort, an unclean election can make an out-of-sync replica the \
+             leader, such as the replica on broker {}. Any records that it is missing are lost.",
             behind.id
         );
     }
     words
 }
 
-/// The producers that the leaders of these partitions remember, the latest first. It takes Read on the topic.
+/// Returns the producers known to the partition leaders, most recently active first. Requires Read
+/// on the topic.
 ///
 /// # Errors
-/// The cluster does not answer, or refuses a partition.
+/// Fails if the cluster does not respond or returns an error for a partition.
 pub async fn writers(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<Writer>, Error> {
     let mut writers: BTreeMap<i64, Writer> = BTreeMap::new();
     for (key, producers) in admin.describe_producers(partitions, None).await? {

@@ -1,4 +1,4 @@
-//! A time limit for each source of facts, so that one which is silent does not hold up the others.
+//! A timeout for each data source, so that an unresponsive source does not delay the others.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -8,13 +8,13 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec, ResolvedOffset};
 use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Cluster, Error, TopicPartition};
 
-/// Longest wait for one source.
+/// Timeout for one source.
 pub const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Waits for an answer for as long as [`PATIENCE`].
+/// Awaits a response for up to [`PATIENCE`].
 ///
 /// # Errors
-/// That of the answer, or a timeout that names `operation`.
+/// Returns the request's error, or a timeout error that names `operation`.
 pub async fn within<T>(
     operation: &str,
     answer: impl Future<Output = Result<T, Error>>,
@@ -25,17 +25,20 @@ pub async fn within<T>(
     })
 }
 
-/// A client with the same login and connections of its own, for requests that brokers pass on to the controllers.
+/// Returns a client with the same credentials but separate connections, for requests that brokers
+/// forward to the controllers.
 ///
-/// A broker holds those while there is no active controller, and with them all later ones of the connection.
+/// While there is no active controller, a broker holds such a request, which blocks all later
+/// requests on the same connection.
 pub async fn for_controllers(shared: &Admin) -> Admin {
     let Ok(own) = Cluster::new(shared.cluster().config().clone()) else { return shared.clone() };
-    // The bootstrap servers may be gone since the shared client began.
+    // The bootstrap servers may have gone away since the shared client was created.
     let is_connected = within("Metadata", own.refresh_once(Topics::None)).await.is_ok();
     if is_connected { Admin::new(own) } else { shared.clone() }
 }
 
-/// Shares items out among the leaders of their partitions, by the client's metadata. Those without a leader are left out.
+/// Groups items by partition leader, using the client's cached metadata. Items without a leader are
+/// dropped.
 pub(crate) fn by_leader<T>(
     admin: &Admin,
     items: Vec<T>,
@@ -54,7 +57,7 @@ pub(crate) fn by_leader<T>(
     shares
 }
 
-/// Offsets of the partitions whose leaders answer in time.
+/// Lists offsets, omitting partitions whose leaders do not respond in time.
 pub(crate) async fn list_offsets(
     admin: &Admin,
     queries: Vec<(TopicPartition, OffsetSpec)>,

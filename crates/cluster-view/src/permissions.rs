@@ -1,7 +1,9 @@
-//! Answers to "may Bob write there?", by the code that decides in Ottla's brokers as Kafka's `StandardAuthorizer` does.
+//! Answers questions such as "may Bob write to this topic?" with the authorizer of Ottla's brokers,
+//! which matches Kafka's `StandardAuthorizer`.
 //!
-//! Brokers tell whether `super.users` and `allow.everyone.if.no.acl.found` are set, and never their values. So a decision
-//! is that of the ACLs, and says where those settings could overturn it.
+//! Brokers reveal whether `super.users` and `allow.everyone.if.no.acl.found` are set, but never
+//! their values. A decision is therefore based only on the ACLs, and indicates when those settings
+//! could override it.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -17,40 +19,41 @@ pub use ottla_security::scram::ITERATIONS_DEFAULT;
 
 use crate::patience::within;
 
-/// Keys of brokers that decide beside the ACLs.
+/// Broker settings that affect authorization in addition to ACLs.
 pub const SUPER_USERS: &str = "super.users";
 pub const ALLOW_WITHOUT_ACL: &str = "allow.everyone.if.no.acl.found";
 
-/// An operation of a principal on a resource.
+/// An authorization check for a principal, an operation and a resource.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// `User:bob`.
+    /// For example, `User:bob`.
     pub principal: String,
-    /// Address of the client; without one, only ACLs for all hosts count.
+    /// The client's address. If `None`, only ACLs for all hosts apply.
     pub address: Option<IpAddr>,
     pub operation: AclOperation,
     pub resource: ResourceType,
     pub name: String,
 }
 
-/// The decision of the ACLs.
+/// The result of evaluating the ACLs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
     pub is_allowed: bool,
-    /// The ACL that decides; without one, the operation is denied.
+    /// The deciding ACL. If `None`, the operation is denied.
     pub acl: Option<Acl>,
-    /// True if no ACL names the resource, so that [`ALLOW_WITHOUT_ACL`] would allow the operation.
+    /// Whether no ACL matches the resource, so that [`ALLOW_WITHOUT_ACL`] would allow the
+    /// operation.
     pub is_unguarded: bool,
-    /// True if the question has no address, and the principal has ACLs for single hosts on the resource.
+    /// Whether no address was given and the principal has host-specific ACLs on the resource.
     pub depends_on_host: bool,
 }
 
 impl Question {
-    /// Decides by these ACLs. Pure.
+    /// Evaluates the check against `acls`. No I/O.
     #[must_use]
     pub fn decide(&self, acls: &[Acl]) -> Decision {
         let own = self.verdict(acls, false, self.resource, &self.name);
-        // The permission on the cluster is one for all topics, and is asked for first.
+        // The cluster-level permission covers all topics and is checked first.
         let has_cluster_form = self.resource == ResourceType::Topic
             && matches!(self.operation, AclOperation::Create | AclOperation::Delete);
         let on_cluster = |allows_without_acl| {
@@ -96,10 +99,10 @@ impl Question {
     }
 }
 
-/// The keys among [`SUPER_USERS`] and [`ALLOW_WITHOUT_ACL`] that a broker has a value for.
+/// Returns which of [`SUPER_USERS`] and [`ALLOW_WITHOUT_ACL`] are set on a broker.
 ///
 /// # Errors
-/// The user may not describe a broker's configuration, or the broker does not answer in time.
+/// Fails if the user may not describe the broker's configuration, or if the request times out.
 pub async fn set_keys(admin: &Admin) -> Result<Vec<String>, Error> {
     let image = admin.cluster().refresh(Topics::None).await?;
     let broker = image.controller_id.or_else(|| image.nodes.keys().next().copied());
@@ -116,7 +119,7 @@ pub async fn set_keys(admin: &Admin) -> Result<Vec<String>, Error> {
     Ok(set)
 }
 
-/// The filter for all ACLs that apply to a resource: by its name, a prefix of it, or `*`.
+/// Returns a filter for all ACLs that apply to a resource by literal name, prefix or `*`.
 #[must_use]
 pub fn applying_to(resource: ResourceType, name: &str) -> AclFilter {
     AclFilter {
@@ -127,7 +130,7 @@ pub fn applying_to(resource: ResourceType, name: &str) -> AclFilter {
     }
 }
 
-/// The filter for one ACL and no other.
+/// Returns a filter that matches only `acl`.
 #[must_use]
 pub fn exactly(acl: &Acl) -> AclFilter {
     AclFilter {
@@ -141,7 +144,7 @@ pub fn exactly(acl: &Acl) -> AclFilter {
     }
 }
 
-/// An operation as the command line has it: `DescribeConfigs`.
+/// Returns an operation's command-line spelling, such as `DescribeConfigs`.
 #[must_use]
 pub fn title(operation: AclOperation) -> String {
     let words = operation.name().split('_');
@@ -176,7 +179,8 @@ mod tests {
             acl(Allow, Read, "logs", "10.0.0.0/8"),
             Acl { resource: ResourceType::Cluster, ..acl(Allow, Create, CLUSTER_NAME, "*") },
         ];
-        // The question; then allowed, the deciding ACL, unguarded, dependent on the host.
+        // Each case is a check and its expected result: allowed, deciding ACL, unguarded,
+        // host-dependent.
         for (operation, name, address, expected) in [
             (Write, "shop.orders", "", (true, Some(0), false, false)),
             (Describe, "shop.orders", "", (true, Some(0), false, false)),

@@ -1,18 +1,19 @@
-//! Operations that a user is authorized for (KIP-430). They decide which actions are offered; brokers decide what is done.
+//! A user's authorized operations (KIP-430). They only determine which actions are offered; the
+//! brokers enforce authorization.
 
 use ottla_client::admin::AclOperation;
 use ottla_client::wire::messages::DescribeClusterRequest;
 use ottla_client::{Admin, ApiError, Error, Target};
 
-/// Operations on one resource, as the bit field `authorizedOperations`; `None` where the broker did not say.
+/// The `authorizedOperations` bit field of one resource, or `None` if the broker did not report it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rights(pub Option<i32>);
 
 impl Rights {
-    /// Rights of the client's user on the cluster itself.
+    /// Fetches the user's authorized operations on the cluster resource.
     ///
     /// # Errors
-    /// No broker answers.
+    /// Fails if no broker responds.
     pub async fn on_cluster(admin: &Admin) -> Result<Self, Error> {
         let request = DescribeClusterRequest {
             include_cluster_authorized_operations: true,
@@ -23,13 +24,14 @@ impl Rights {
         Ok(Self(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0)))
     }
 
-    /// True unless the broker has said that the user may not: such an action is worth offering.
+    /// Returns whether to offer an action: true unless the broker reported that it is not
+    /// authorized.
     #[must_use]
     pub fn offers(self, operation: AclOperation) -> bool {
         self.0.is_none() || self.grants(operation)
     }
 
-    /// True if the broker has said that the user may.
+    /// Returns whether the broker reported that the operation is authorized.
     #[must_use]
     pub fn grants(self, operation: AclOperation) -> bool {
         self.0.is_some_and(|bits| bits & (1 << operation.code()) != 0)

@@ -1,21 +1,21 @@
-//! Text that users wrote, made safe to show. Pure.
+//! Sanitizes user-supplied text for display. No I/O.
 
 use std::borrow::Cow;
 
-/// Text on one line, with signs for control characters and for those that turn or hide text. It cannot steer a terminal,
-/// nor pass for another text.
+/// Replaces control, bidirectional and zero-width characters with visible symbols. The result is a
+/// single line that cannot control a terminal or spoof other text.
 #[must_use]
 pub fn visible(text: &str) -> Cow<'_, str> {
     with_signs(text, is_hidden)
 }
 
-/// As [`visible`], but line feeds and tabs stay.
+/// Like [`visible`], but keeps line feeds and tabs.
 #[must_use]
 pub fn visible_lines(text: &str) -> Cow<'_, str> {
     with_signs(text, |character| !matches!(character, '\n' | '\t') && is_hidden(character))
 }
 
-/// A word as a shell has to be given it.
+/// Quotes a shell argument if necessary.
 #[must_use]
 pub fn shell_word(word: &str) -> Cow<'_, str> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.,:/=@+".contains(&byte);
@@ -33,7 +33,7 @@ fn with_signs(text: &str, needs_sign: impl Fn(char) -> bool) -> Cow<'_, str> {
     for character in text.chars() {
         match u32::from(character) {
             _ if !needs_sign(character) => shown.push(character),
-            // Unicode's pictures of control characters have their order.
+            // Unicode's Control Pictures block is in the same order as the control characters.
             code @ ..0x20 => shown.extend(char::from_u32(0x2400 + code)),
             code => shown.push_str(&format!("<U+{code:04X}>")),
         }

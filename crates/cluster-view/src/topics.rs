@@ -1,4 +1,4 @@
-//! Records and bytes of topics.
+//! Record counts and sizes of topics.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -11,7 +11,8 @@ use ottla_client::{Admin, Error, TopicPartition};
 
 use crate::patience::{by_leader, within};
 
-/// True for topics of Kafka itself, and for those in which the registry, SQL and Connect keep their state by default.
+/// Returns true for Kafka's internal topics and for the default state topics of the registry, SQL
+/// and Connect.
 #[must_use]
 pub fn is_internal(topic: &TopicMetadata) -> bool {
     const OF_SERVERS: [&str; 4] =
@@ -21,16 +22,18 @@ pub fn is_internal(topic: &TopicMetadata) -> bool {
         || ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix))
 }
 
-/// Partitions of a topic that have a leader. A request for another one would wait for its election.
+/// Returns the partitions that have a leader. A request for a leaderless partition would block
+/// until an election.
 pub fn led_partitions(topic: &TopicMetadata) -> impl Iterator<Item = TopicPartition> {
     let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
     led.map(|partition| TopicPartition::new(Arc::clone(&topic.name), partition.partition))
 }
 
-/// Log start offset up to high watermark, of each partition whose leader tells both.
+/// Returns the range from log start offset to high watermark for each partition whose leader
+/// reports both.
 ///
 /// # Errors
-/// The cluster does not answer.
+/// Fails if the cluster does not respond.
 pub async fn offsets(
     admin: &Admin,
     partitions: &[TopicPartition],
@@ -50,7 +53,7 @@ pub async fn offsets(
     Ok(starts.into_iter().filter_map(range).collect())
 }
 
-/// As [`offsets`], of the partitions whose leaders answer in time.
+/// Like [`offsets`], but omits partitions whose leaders do not respond in time.
 pub async fn offsets_in_time(
     admin: &Admin,
     partitions: &[TopicPartition],
@@ -60,8 +63,9 @@ pub async fn offsets_in_time(
     join_all(asking).await.into_iter().flatten().flatten().collect()
 }
 
-/// Bytes of the largest replica of these partitions, or of all, on the brokers that answer in time. Empty for a user
-/// who may not describe the cluster.
+/// Returns the size in bytes of each partition's largest replica, from the brokers that respond in
+/// time. `None` selects all partitions. The result is empty if the user may not describe the
+/// cluster.
 pub async fn sizes(
     admin: &Admin,
     image: &MetadataImage,
@@ -82,7 +86,7 @@ pub async fn sizes(
     sizes
 }
 
-/// Sums figures of partitions by topic.
+/// Sums per-partition values by topic.
 pub fn by_topic(
     figures: impl IntoIterator<Item = (TopicPartition, i64)>,
 ) -> HashMap<Arc<str>, i64> {

@@ -1,4 +1,4 @@
-//! Rates of partitions, and each node's report of itself. Only Ottla's brokers tell them (`docs/adr/0009`).
+//! Partition rates and node status reports. Only Ottla brokers provide them (`docs/adr/0009`).
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -19,24 +19,25 @@ use crate::rights::Rights;
 pub const MINUTE_MS: i64 = 60_000;
 pub const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
 
-/// Shortest history from which the growth of logs is judged.
+/// Minimum history needed to estimate log growth.
 const TREND_MS_MIN: i64 = 30 * MINUTE_MS;
 
-/// The reason why a broker has told nothing.
+/// The reason why a broker returned no data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Untold {
-    /// It runs Apache Kafka, or an earlier Ottla.
-    #[error("this broker cannot tell")]
+    /// The broker runs Apache Kafka or an older version of Ottla.
+    #[error("this broker does not report this information")]
     Unable,
-    #[error("this is for users with Describe on the cluster")]
+    #[error("this requires Describe on the cluster")]
     Forbidden,
     #[error("this broker does not answer: {0}")]
     Away(String),
 }
 
-/// Rates of the last 30 to 60 seconds, of each partition whose leader tells them: none of Apache's brokers.
+/// Returns each partition's rates over the last 30 to 60 seconds. Partitions led by Apache Kafka
+/// brokers are omitted.
 ///
-/// Leaders are those of the client's metadata as it is.
+/// Leaders are taken from the client's cached metadata.
 pub async fn rates(admin: &Admin, partitions: &[TopicPartition]) -> HashMap<TopicPartition, Rates> {
     let mut asking = Vec::new();
     for (leader, share) in by_leader(admin, partitions.to_vec(), |key| key) {
@@ -55,7 +56,7 @@ pub fn rates_by_topic(rates: &HashMap<TopicPartition, Rates>) -> HashMap<Arc<str
     sums
 }
 
-/// The report of each broker in `image`, by its id.
+/// Fetches the report of each broker in `image`, keyed by broker ID.
 pub async fn reports(
     admin: &Admin,
     image: &MetadataImage,
@@ -63,8 +64,9 @@ pub async fn reports(
     ask_brokers(admin, image).await
 }
 
-/// A figure of each of the `minutes` before `end_ms`, the oldest first, summed over nodes. `None` where no node has a
-/// point. Yesterday's series ends [`DAY_MS`] earlier.
+/// Returns one value for each of the `minutes` before `end_ms`, oldest first, summed across nodes.
+/// A value is `None` if no node has a data point. For yesterday's series, subtract [`DAY_MS`] from
+/// `end_ms`.
 #[must_use]
 pub fn series(
     reports: &[&NodeReport],
@@ -76,7 +78,8 @@ pub fn series(
     for report in reports {
         let mut points = report.history.iter().chain([&report.now]).peekable();
         for (index, sum) in sums.iter_mut().enumerate() {
-            // Points are not on the minute, and drift: each counts for the minute before it, or a little more.
+            // Data points drift and are not aligned to the minute, so each point covers slightly
+            // more than the preceding minute.
             let at_ms = end_ms - (minutes - index) as i64 * MINUTE_MS + MINUTE_MS / 2;
             while points.next_if(|point| point.at_ms < at_ms).is_some() {}
             if let Some(point) =
@@ -89,20 +92,22 @@ pub fn series(
     sums
 }
 
-/// Milliseconds until a node's fullest log directory has no room, if its logs grow as they did over its history.
-/// `None` if they do not grow, or the node has run for less than half an hour.
+/// Estimates the milliseconds until a node's fullest log directory runs out of space, based on its
+/// growth history. Returns `None` if the logs are not growing or the node has been up for less than
+/// 30 minutes.
 #[must_use]
 pub fn full_in_ms(report: &NodeReport) -> Option<i64> {
     let (first, last) = (report.history.first()?, report.history.last()?);
     let span_ms = last.at_ms.saturating_sub(first.at_ms);
-    // Other programs take room too, and other directories take logs: only growth that shows in both counts.
+    // Other programs also use the disk, and logs also grow in other directories, so count only
+    // growth that appears in both measurements.
     let stored = last.stored_bytes.saturating_sub(first.stored_bytes);
     let grown = stored.min(first.free_bytes.saturating_sub(last.free_bytes));
     let is_known = span_ms >= TREND_MS_MIN && grown > 0 && last.free_bytes >= 0;
     is_known.then(|| (last.free_bytes as f64 / grown as f64 * span_ms as f64) as i64)
 }
 
-/// Asks each broker for an addition to DescribeCluster.
+/// Requests an Ottla extension of DescribeCluster from each broker.
 pub(crate) async fn ask_brokers<A: Addition>(
     admin: &Admin,
     image: &MetadataImage,
@@ -124,7 +129,7 @@ async fn ask_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, Untold
     };
     let answered = timeout(PATIENCE, admin.cluster().call(broker, &request)).await;
     let answered =
-        answered.map_err(|_| Untold::Away(format!("{} s passed", PATIENCE.as_secs())))?;
+        answered.map_err(|_| Untold::Away(format!("timed out after {} s", PATIENCE.as_secs())))?;
     let response = answered.map_err(|error| Untold::Away(error.to_string()))?;
     let rights = Rights(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0));
     match A::find(&response.unknown_tagged_fields) {

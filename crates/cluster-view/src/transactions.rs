@@ -1,8 +1,9 @@
-//! Transactions that are open.
+//! Open transactions.
 //!
 //! # Layout
-//! Here: transactions as their coordinators know them.
-//! - `parts`: as the leaders of partitions know them; `quiet`: both compared, to find those that are stuck or hang
+//! This file has the transaction coordinators' view.
+//! - `parts`: the partition leaders' view
+//! - `quiet`: compares both views to find stuck and hanging transactions
 
 mod parts;
 mod quiet;
@@ -22,7 +23,7 @@ use crate::patience::within;
 
 /// State of a transaction that its producer may still add to.
 pub const ONGOING: &str = "Ongoing";
-/// States in which readers of committed records wait for a transaction.
+/// States in which a transaction blocks `read_committed` consumers.
 const OPEN: [&str; 4] = [ONGOING, "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 
 /// A transaction that has begun and not ended.
@@ -35,33 +36,33 @@ pub struct OpenTransaction {
     pub producer_id: i64,
     pub start_ms: i64,
     pub timeout_ms: i32,
-    /// Its partitions, of the topics that the user may describe.
+    /// The transaction's partitions, limited to topics that the user may describe.
     pub partitions: Vec<TopicPartition>,
 }
 
 /// The open transactions whose ids the user may describe.
 #[derive(Debug, Default)]
 pub struct OpenTransactions {
-    /// The oldest first.
+    /// Oldest first.
     pub transactions: Vec<OpenTransaction>,
     /// Brokers whose transactions are missing, with the reason.
     pub silent: Vec<(i32, Error)>,
 }
 
 impl OpenTransaction {
-    /// Milliseconds since its start.
+    /// Returns the milliseconds since the transaction started.
     #[must_use]
     pub fn age_ms(&self, now_ms: i64) -> i64 {
         now_ms.saturating_sub(self.start_ms).max(0)
     }
 
-    /// True if its coordinator should have ended it by now.
+    /// Returns whether the transaction has exceeded its timeout.
     #[must_use]
     pub fn is_overdue(&self, now_ms: i64) -> bool {
         self.age_ms(now_ms) > i64::from(self.timeout_ms)
     }
 
-    /// True until it is decided whether it commits; only so long can it be aborted.
+    /// Returns whether the outcome is still undecided. Only then can the transaction be aborted.
     #[must_use]
     pub fn is_ongoing(&self) -> bool {
         self.state == ONGOING
@@ -87,10 +88,10 @@ impl OpenTransaction {
     }
 }
 
-/// Asks all brokers at once, each with two requests however many transactions it has.
+/// Lists the open transactions of all brokers concurrently, with at most two requests per broker.
 ///
 /// # Errors
-/// No broker answers.
+/// Fails if no broker responds.
 pub async fn open(admin: &Admin) -> Result<OpenTransactions, Error> {
     let image = admin.cluster().refresh(Topics::None).await?;
     let ask = |id: i32| async move { (id, within("ListTransactions", open_at(admin, id)).await) };
@@ -127,7 +128,7 @@ async fn open_at(admin: &Admin, broker: i32) -> Result<Vec<OpenTransaction>, Err
     Ok(still_open(broker, cluster.send(&target, &request).await?.transaction_states)?)
 }
 
-/// Leaves out the transactions that have ended since they were listed.
+/// Filters out transactions that ended after they were listed.
 fn still_open(
     broker: i32,
     described: Vec<TransactionState>,

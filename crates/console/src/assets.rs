@@ -1,9 +1,9 @@
-//! Style sheet, script and icon, which are part of the binary.
+//! The stylesheet, script and icon, which are embedded in the binary.
 
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 
-/// Name, type and content of each.
+/// Name, content type and content of each asset.
 const ASSETS: [(&str, &str, &str); 3] = [
     (
         "console.css",
@@ -21,11 +21,11 @@ const ASSETS: [(&str, &str, &str); 3] = [
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
 
-/// The asset at this path.
+/// Returns the asset at `path`.
 pub(crate) fn find(path: &[String]) -> Option<Response> {
     let [folder, name] = path else { return None };
     let (_, kind, content) =
         ASSETS.iter().find(|(known, ..)| folder == "assets" && name == known)?;
-    // Short, so that browsers have those of a new release soon.
+    // The cache lifetime is short so that browsers pick up a new release quickly.
     Some(([(CONTENT_TYPE, *kind), (CACHE_CONTROL, "max-age=300")], *content).into_response())
 }

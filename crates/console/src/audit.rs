@@ -1,6 +1,7 @@
-//! The console's lines in the audit log.
+//! The console's audit log entries.
 //!
-//! Brokers see only the console's address. Kafka Connect, the schema registry and SQL may not even see its user.
+//! The console logs these itself because brokers see only the console's address, and Kafka Connect,
+//! the schema registry and SQL may not even see the user.
 
 use std::fmt::Write as _;
 
@@ -9,12 +10,12 @@ use ottla_cluster_view::text::visible;
 
 use crate::visit::{Asked, Visit};
 
-/// The log target of decisions about users.
+/// The log target for audit entries.
 const TARGET: &str = "ottla_audit";
 /// Form fields that name the object of a change. Other fields can hold secrets or records, and are never logged.
 const OBJECT_FIELDS: [&str; 9] =
     ["name", "id", "subject", "version", "topic", "user", "principal", "entity", "service"];
-/// Characters of a value that are logged.
+/// Logged values are truncated to this length.
 const VALUE_CHARACTERS_MAX: usize = 250;
 
 /// The outcome of a login.
@@ -39,7 +40,7 @@ pub(crate) fn login(principal: &str, outcome: Login, server: &str, asked: &Asked
     tracing::info!(target: TARGET, "Principal = {principal} is {outcome} to log in to {server} from host = {}", asked.peer);
 }
 
-/// Logs a change before it is made, so that a browser that disconnects early cannot avoid the line.
+/// Logs a change before it is made, so that disconnecting early cannot suppress the entry.
 pub(crate) fn change(visit: &Visit) {
     let user = shortened(visit.session.user.as_deref().unwrap_or("ANONYMOUS"));
     let action = shortened(visit.action());

@@ -1,4 +1,4 @@
-//! Settings of the console: keys that begin with `ottla.console.`, and those of its clients.
+//! Console configuration: the `ottla.console.*` settings and the settings of its Kafka clients.
 
 use ottla_client::ClientConfig;
 use ottla_cluster_view::Properties;
@@ -11,16 +11,16 @@ use crate::provider::{Issuer, Provider};
 use crate::sites::PublicUrl;
 
 const OWN: &str = "ottla.console.";
-/// Beginning of the keys for the certificate of a listener with `https://`.
+/// Prefix of the TLS settings of an `https://` listener.
 const OF_LISTENER: &str = "listener.name.console.";
-/// Settings with a login. Users bring their own.
+/// Credential settings, which are removed because each user supplies their own credentials.
 const LOGINS: [&str; 2] = ["sasl.jaas.config", "sasl.mechanism"];
-/// Beginning of the settings by which a client gets bearer tokens of its own.
+/// Prefix of the settings that a client uses to obtain its own bearer tokens.
 const OF_TOKENS: &str = "sasl.oauthbearer.";
-/// Setting that names the claim in which brokers find a token's user.
+/// The setting that names the token claim from which brokers take the username.
 const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
 
-/// Defaults of its clients: a person waits for each answer.
+/// Client defaults, with short timeouts for interactive use.
 const CLIENT_DEFAULTS: [(&str, &str); 4] = [
     ("client.id", "ottla-console"),
     ("request.timeout.ms", "10000"),
@@ -28,18 +28,18 @@ const CLIENT_DEFAULTS: [(&str, &str); 4] = [
     ("enable.metrics.push", "false"),
 ];
 
-/// Checked settings of a console.
+/// Validated console settings.
 #[derive(Clone)]
 pub struct ConsoleConfig {
     pub(crate) listener: Address,
     pub(crate) https: Option<Https>,
     pub(crate) public_url: Option<PublicUrl>,
     pub(crate) trusted_proxies: TrustedProxies,
-    /// Settings of clients, without a login.
+    /// Kafka client settings, without credentials.
     pub(crate) client: Properties,
-    /// Mechanisms that a password is tried with, in this order.
+    /// SASL mechanisms to try for a password login, in order.
     pub(crate) mechanisms: Vec<Mechanism>,
-    /// True if users may log in by OAUTHBEARER.
+    /// Whether users may log in with OAUTHBEARER.
     takes_tokens: bool,
     pub(crate) provider: Option<Provider>,
     pub(crate) name_claim: String,
@@ -49,11 +49,12 @@ pub struct ConsoleConfig {
 }
 
 impl ConsoleConfig {
-    /// Reads the console's own keys, and takes all others for its clients. `sasl.mechanism` may name several mechanisms.
-    /// Returns warnings as well.
+    /// Parses the console's settings and treats all other properties as client settings.
+    /// `sasl.mechanism` may list several mechanisms. Returns the configuration and any warnings.
     ///
     /// # Errors
-    /// A key is unknown or has an invalid value, or the clients would act by a login that is not the user's.
+    /// Fails if a setting is unknown or invalid, or if the clients would authenticate as someone
+    /// other than the user.
     pub fn from_properties(values: &Properties) -> Result<(Self, Vec<String>), StartError> {
         let (mut own, mut of_listener) = (Properties::new(), Properties::new());
         let mut client =
@@ -79,7 +80,7 @@ impl ConsoleConfig {
             && !is_loopback(&issuer.host)
         {
             let host = &issuer.host;
-            warnings.push(format!("tokens come from {host} unencrypted; hint: use https://"));
+            warnings.push(format!("tokens are fetched from {host} unencrypted; hint: use https://"));
         }
         let trial = match mechanisms.first() {
             Some(first) => Some(first.settings(&client, "user", "password", false)),
@@ -87,7 +88,7 @@ impl ConsoleConfig {
         };
         let checked = ClientConfig::from_properties(trial.as_ref().unwrap_or(&client));
         let checked =
-            checked.map_err(|error| StartError::new("invalid settings of clients", error))?;
+            checked.map_err(|error| StartError::new("invalid client settings", error))?;
         warnings.extend(checked.warnings.iter().map(ToString::to_string));
 
         let listener = own.read("listener", |text| {
@@ -115,41 +116,43 @@ impl ConsoleConfig {
             name_claim: name_claim.as_deref().map_or("sub", str::trim).to_owned(),
         };
         match own.0.keys().next() {
-            Some(unknown) => Err(StartError::config(unknown, "the console has no such key")),
+            Some(unknown) => Err(StartError::config(unknown, "the console has no such setting")),
             None => Ok((config, warnings)),
         }
     }
 
-    /// Has the console ask a server of the same process, unless the settings name another one of its kind.
+    /// Adds a service that runs in the same process, unless a service of that kind is already
+    /// configured.
     pub fn add_service(&mut self, service: Service) {
         let known = |kind| self.services.get(kind).cloned();
-        // The first of a kind counts.
+        // The first service of each kind takes precedence.
         self.services = ServiceKind::ALL.into_iter().filter_map(known).chain([service]).collect();
     }
 
-    /// True if users have to log in.
+    /// Returns whether users must log in.
     #[must_use]
     pub fn asks_for_login(&self) -> bool {
         !self.mechanisms.is_empty() || self.takes_tokens
     }
 
-    /// True if the page of the login has a field for a bearer token.
+    /// Returns whether the login page has a bearer token field.
     pub(crate) fn takes_pasted_tokens(&self) -> bool {
         self.takes_tokens && self.provider.is_none()
     }
 
-    /// The address to listen on.
+    /// Returns the address to listen on.
     #[must_use]
     pub fn listener(&self) -> &Address {
         &self.listener
     }
 }
 
-/// Keys of the console that were not read yet.
+/// Console settings that have not been consumed yet.
 struct OwnKeys(Properties);
 
 impl OwnKeys {
-    /// Parses the value of a key, named without its beginning. An empty value is none.
+    /// Removes and parses the setting `name`, given without its prefix. An empty value is treated
+    /// as unset.
     fn read<T, E: std::fmt::Display>(
         &mut self,
         name: &str,
@@ -180,7 +183,8 @@ fn provider(own: &mut OwnKeys) -> Result<Option<Provider>, StartError> {
     }
 }
 
-/// Takes out all settings by which clients would log in as another than the user. Returns warnings.
+/// Removes all settings that would authenticate clients as someone other than the user. Returns
+/// warnings.
 fn remove_logins(client: &mut Properties) -> Vec<String> {
     let is_login = |key: &str| LOGINS.contains(&key) || key.starts_with(OF_TOKENS);
     let idle = client.keys().filter(|key| is_login(key) && *key != "sasl.mechanism");
@@ -190,7 +194,8 @@ fn remove_logins(client: &mut Properties) -> Vec<String> {
     warnings
 }
 
-/// The mechanisms for passwords, and whether OAUTHBEARER is one as well. Where none is named, it is with a provider.
+/// Returns the password mechanisms, and whether OAUTHBEARER is enabled. If `sasl.mechanism` is
+/// unset, OAUTHBEARER is enabled only when a provider is configured.
 fn mechanisms(
     client: &Properties,
     has_provider: bool,
@@ -201,7 +206,7 @@ fn mechanisms(
             && client.keys().any(|key| key.starts_with("ssl.keystore."));
         if has_certificate {
             let detail = "every visitor would act as the owner of this certificate";
-            let hint = "name a listener with SASL: each user then logs in with a password";
+            let hint = "use a SASL listener, so that each user logs in with a password";
             return Err(StartError::config("ssl.keystore.…", detail).hint(hint));
         }
         return Ok((Vec::new(), false));
@@ -215,13 +220,13 @@ fn mechanisms(
     let takes_tokens = is_named(BEARER).unwrap_or(has_provider);
     if named.is_empty() && !takes_tokens {
         let detail =
-            "users log in to the console by SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
+            "the console supports only SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
         return Err(StartError::config("sasl.mechanism", detail));
     }
     Ok((named, takes_tokens))
 }
 
-/// The servers that keys name.
+/// Returns the configured services.
 fn services(own: &mut OwnKeys, client: &Properties) -> Result<Services, StartError> {
     let mut services = Vec::new();
     for kind in ServiceKind::ALL {

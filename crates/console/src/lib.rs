@@ -1,16 +1,21 @@
-//! The web console, for any Kafka cluster: HTML from the server, and one small script.
+//! The web console for any Kafka cluster, built from server-rendered HTML and one small script.
 //!
-//! It is a client. It reaches brokers through `ottla-client` as the user who has logged in, and has no login of its own.
+//! The console is an ordinary client. It connects to brokers through `ottla-client` as the
+//! logged-in user, and has no credentials of its own.
 //!
 //! # Layout
-//! - `config`: its settings; `server`: listens, and leads each request to its page
-//! - `sites`: requests that another site may have sent; `sessions`: browsers and their logins
-//! - `provider`: tokens from a provider of OpenID Connect
-//! - `visit`: a request with its session, as pages see it; `refusal`: errors for people
-//! - `audit`: logins and changes in the audit log
-//! - `streams`: answers that are sent piece by piece
-//! - `pages`: a file for each; `parts`: addresses, layout, forms and tables that they share
-//! - `assets`: style sheet and script
+//! - `config`: settings
+//! - `server`: the listener and request dispatch
+//! - `sites`: protection against cross-site requests
+//! - `sessions`: browser sessions and their credentials
+//! - `provider`: the OpenID Connect client
+//! - `visit`: the request and session context passed to pages
+//! - `refusal`: user-facing errors
+//! - `audit`: audit logging of logins and changes
+//! - `streams`: streaming responses
+//! - `pages`: one file per page
+//! - `parts`: shared URLs, layout, forms and tables
+//! - `assets`: the stylesheet and script
 
 mod assets;
 mod audit;

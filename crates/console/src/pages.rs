@@ -1,6 +1,7 @@
-//! The pages, and the way to each.
+//! The pages and their router.
 //!
-//! A page has `show`, and `change` for its forms. A change that is refused is followed by `show`.
+//! Each page has a `show` function that renders it and a `change` function that handles its forms.
+//! If `change` fails, `show` renders the page again with the error.
 
 mod activity;
 mod brokers;
@@ -25,13 +26,14 @@ use crate::parts::layout;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Answers a request with its page, or with a page that says why there is none.
+/// Responds with the requested page or an error page.
 pub(crate) async fn answer(visit: &mut Visit) -> Response {
     if visit.asked.is_change {
         audit::change(visit);
         match change(visit).await {
             Ok(response) => return response,
-            // The page comes again with status 200: a mistake in a form is no error of the request.
+            // Render the page again with status 200, because a form validation error is not an HTTP
+            // error.
             Err(refusal) => visit.refusal = Some(refusal),
         }
     }
@@ -43,7 +45,7 @@ pub(crate) async fn answer(visit: &mut Visit) -> Response {
     shown.unwrap_or_else(|refusal| refused(visit, &refusal))
 }
 
-/// The page that says why a request has no other answer.
+/// Renders an error page.
 pub(crate) fn refused(visit: &Visit, refusal: &Refusal) -> Response {
     let title = layout::section(&visit.asked.path).unwrap_or("Not found");
     let mut response = visit.framed(

@@ -1,7 +1,8 @@
-//! A provider of OpenID Connect, which turns a user's login into an access token: the authorization code flow with PKCE
-//! (RFC 7636).
+//! An OpenID Connect client that obtains an access token for a user, using the authorization code
+//! flow with PKCE (RFC 7636).
 //!
-//! Tokens are not checked here: the cluster does that. The provider is asked only for a login or its renewal.
+//! Tokens are validated by the cluster, not here. The provider is contacted only for logins and
+//! token refreshes.
 
 use std::fmt;
 use std::time::Duration;
@@ -18,13 +19,13 @@ use tokio::time::timeout;
 
 use crate::parts::address::RESERVED;
 
-/// Time for an answer, and its largest size.
+/// Response timeout and maximum response size.
 const PATIENCE: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// Length at which the provider's words are cut.
+/// Messages from the provider are truncated to this length.
 const WORDS_CHARACTERS_MAX: usize = 300;
 
-/// The keys `ottla.console.openid.…`.
+/// The `ottla.console.openid.*` settings.
 #[derive(Clone)]
 pub(crate) struct Provider {
     pub(crate) issuer: Issuer,
@@ -33,25 +34,26 @@ pub(crate) struct Provider {
     pub(crate) scope: String,
 }
 
-/// Address of a provider.
+/// A provider's issuer URL.
 #[derive(Clone)]
 pub(crate) struct Issuer {
-    /// Without a slash at its end.
+    /// Has no trailing slash.
     url: String,
     pub(crate) host: String,
     pub(crate) is_secure: bool,
 }
 
-/// Addresses that the provider has named.
+/// Endpoints from the provider's discovery document.
 #[derive(Clone)]
 pub(crate) struct Endpoints {
     authorization: String,
     token: String,
-    /// True if it takes the client's secret in the form, and not in a header.
+    /// Whether the client secret goes in the form body instead of a header.
     wants_secret_in_form: bool,
 }
 
-/// The console's side of one login. The provider sees the verifier only together with the code.
+/// The console's state for one login. The verifier is sent to the provider only together with the
+/// code.
 pub(crate) struct Attempt {
     pub(crate) endpoints: Endpoints,
     pub(crate) state: String,
@@ -59,19 +61,20 @@ pub(crate) struct Attempt {
     pub(crate) redirect_uri: String,
 }
 
-/// An answer of the token endpoint.
+/// A token endpoint response.
 pub(crate) struct Grant {
     pub(crate) access_token: String,
     pub(crate) refresh_token: Option<String>,
     pub(crate) lifetime: Option<Duration>,
 }
 
-/// The reason why the provider has given no token.
+/// The reason why the provider did not issue a token.
 #[derive(Debug)]
 pub(crate) enum ProviderError {
-    /// Its description may quote what was sent, so it is in no log.
+    /// The provider rejected the request. The description may quote the request, so it is never
+    /// logged.
     Refused { code: String, description: String },
-    /// No answer, or none that the protocol has.
+    /// There was no response, or the response was invalid.
     Failed(String),
 }
 
@@ -88,7 +91,7 @@ impl Issuer {
         }
     }
 
-    /// Asks for its endpoints.
+    /// Fetches the provider's endpoints.
     pub(crate) async fn discover(&self) -> Result<Endpoints, ProviderError> {
         let url = format!("{}/.well-known/openid-configuration", self.url);
         self.endpoints(&ask(Request::get(url).body(Bytes::new())).await?)
@@ -98,7 +101,7 @@ impl Issuer {
         let named = document["issuer"].as_str().unwrap_or_default();
         if named.trim_end_matches('/') != self.url {
             let (named, url) = (cut(named), &self.url);
-            return Err(ProviderError::Failed(format!("it calls itself \"{named}\", not {url}")));
+            return Err(ProviderError::Failed(format!("it reports its issuer as \"{named}\", not {url}")));
         }
         let is_usable = |url: &&str| {
             (url.starts_with("https://") || !self.is_secure && url.starts_with("http://"))
@@ -106,7 +109,7 @@ impl Issuer {
         };
         let endpoint = |name: &str| {
             let url = document[name].as_str().filter(is_usable).map(str::to_owned);
-            url.ok_or_else(|| ProviderError::Failed(format!("it names no {name} with https://")))
+            url.ok_or_else(|| ProviderError::Failed(format!("it advertises no {name} with https://")))
         };
         let methods = document["token_endpoint_auth_methods_supported"].as_array();
         let has = |method: &str| methods.is_some_and(|all| all.iter().any(|one| one == method));
@@ -119,7 +122,7 @@ impl Issuer {
 }
 
 impl Provider {
-    /// Address of the provider's page on which the user logs in.
+    /// Returns the URL of the provider's login page.
     pub(crate) fn login_page(&self, attempt: &Attempt) -> String {
         let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(&attempt.verifier));
         let query = form(&[
@@ -135,7 +138,7 @@ impl Provider {
         format!("{page}{}{query}", if page.contains('?') { '&' } else { '?' })
     }
 
-    /// Exchanges the code with which a browser has come back.
+    /// Exchanges an authorization code for tokens.
     pub(crate) async fn exchange(
         &self,
         attempt: &Attempt,
@@ -180,7 +183,7 @@ impl Provider {
         }
         let answer = ask(request.body(form(&fields).into())).await?;
         let text = |name: &str| answer[name].as_str().map(str::to_owned);
-        let missing = || ProviderError::Failed("its answer has no access_token".to_owned());
+        let missing = || ProviderError::Failed("its response has no access_token".to_owned());
         Ok(Grant {
             access_token: text("access_token").ok_or_else(missing)?,
             refresh_token: text("refresh_token"),
@@ -190,7 +193,7 @@ impl Provider {
 }
 
 impl ProviderError {
-    /// A refusal with the provider's `error` and `error_description`.
+    /// Creates a rejection from the provider's `error` and `error_description`.
     pub(crate) fn refused(code: &str, description: &str) -> Self {
         Self::Refused { code: cut(code), description: cut(description) }
     }
@@ -205,13 +208,13 @@ impl fmt::Display for ProviderError {
     }
 }
 
-/// Sends a request, and returns the JSON of an answer that tells of success.
+/// Sends a request and returns the JSON body of a successful response.
 async fn ask(request: axum::http::Result<Request<Bytes>>) -> Result<Value, ProviderError> {
     let request = request.map_err(|error| ProviderError::Failed(error.to_string()))?;
     let path = request.uri().path().to_owned();
     let (status, body) = match timeout(PATIENCE, read(request)).await {
         Ok(answer) => answer.map_err(|error| ProviderError::Failed(error.to_string()))?,
-        Err(_) => return Err(ProviderError::Failed(format!("{path} does not answer in time"))),
+        Err(_) => return Err(ProviderError::Failed(format!("{path} did not respond in time"))),
     };
     let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
     match answer["error"].as_str() {
@@ -219,15 +222,16 @@ async fn ask(request: axum::http::Result<Request<Bytes>>) -> Result<Value, Provi
             let description = answer["error_description"].as_str().unwrap_or_default();
             Err(ProviderError::refused(code, description))
         }
-        _ if !status.is_success() => Err(ProviderError::Failed(format!("{path} answers {status}"))),
-        _ if !answer.is_object() => Err(ProviderError::Failed(format!("{path} answers no JSON"))),
+        _ if !status.is_success() => Err(ProviderError::Failed(format!("{path} returned {status}"))),
+        _ if !answer.is_object() => Err(ProviderError::Failed(format!("{path} did not return a JSON object"))),
         _ => Ok(answer),
     }
 }
 
-/// Status and body of an answer. A body that is too large is cut, and so is no JSON.
+/// Returns a response's status and body. An oversized body is truncated, so it fails to parse as
+/// JSON.
 async fn read(request: Request<Bytes>) -> Result<(StatusCode, Vec<u8>), HttpError> {
-    // Requests are rare, so no connection is kept.
+    // Requests are rare, so connections are not pooled.
     let client = HttpClient::default();
     let (head, mut body) = client.open(request, PATIENCE).await?.into_parts();
     let mut bytes = Vec::new();

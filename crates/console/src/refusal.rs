@@ -1,4 +1,4 @@
-//! Errors for people: Kafka's name for it, one sentence, and the next step.
+//! User-facing errors, each with Kafka's error name, a one-sentence message and a hint.
 
 use axum::http::StatusCode;
 use maud::{Markup, Render, html};
@@ -6,11 +6,11 @@ use ottla_client::{ApiError, Error, ErrorCode, ErrorKind};
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
 use ottla_cluster_view::text::visible_lines;
 
-/// The reason why a page, a part of it or a change was not made.
+/// An error that prevented a page, page fragment or change.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
     pub(crate) status: StatusCode,
-    /// Server whose login the page has to ask for.
+    /// The service whose login form the page must show.
     pub(crate) login: Option<ServiceKind>,
     code: Option<ErrorCode>,
     sentence: String,
@@ -22,7 +22,7 @@ impl Refusal {
         Self { status, login: None, code: None, sentence: sentence.into(), hint: None }
     }
 
-    /// A mistake in a form or an address.
+    /// Creates an error for invalid input in a form or URL.
     pub(crate) fn mistake(sentence: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, sentence)
     }
@@ -35,25 +35,26 @@ impl Refusal {
         Self::new(StatusCode::NOT_FOUND, sentence)
     }
 
-    /// A form whose `action` the page does not have.
+    /// Creates the error for an unknown form `action`.
     pub(crate) fn no_action() -> Self {
         Self::mistake("This page has no such action.")
     }
 
-    /// A server whose address the console was not given.
+    /// Creates the error for a service that is not configured.
     pub(crate) fn no_service(kind: ServiceKind) -> Self {
         let name = kind.name();
         let beside = match kind {
             ServiceKind::Connect => String::new(),
-            _ => format!("Set ottla.{name}.listener, and the node runs one. "),
+            _ => format!("Set ottla.{name}.listener to run one on this node. "),
         };
-        // Not a fault: a cluster need not have one.
-        Self::new(StatusCode::OK, format!("The console has no address of {kind}.")).hint(format!(
-            "{beside}Name one that runs elsewhere as ottla.console.{name}.url, or by ottla console --{name}."
+        // The status is 200, because these services are optional.
+        Self::new(StatusCode::OK, format!("The console has no address for {kind}.")).hint(format!(
+            "{beside}To use one that runs elsewhere, set ottla.console.{name}.url or run ottla \
+             console --{name}."
         ))
     }
 
-    /// Adds the next step.
+    /// Adds a hint with the next step.
     pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
@@ -66,18 +67,18 @@ impl From<Error> for Refusal {
         let (status, hint) = match error.kind() {
             _ if matches!(error, Error::Tls { .. }) => (
                 StatusCode::BAD_GATEWAY,
-                Some("Give the console an ssl.truststore.location with the brokers' authority."),
+                Some("Give the console an ssl.truststore.location with the brokers' CA certificate."),
             ),
             ErrorKind::Network | ErrorKind::Timeout => (
                 StatusCode::SERVICE_UNAVAILABLE,
-                Some("Load the page again in a moment. ottla status tells which brokers answer."),
+                Some("Reload the page in a moment. ottla status shows which brokers are responding."),
             ),
             ErrorKind::Authentication => {
                 (StatusCode::FORBIDDEN, Some("Log out, and log in again."))
             }
             _ if name.ends_with("AUTHORIZATION_FAILED") => (
                 StatusCode::FORBIDDEN,
-                Some("Ask an administrator of the cluster for the permission."),
+                Some("Ask a cluster administrator for the permission."),
             ),
             _ if name.starts_with("UNKNOWN_TOPIC") || name.ends_with("NOT_FOUND") => {
                 (StatusCode::NOT_FOUND, None)
@@ -101,10 +102,11 @@ impl From<ServiceError> for Refusal {
             ServiceError::LoginNeeded { kind } => {
                 Self { login: Some(kind), ..Self::new(StatusCode::OK, sentence) }
             }
-            // The worker's address has a default, so its absence is no fault of the page.
+            // The worker's address has a default, so a missing worker is not an HTTP error.
             ServiceError::Away { kind: ServiceKind::Connect, .. } => Self::new(StatusCode::OK, sentence).hint(
-                "Start a worker with ottla connect-distributed config/connect-distributed.properties, or name \
-                 yours as ottla.console.connect.url.",
+                "Start a worker with ottla connect-distributed \
+                 config/connect-distributed.properties, or set ottla.console.connect.url to \
+                 your worker's URL.",
             ),
             ServiceError::Refused { status, .. } if status.is_client_error() => Self::new(status, sentence),
             _ => Self::new(StatusCode::BAD_GATEWAY, sentence),
@@ -126,10 +128,10 @@ impl Render for Refusal {
     }
 }
 
-/// A message with a capital letter and a full stop.
+/// Capitalizes a message and adds a final period.
 fn sentence(message: &dyn std::fmt::Display) -> String {
     let mut text = message.to_string().trim_end().to_owned();
-    // The name of a key or a topic keeps its spelling.
+    // Do not capitalize the name of a setting or topic.
     let is_word = text.split(' ').next().is_some_and(|word| word.chars().all(char::is_alphabetic));
     if let Some(first) = text.get_mut(..1).filter(|_| is_word) {
         first.make_ascii_uppercase();

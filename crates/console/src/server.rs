@@ -1,4 +1,4 @@
-//! Listens, checks where a request comes from, finds its session and leads it to its page.
+//! The HTTP server. It checks each request's origin, finds its session and routes it to a page.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -31,20 +31,22 @@ use crate::streams::Owner;
 use crate::visit::{Asked, Visit};
 use crate::{ConsoleConfig, assets, audit, pages};
 
-/// Largest form, and the largest of a browser that has not logged in.
+/// Maximum form size after and before login.
 const FORM_BYTES_MAX: usize = 16 << 20;
 const LOGIN_BYTES_MAX: usize = 64 << 10;
-/// Searches, live views and exports in all, and of one user in all sessions.
+/// Maximum concurrent searches, live views and exports: in total, and per user across sessions.
 const STREAMS_MAX: usize = 128;
 const STREAMS_OF_OWNER_MAX: usize = 32;
-/// Pages that read records at the same time. Each holds several megabytes, so further requests wait.
+/// Maximum number of pages that read records concurrently. Each holds several megabytes, so further
+/// requests wait.
 const RECORD_PAGES_MAX: usize = 4;
-/// Requests for the provider's endpoints that are under way. Any visitor can cause one.
+/// Maximum concurrent discovery requests to the provider, which unauthenticated visitors can
+/// trigger.
 const DISCOVERIES_MAX: usize = 32;
-/// Time for requests under way when the console stops.
+/// Grace period for in-flight requests at shutdown.
 const STOP_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Headers of every answer.
+/// Headers sent with every response.
 const HEADERS: [(HeaderName, &str); 4] = [
     (
         header::CONTENT_SECURITY_POLICY,
@@ -58,7 +60,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (header::REFERRER_POLICY, "same-origin"),
 ];
 
-/// A console that listens.
+/// A running console server.
 pub struct ConsoleServer {
     console: Arc<Console>,
     http: HttpServer,
@@ -70,7 +72,7 @@ pub(crate) struct Console {
     pub(crate) sessions: Sessions,
     pub(crate) brake: Mutex<Brake>,
     pub(crate) pending_logins: PendingLogins,
-    /// Mechanism of the last login that has succeeded.
+    /// The mechanism of the last successful login.
     pub(crate) last_mechanism: Mutex<Option<Mechanism>>,
     pub(crate) pending: Mutex<Pending<Waiting>>,
     pub(crate) discoveries: Semaphore,
@@ -79,28 +81,28 @@ pub(crate) struct Console {
     pub(crate) record_pages: Semaphore,
     pub(crate) addresses: Addresses,
     sites: Sites,
-    /// Name of the cookie. It has the port, for cookies know no ports.
+    /// The cookie name. It includes the port, because cookies are not isolated by port.
     cookie: String,
 }
 
 impl ConsoleServer {
-    /// Listens. No broker is asked before a page is.
+    /// Starts listening. No broker is contacted until a page is requested.
     ///
     /// # Errors
-    /// The address is taken, or none of this machine.
+    /// Fails if the address is in use or does not belong to this machine.
     pub async fn start(config: ConsoleConfig) -> Result<Self, StartError> {
         let address = &config.listener;
         let listener =
             HttpListener::bind(address, config.https.as_ref()).await.map_err(|error| {
                 StartError::new(format!("cannot listen on {address}"), error)
-                    .hint("choose another address as ottla.console.listener")
+                    .hint("set ottla.console.listener to another address")
             })?;
         let public = config.public_url.clone();
         let (origin, prefix) = public.map(|url| (url.origin, url.prefix)).unzip();
         if config.asks_for_login() && !is_loopback(&address.authority) && !is_secure(&config) {
             tracing::warn!(
-                "logins reach the console at {address} unencrypted; hint: listen on https://, or set \
-                 ottla.console.url to the address of a proxy with HTTPS"
+                "credentials reach the console at {address} unencrypted; hint: listen on \
+                 https://, or set ottla.console.url to the address of an HTTPS proxy"
             );
         }
         let is_protected = config.asks_for_login() || address.is_secure;
@@ -125,7 +127,7 @@ impl ConsoleServer {
         Ok(Self { console, http })
     }
 
-    /// Address at which it listens, with its protocol.
+    /// Returns the URL that the console listens on.
     #[must_use]
     pub fn url(&self) -> String {
         let listener = &self.console.config.listener;
@@ -146,7 +148,7 @@ impl ConsoleServer {
 }
 
 impl Console {
-    /// Has the browser keep this id.
+    /// Sets the session cookie to `id`.
     pub(crate) fn set_cookie(&self, response: &mut Response, id: &str) {
         let secure = if is_secure(&self.config) { "; Secure" } else { "" };
         let path = self.addresses.root();
@@ -157,13 +159,13 @@ impl Console {
         response.headers_mut().entry(header::SET_COOKIE).or_insert(cookie);
     }
 
-    /// Protocol and host by which a browser reaches the console.
+    /// Returns the scheme and host that browsers use to reach the console.
     fn origin(&self, host: &str) -> String {
         let Sites { public_origin, protocol, .. } = &self.sites;
         public_origin.clone().unwrap_or_else(|| format!("{protocol}://{host}"))
     }
 
-    /// The id in the browser's cookie.
+    /// Returns the ID in the browser's cookie.
     fn browser_id(&self, head: &Parts) -> Option<String> {
         let lines =
             head.headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
@@ -173,7 +175,7 @@ impl Console {
         (1..=64).contains(&id.len()).then(|| id.to_owned())
     }
 
-    /// The session of a request; `None` where the user has to log in first.
+    /// Returns the request's session, or `None` if the user must log in first.
     fn session(&self, asked: &Asked) -> Result<Option<Arc<Session>>, Refusal> {
         let found = self.sessions.find(&asked.browser_id);
         if found.is_some() || self.config.asks_for_login() {
@@ -187,7 +189,7 @@ impl Console {
     }
 }
 
-/// True if browsers reach the console over HTTPS.
+/// Returns whether browsers reach the console over HTTPS.
 fn is_secure(config: &ConsoleConfig) -> bool {
     let is_proxy_secure = config.public_url.as_ref().map(|url| url.origin.starts_with("https:"));
     is_proxy_secure.unwrap_or(config.listener.is_secure)
@@ -215,7 +217,7 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
     };
     let text =
         |name| head.headers.get(name).map(|value: &HeaderValue| value.to_str().unwrap_or("?"));
-    // HTTP/2 has the name in the address.
+    // In HTTP/2, the host is part of the URI.
     let host = text(header::HOST).or(head.uri.authority().map(|authority| authority.as_str()));
     let (host, origin) = (host.unwrap_or_default(), text(header::ORIGIN));
     console.sites.check(host, origin, is_change).map_err(Refusal::forbidden)?;
@@ -242,16 +244,16 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
         peer: peer.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
     };
     if asked.path == openid::CALLBACK && console.config.provider.is_some() {
-        // The browser has held back its cookie, and must not get a new one.
+        // The browser withheld its cookie, which must not be overwritten with a new cookie.
         return Ok(openid::callback(&console.addresses, &asked));
     }
     let is_linked = head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site");
     if is_linked && !is_change && known_id.is_none() && console.config.asks_for_login() {
-        // A new cookie would end the login of the one that is held back.
+        // A new cookie would overwrite the withheld cookie and log the user out.
         let to = &console.addresses;
         return Ok(layout::leading_on(to, "Opening", &to.of_request(&asked)));
     }
-    // The body stays charged to the memory for all bodies until its fields have been used.
+    // The body counts against the shared memory budget until its fields have been used.
     let body = if is_change { read_form(console, &asked, body).await? } else { Bytes::new() };
     if is_change {
         asked.form = checked_fields(console, &asked, &body)?;
@@ -268,7 +270,8 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
     Ok(response)
 }
 
-/// Answers a request of a session, if the cluster still accepts the session's credentials.
+/// Handles a request in a session, provided that the cluster still accepts the session's
+/// credentials.
 async fn in_session(mut visit: Visit, origin: &str) -> Response {
     if pages::login::is_logout(&visit.asked) {
         return pages::login::out(&visit);
@@ -298,10 +301,10 @@ async fn read_form(
 }
 
 fn unread(error: BodyError) -> Refusal {
-    Refusal::new(error.status(), format!("The form was not read: {error}."))
+    Refusal::new(error.status(), format!("The form could not be read: {error}."))
 }
 
-/// Fields of a form that has the token of its browser.
+/// Parses a form and verifies its CSRF token.
 fn checked_fields(
     console: &Console,
     asked: &Asked,

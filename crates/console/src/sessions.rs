@@ -1,8 +1,9 @@
-//! Browsers and their logins.
+//! Browser sessions.
 //!
-//! A cookie holds a random id, from which the token of forms is derived. A session is stored once there is something to
-//! remember, and ends after [`IDLE_MAX`], after [`AGE_MAX`], with its bearer token, or when the cluster no longer accepts its
-//! credentials. Passwords and bearer tokens live no longer than their session.
+//! The cookie holds a random ID, from which the CSRF token is derived. A session is stored only
+//! once there is state to keep. It ends after [`IDLE_MAX`] of inactivity, at [`AGE_MAX`], when its
+//! bearer token expires, or when the cluster no longer accepts its credentials. Passwords and
+//! bearer tokens do not outlive their session.
 
 pub(crate) mod bearer;
 mod login;
@@ -28,27 +29,30 @@ pub(crate) use self::login::{Credentials, log_in};
 pub(crate) use self::pending::{Begun, Pending};
 use crate::parts::layout::Notice;
 
-/// Time without a request after which a session ends.
+/// Idle timeout of a session.
 const IDLE_MAX: Duration = Duration::from_mins(30);
-/// Time after a login at which its session ends. Pages that refresh themselves never let a session become idle.
+/// Maximum lifetime of a session. It is needed because auto-refreshing pages keep a session from
+/// ever becoming idle.
 const AGE_MAX: Duration = Duration::from_hours(12);
-/// Time for which a session reads without another check of its credentials.
+/// How long a session can serve reads before its credentials are checked again.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
-/// Stored sessions, in all and of one user. One more ends that which was idle longest.
+/// Maximum stored sessions, in total and per user. At the limit, the least recently used session is
+/// evicted.
 const SESSIONS_MAX: usize = 1000;
 const SESSIONS_OF_USER_MAX: usize = 20;
 
-/// Id of the session that browsers share on a cluster without logins, until they change something. No cookie has it.
+/// ID of the session that browsers share on a cluster without authentication, until they make a
+/// change. No cookie can have this ID.
 pub(crate) const SHARED: &str = "";
 
-/// A user's clients, and what is remembered between requests.
+/// A user's clients and the state kept between requests.
 pub(crate) struct Session {
-    /// `None` on a cluster without logins.
+    /// `None` on a cluster without authentication.
     pub(crate) user: Option<String>,
-    /// Settings for further clients, with the login.
+    /// Settings for additional clients, including credentials.
     pub(crate) client: Properties,
     pub(crate) admin: Admin,
-    /// `user:password` for servers that have users of their own.
+    /// `user:password` for services that have separate user accounts.
     pub(crate) service_logins: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
     /// Result of the last change, which the next page shows.
     pub(crate) notice: Arc<Mutex<Option<Notice>>>,
@@ -56,13 +60,13 @@ pub(crate) struct Session {
     /// Time at which the cluster last accepted the credentials on a new connection.
     checked_at: Mutex<Instant>,
     used_at: Arc<Mutex<Instant>>,
-    /// Expiry of its bearer token.
+    /// When the session's bearer token expires.
     ends_at: Option<Instant>,
     has_ended: watch::Sender<bool>,
 }
 
 impl Session {
-    /// A session with a client of its own, which connects with its first request.
+    /// Creates a session with its own client, which connects on first use.
     pub(crate) fn new(user: Option<String>, client: Properties) -> Result<Self, Error> {
         let cluster = Cluster::new(ClientConfig::from_properties(&client)?.config)?;
         Ok(Self {
@@ -79,13 +83,14 @@ impl Session {
         })
     }
 
-    /// Puts off the end for idleness.
+    /// Resets the idle timer.
     pub(crate) fn touch(&self) {
         *self.used_at.lock() = Instant::now();
     }
 
-    /// Logs in again if the last check is `age_max` old, and ends the session if the cluster rejects the credentials.
-    /// Returns false in that case. The check needs a new connection, because brokers keep open connections of a removed user.
+    /// Reauthenticates if the last check is at least `age_max` old. If the cluster rejects the
+    /// credentials, ends the session and returns false. The check uses a new connection, because
+    /// brokers do not close a deleted user's connections.
     pub(crate) async fn recheck(&self, age_max: Duration) -> Result<bool, Error> {
         let now = Instant::now();
         if self.user.is_none() || now < *self.checked_at.lock() + age_max {
@@ -101,9 +106,9 @@ impl Session {
         Ok(is_valid)
     }
 
-    /// Waits for its end.
+    /// Waits until the session ends.
     pub(crate) async fn ended(&self) {
-        // The sender is part of the session.
+        // This cannot fail, because the session owns the sender.
         let _ = self.has_ended.subscribe().wait_for(|has_ended| *has_ended).await;
     }
 
@@ -111,7 +116,7 @@ impl Session {
         *self.used_at.lock()
     }
 
-    /// Time at which it ends unless it is used before.
+    /// Returns when the session will end if it is not used again.
     fn deadline(&self) -> Instant {
         let latest = (self.used_at() + IDLE_MAX).min(self.started_at + AGE_MAX);
         self.ends_at.map_or(latest, |ends_at| ends_at.min(latest))
@@ -123,7 +128,7 @@ type Stored = Mutex<HashMap<String, Arc<Session>>>;
 /// The stored sessions, by id.
 pub(crate) struct Sessions {
     stored: Arc<Stored>,
-    /// Key from which tokens are derived.
+    /// HMAC key for CSRF tokens.
     secret: String,
 }
 
@@ -132,14 +137,14 @@ impl Sessions {
         Self { stored: Arc::default(), secret: random_id() }
     }
 
-    /// The token that forms of this browser carry.
+    /// Returns the CSRF token for a browser ID.
     pub(crate) fn token(&self, id: &str) -> String {
         let mac = Hmac::<Sha256>::new_from_slice(self.secret.as_bytes());
         let mac = mac.expect("HMAC takes keys of any length").chain_update(id);
         URL_SAFE_NO_PAD.encode(mac.finalize().into_bytes())
     }
 
-    /// The session of this id, which counts as used.
+    /// Returns the session with this ID and resets its idle timer.
     pub(crate) fn find(&self, id: &str) -> Option<Arc<Session>> {
         let session = self.stored.lock().get(id).cloned();
         session.filter(|session| !*session.has_ended.borrow()).inspect(|session| session.touch())
@@ -163,8 +168,9 @@ impl Sessions {
         session
     }
 
-    /// Stores a session with a newer bearer token in place of `old`, unless that has ended. Streams of the old one go on
-    /// for half of the time that its token has left, so that brokers never refuse it; or until the new one ends.
+    /// Replaces `old` with a session that has a fresh bearer token, unless `old` has already ended.
+    /// The old session's streams continue until the new session ends, but for at most half of the
+    /// old token's remaining lifetime, so that brokers never see an expired token.
     fn replace(&self, id: &str, old: &Arc<Session>, new: Session) -> Option<Arc<Session>> {
         let new = Arc::new(Session {
             service_logins: Arc::clone(&old.service_logins),
@@ -197,14 +203,14 @@ impl Sessions {
     }
 }
 
-/// An id that nobody can guess.
+/// Generates an unguessable ID.
 pub(crate) fn random_id() -> String {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).expect("the system has random numbers");
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// Ends the streams of a session. Its connections end with the last request that holds it.
+/// Ends a session's streams. Its connections close when the last request that uses it finishes.
 fn end(session: Option<Arc<Session>>) {
     if let Some(session) = session {
         session.has_ended.send_replace(true);
@@ -220,7 +226,7 @@ async fn expire(stored: Weak<Stored>, id: String, session: Arc<Session>) {
     }
     if let Some(stored) = stored.upgrade() {
         let mut stored = stored.lock();
-        // A successor stays.
+        // Do not remove a session that has replaced this session.
         if stored.get(&id).is_some_and(|current| Arc::ptr_eq(current, &session)) {
             stored.remove(&id);
         }
@@ -234,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    /// A session that never connects.
+    /// Returns a session that never connects.
     fn session(user: &str) -> Session {
         let client = Properties::from([("bootstrap.servers".into(), "127.0.0.1:1".into())]);
         Session::new(Some(user.to_owned()), client).expect("valid settings")

@@ -1,19 +1,21 @@
-//! Requests that a page of another site may have sent. Pure.
+//! Protection against cross-site requests and DNS rebinding. No I/O.
 //!
-//! Such a page shows in `Origin`. One whose name was made to lead here (DNS rebinding) has its own name in `Host` as
-//! well, but neither the cookie of a login nor a certificate. So a console without both answers only to names that it knows.
+//! A cross-site request is recognized by its `Origin` header. With DNS rebinding, the attacker's
+//! name is also in `Host`, so the two headers match. However, that name has neither the session
+//! cookie nor a valid certificate. A console with neither authentication nor TLS therefore accepts
+//! only known host names.
 
 use std::net::IpAddr;
 
 use axum::http::Uri;
 use ottla_http_server::is_loopback;
 
-/// Address under which a proxy offers the console: `ottla.console.url`.
+/// The console's public URL behind a proxy: `ottla.console.url`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PublicUrl {
-    /// As browsers write it: `https://tools.example.org`.
+    /// The origin as browsers serialize it: `https://tools.example.org`.
     pub(crate) origin: String,
-    /// Beginning of all paths, without a slash at its end: `/kafka`, or empty.
+    /// The path prefix without a trailing slash, such as `/kafka`. May be empty.
     pub(crate) prefix: String,
 }
 
@@ -24,7 +26,7 @@ impl PublicUrl {
         let (Some(scheme @ ("http" | "https")), Some(host)) = (uri.scheme_str(), uri.host()) else {
             return Err(EXPECTED);
         };
-        // The path becomes an attribute of the cookie, which a semicolon would end.
+        // The path becomes a cookie attribute, which a semicolon would terminate.
         if uri.path().contains(';') {
             return Err(EXPECTED);
         }
@@ -35,26 +37,28 @@ impl PublicUrl {
     }
 }
 
-/// Rules of one listener.
+/// The host and origin policy of one listener.
 pub(crate) struct Sites {
     /// `http` or `https`.
     pub(crate) protocol: &'static str,
     pub(crate) public_origin: Option<String>,
-    /// Names beside loopback, IP addresses and that of the proxy; `None` allows all.
+    /// Allowed host names in addition to loopback, IP addresses and the proxy's name. `None` allows
+    /// any name.
     pub(crate) names: Option<Vec<String>>,
 }
 
 impl Sites {
-    /// Checks `Host` and `Origin`. A change has to name its origin, as browsers do.
+    /// Checks `Host` and `Origin`. A request that makes a change must include `Origin`, as browsers
+    /// do.
     pub(crate) fn check(
         &self,
         host: &str,
         origin: Option<&str>,
         is_change: bool,
     ) -> Result<(), String> {
-        const HINT: &str = "Behind a proxy, or under another name, set ottla.console.url.";
+        const HINT: &str = "If the console is behind a proxy or uses another host name, set ottla.console.url.";
         if !self.answers_to(host) {
-            return Err(format!("This console does not answer to the name {host}. {HINT}"));
+            return Err(format!("This console does not accept the host name {host}. {HINT}"));
         }
         let is_own = |origin: &str| {
             origin.eq_ignore_ascii_case(&format!("{}://{host}", self.protocol))
@@ -62,9 +66,9 @@ impl Sites {
         };
         match origin {
             Some(origin) if !is_own(origin) => {
-                Err(format!("A page of {origin} may not use this console. {HINT}"))
+                Err(format!("Pages from {origin} may not use this console. {HINT}"))
             }
-            None if is_change => Err("A change needs the header Origin.".to_owned()),
+            None if is_change => Err("Changes require an Origin header.".to_owned()),
             _ => Ok(()),
         }
     }
@@ -81,7 +85,7 @@ impl Sites {
     }
 }
 
-/// A host without its port.
+/// Strips the port from a host.
 fn name_of(host: &str) -> &str {
     host.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(host, |(name, _)| name)
 }

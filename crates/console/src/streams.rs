@@ -1,6 +1,7 @@
-//! Answers that are sent piece by piece: events for the script, and downloads.
+//! Streaming responses: server-sent events and downloads.
 //!
-//! Their work is dropped when the browser leaves or the session ends, and goes no faster than the browser reads.
+//! The task that produces a stream is subject to backpressure from the browser, and is canceled
+//! when the browser disconnects or the session ends.
 
 use std::io;
 use std::net::IpAddr;
@@ -22,22 +23,23 @@ use crate::refusal::Refusal;
 use crate::sessions::{RECHECK_INTERVAL, Session};
 use crate::visit::{Answer, Visit};
 
-/// Pieces that wait for the browser.
+/// Maximum number of chunks buffered for the browser.
 const PIECES_MAX: usize = 2;
-/// Time between two comments in a stream of events: proxies close quiet connections, and a browser that has gone shows.
+/// Interval between keep-alive comments in an event stream. They stop proxies from closing an idle
+/// connection, and they detect a disconnected browser.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// Element in which the script shows the refusal that ends a stream of events.
+/// ID of the element in which the script shows the error that ended an event stream.
 pub(crate) const ALERTS: &str = "alerts";
 
-/// The holder of a quota: a user, or an address on a cluster without logins.
+/// The holder of a quota: a user, or an IP address on a cluster without authentication.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Owner {
     User(String),
     Address(IpAddr),
 }
 
-/// The way to a browser.
+/// The sending end of a streaming response.
 #[derive(Clone)]
 pub(crate) struct Outlet {
     pieces: mpsc::Sender<io::Result<Bytes>>,
@@ -48,21 +50,22 @@ pub(crate) struct Outlet {
 pub(crate) enum Edit {
     /// Replaces its content.
     Fill(&'static str, Markup),
-    /// Adds children at its end. Beyond 1,000 the first ones go.
+    /// Appends children, dropping the first children if there are more than 1,000.
     Append(&'static str, Markup),
-    /// Adds children at its beginning. Beyond 1,000 the last ones go.
+    /// Prepends children, dropping the last children if there are more than 1,000.
     Prepend(&'static str, Markup),
 }
 
 impl Outlet {
-    /// Sends a piece of a download.
+    /// Sends a chunk of the response.
     pub(crate) async fn send(&self, piece: impl Into<Bytes>) {
         self.session.touch();
-        // Without a reader the work is about to be dropped.
+        // If the receiver is gone, the task is about to be canceled anyway.
         let _ = self.pieces.send(Ok(piece.into())).await;
     }
 
-    /// Sends edits as one event. A stream that is opened again has the last `position` as its parameter `resume`.
+    /// Sends edits as one event. On reconnecting, the script passes the last `position` as the
+    /// `resume` parameter.
     pub(crate) async fn edit(&self, edits: Vec<Edit>, position: Option<&str>) {
         let edits = edits.into_iter().map(|edit| match edit {
             Edit::Fill(id, markup) => ["replaceChildren".into(), id.into(), markup.into_string()],
@@ -75,11 +78,12 @@ impl Outlet {
     }
 }
 
-/// Work that writes to an outlet.
+/// A future that writes to an `Outlet`.
 pub(crate) type Work = BoxFuture<'static, Result<(), Refusal>>;
 
 impl Visit {
-    /// Answers an element with `data-events`. The script does not ask again after the work has ended.
+    /// Responds with the event stream for a `data-events` element. The script does not reconnect
+    /// after `work` finishes.
     pub(crate) fn events(&self, work: impl FnOnce(Outlet) -> Work) -> Answer {
         let body = self.stream(|outlet| {
             let mut work = work(outlet.clone());
@@ -88,7 +92,7 @@ impl Visit {
                     if let Ok(outcome) = timeout(KEEP_ALIVE, &mut work).await {
                         break outcome;
                     }
-                    // A full channel has something to send anyway.
+                    // A full channel needs no keep-alive.
                     let _ = outlet.pieces.try_send(Ok(Bytes::from_static(b":\n\n")));
                 };
                 if let Err(refusal) = outcome {
@@ -102,7 +106,8 @@ impl Visit {
         Ok(([(CONTENT_TYPE, "text/event-stream"), unbuffered], body).into_response())
     }
 
-    /// A body that `work` writes. If the work fails or is dropped the connection breaks, so that no half file looks whole.
+    /// Returns a body that `work` writes. If `work` fails or is canceled, the connection is
+    /// aborted, so that a partial file never looks complete.
     pub(crate) fn stream(&self, work: impl FnOnce(Outlet) -> Work) -> Result<Body, Refusal> {
         let session = Arc::clone(&self.session);
         let owner = session.user.clone().map_or(Owner::Address(self.asked.peer), Owner::User);
@@ -123,8 +128,8 @@ impl Visit {
             };
             drop((place, session));
             if !is_whole {
-                // The browser may be gone as well.
-                let _ = pieces.send(Err(io::Error::other("the answer is not complete"))).await;
+                // The browser may already have disconnected.
+                let _ = pieces.send(Err(io::Error::other("the response is incomplete"))).await;
             }
         });
         Ok(Body::from_stream(stream::poll_fn(move |context| received.poll_recv(context))))
@@ -135,7 +140,7 @@ impl Visit {
 async fn recheck_until_rejected(session: &Session) {
     loop {
         sleep(RECHECK_INTERVAL / 4).await;
-        // While no broker answers, the stream has no records to send either.
+        // Errors are ignored, because the stream has no records to send while no broker responds.
         if let Ok(false) = session.recheck(RECHECK_INTERVAL).await {
             return;
         }

@@ -1,4 +1,4 @@
-//! A request with its session: all that a page knows.
+//! The context passed to every page: a request and its session.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -22,19 +22,19 @@ use crate::refusal::Refusal;
 use crate::server::Console;
 use crate::sessions::Session;
 
-/// Time after which a page comes without its slow parts.
+/// Time after which a page is sent without its slow fragments.
 const PARTS_PATIENCE: Duration = Duration::from_millis(300);
-/// Parameter of a request that waits for all parts.
+/// Query parameter that makes a request wait for all fragments.
 pub(crate) const WHOLE: &str = "whole";
 
-/// A page, or the reason why there is none.
+/// A page response or an error.
 pub(crate) type Answer = Result<Response, Refusal>;
 
-/// A request, decoded.
+/// A decoded request.
 pub(crate) struct Asked {
     pub(crate) path: Vec<String>,
     pub(crate) query: Vec<(String, String)>,
-    /// Fields of a change; its token was right.
+    /// Submitted form fields. The CSRF token has already been verified.
     pub(crate) form: Vec<(String, String)>,
     pub(crate) is_change: bool,
     pub(crate) browser_id: String,
@@ -42,24 +42,24 @@ pub(crate) struct Asked {
 }
 
 impl Asked {
-    /// All values of a name: those of the form, then those of the address.
+    /// Returns all values for `name`, form fields first and then query parameters.
     pub(crate) fn values<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
         let named = self.form.iter().chain(&self.query).filter(move |(known, _)| known == name);
         named.map(|(_, value)| value.as_str())
     }
 
-    /// A field of the form, or else a parameter of the address; empty if there is neither.
+    /// Returns a form field or query parameter, or an empty string if it is absent.
     pub(crate) fn text(&self, name: &str) -> &str {
         self.values(name).next().unwrap_or_default()
     }
 }
 
-/// A request of a user who may use the console.
+/// A request from a user who has access to the console.
 pub(crate) struct Visit {
     pub(crate) console: Arc<Console>,
     pub(crate) session: Arc<Session>,
     pub(crate) asked: Asked,
-    /// Refusal of the change that was asked for. The page is then shown again, with what was typed.
+    /// The error from a failed change. The page is then rendered again with the submitted input.
     pub(crate) refusal: Option<Refusal>,
     begun: Instant,
 }
@@ -69,12 +69,12 @@ impl Visit {
         Self { console, session, asked, refusal: None, begun: Instant::now() }
     }
 
-    /// The user's admin client.
+    /// Returns the user's admin client.
     pub(crate) fn admin(&self) -> &Admin {
         &self.session.admin
     }
 
-    /// Settings for producers and consumers that act as the user.
+    /// Returns the settings for producers and consumers that act as the user.
     pub(crate) fn client(&self) -> &Properties {
         &self.session.client
     }
@@ -87,44 +87,46 @@ impl Visit {
         self.admin().cluster().now_ms()
     }
 
-    /// A field of the form, or else a parameter of the address; empty if there is neither.
+    /// Returns a form field or query parameter, or an empty string if it is absent.
     pub(crate) fn text(&self, name: &str) -> &str {
         self.asked.text(name)
     }
 
-    /// As [`Visit::text`], but tells an empty value from none.
+    /// Like [`Visit::text`], but distinguishes an empty value from an absent value.
     pub(crate) fn given(&self, name: &str) -> Option<&str> {
         self.asked.values(name).next()
     }
 
-    /// A number, which may have commas; `None` for an empty field. `label` names the field in a refusal.
+    /// Parses a number, ignoring commas. Returns `None` for an empty field. `label` is the field
+    /// name for error messages.
     pub(crate) fn number<T: FromStr>(&self, name: &str, label: &str) -> Result<Option<T>, Refusal> {
         let text = self.text(name).trim();
         let number = (!text.is_empty()).then(|| text.replace(',', "").parse()).transpose();
         number
-            .map_err(|_| Refusal::mistake(format!("{label}: {text} is no number that fits here.")))
+            .map_err(|_| Refusal::mistake(format!("{label}: {text} is not a valid number.")))
     }
 
-    /// Addresses of all pages.
+    /// Returns the URL builder.
     pub(crate) fn to(&self) -> &Addresses {
         &self.console.addresses
     }
 
-    /// Address of this page, with its parameters.
+    /// Returns this page's URL, including its parameters.
     pub(crate) fn here(&self) -> Address {
         self.to().of_request(&self.asked).without(WHOLE)
     }
 
-    /// Waits for a part of the page until the page is due. See [`crate::parts::layout::later`].
+    /// Awaits a page fragment until the page's deadline. See [`crate::parts::layout::later`].
     pub(crate) async fn in_time<T>(&self, part: impl Future<Output = T>) -> Option<T> {
-        // A change cannot be asked for again.
+        // A form submission cannot be repeated to fetch late fragments.
         if self.asked.is_change || self.given(WHOLE).is_some() {
             return Some(part.await);
         }
         timeout_at(self.begun + PARTS_PATIENCE, part).await.ok()
     }
 
-    /// Ends a change: the browser goes to `next`, which tells the result and the command that does the same.
+    /// Completes a change by redirecting to `next`, which shows the result and the equivalent
+    /// command.
     pub(crate) fn done(
         &self,
         next: &Address,
@@ -135,7 +137,7 @@ impl Visit {
         Ok(Redirect::to(&next.to_string()).into_response())
     }
 
-    /// The command line of a verb of `ottla` for this cluster.
+    /// Builds the command line of an `ottla` subcommand for this cluster.
     pub(crate) fn command(&self, verb: &str, arguments: &[&str]) -> String {
         let servers = self.client().get("bootstrap.servers").map_or("", String::as_str);
         let mut words = vec!["--bootstrap-server", servers];
@@ -146,10 +148,11 @@ impl Visit {
         format!("ottla {verb} {}", words.join(" "))
     }
 
-    /// A server in front of the cluster, asked with the user's login for it.
+    /// Returns a client for a service, with the user's credentials for that service.
     ///
-    /// Such a server acts in the cluster by a login of its own. So where the cluster has logins and the server has none, it
-    /// is only for users who may alter the cluster.
+    /// A service accesses the cluster with its own credentials. If the cluster requires
+    /// authentication but the service does not, the service is therefore restricted to users with
+    /// Alter on the cluster.
     pub(crate) async fn service(&self, kind: ServiceKind) -> Result<Service, Refusal> {
         let service = self.known_service(kind).ok_or_else(|| Refusal::no_service(kind))?;
         if self.session.user.is_none()
@@ -161,18 +164,20 @@ impl Visit {
             Err(ServiceError::LoginNeeded { .. }) => Ok(service),
             Err(away @ ServiceError::Away { .. }) => Err(away.into()),
             _ => Err(Refusal::forbidden(format!(
-                "This page is for users with Alter on the cluster, because {kind} has no logins of its own."
+                "This page is for users with Alter on the cluster, because {kind} does not \
+                 authenticate users."
             ))),
         }
     }
 
-    /// All servers that [`Visit::service`] lets the user ask.
+    /// Returns all services that [`Visit::service`] allows the user to access.
     pub(crate) async fn services(&self) -> Services {
         let allowed = join_all(ServiceKind::ALL.map(|kind| self.service(kind))).await;
         allowed.into_iter().flatten().collect()
     }
 
-    /// The schema registry, for the schemas of records that the user reads or writes, and for nothing else.
+    /// Returns the schema registry without the access check. Use it only for the schemas of records
+    /// that the user reads or writes.
     pub(crate) fn registry_for_records(&self) -> Option<Service> {
         self.known_service(ServiceKind::Registry)
     }

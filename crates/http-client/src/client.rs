@@ -1,4 +1,4 @@
-//! Requests and answers.
+//! Sends requests and reads responses.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -17,15 +17,15 @@ use ottla_tls::ClientTls;
 use crate::HttpError;
 use crate::connection::{Connection, IdleConnections, Server};
 
-/// Largest answer that is read as a whole.
+/// Maximum size of a buffered response.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// An answer, or the failure to get one.
+/// A future that resolves to a response or an error.
 pub type Answer<'a, Body> = BoxFuture<'a, Result<Response<Body>, HttpError>>;
 
-/// Client of servers over HTTP/1.1. It follows no redirects. Clones share its connections.
+/// An HTTP/1.1 client that does not follow redirects. Clones share the connection pool.
 ///
-/// URIs of requests begin with `http://` or `https://`.
+/// Request URIs must start with `http://` or `https://`.
 #[derive(Clone, Debug, Default)]
 pub struct HttpClient {
     tls: Arc<OnceLock<ClientTls>>,
@@ -33,14 +33,15 @@ pub struct HttpClient {
 }
 
 impl HttpClient {
-    /// A client with these certificates for `https://`. Without any, it trusts those that the operating system trusts.
+    /// Creates a client that uses `tls` for `https://` URIs. If `tls` is `None`, the operating
+    /// system's CA certificates are trusted.
     #[must_use]
     pub fn new(tls: Option<ClientTls>) -> Self {
         let tls = tls.map_or_else(OnceLock::new, OnceLock::from);
         Self { tls: Arc::new(tls), idle: Arc::default() }
     }
 
-    /// Sends a request and reads the whole answer.
+    /// Sends a request and reads the entire response within `timeout`.
     pub fn exchange(&self, request: Request<Bytes>, timeout: Duration) -> Answer<'_, Bytes> {
         self.exchange_up_to(ANSWER_BYTES_MAX, request, timeout)
     }
@@ -62,7 +63,8 @@ impl HttpClient {
         })
     }
 
-    /// Sends a request. Its answer is read as it comes: the limit is for the head.
+    /// Sends a request and returns a streaming response. `timeout` applies only until the headers
+    /// arrive.
     pub fn open(&self, mut request: Request<Bytes>, timeout: Duration) -> Answer<'_, OpenBody> {
         let server = server_of(&mut request);
         Box::pin(async move {
@@ -71,7 +73,7 @@ impl HttpClient {
         })
     }
 
-    /// Connects to the server of a URI, for the next request.
+    /// Opens a connection to a URI's server and pools it for the next request.
     pub(crate) async fn connect(&self, uri: &Uri) -> Result<(), HttpError> {
         let server = server_at(uri);
         self.idle.add(Connection::open(self.tls(&server)?, &server).await?);
@@ -106,7 +108,7 @@ impl HttpClient {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
-        // The server may have closed the connection just then.
+        // The server may have just closed the idle connection.
         if let Some(unsent) = error.take_message() {
             return self.send_anew(server, unsent).await;
         }
@@ -144,12 +146,12 @@ impl HttpClient {
 
 pub(crate) fn server_at(uri: &Uri) -> Server {
     let authority = uri.authority().map_or("", |authority| authority.as_str());
-    // A name and a password belong into a header.
+    // Drop any user info, because credentials belong in a header.
     let authority = authority.rsplit('@').next().unwrap_or_default().to_owned();
     Server { is_secure: uri.scheme() == Some(&Scheme::HTTPS), authority }
 }
 
-/// Moves the server of a request from its URI to the header `Host`.
+/// Moves the authority from the request URI to the `Host` header, and returns the server.
 fn server_of(request: &mut Request<Bytes>) -> Server {
     let server = server_at(request.uri());
     let path = request.uri().path_and_query().cloned();
@@ -164,20 +166,20 @@ fn too_late(server: &Server, timeout: Duration) -> HttpError {
     HttpError::Timeout { authority: server.authority.clone(), timeout_ms }
 }
 
-/// Body of a response that is read as it comes. If it is dropped before its end, its connection ends too.
+/// A streaming response body. Dropping it before the end closes its connection.
 pub struct OpenBody {
     server: Server,
     body: Incoming,
-    /// Kept for the next request once the body is read.
+    /// Returned to the pool once the body has been read.
     connection: Option<Connection>,
     idle: Arc<IdleConnections>,
 }
 
 impl OpenBody {
-    /// Next bytes; none after the last.
+    /// Returns the next chunk, or `None` at the end of the body.
     ///
     /// # Errors
-    /// The connection ended before the body did.
+    /// Fails if the connection closes before the body is complete.
     pub async fn next(&mut self) -> Result<Option<Bytes>, HttpError> {
         while let Some(frame) = self.body.frame().await {
             let frame = frame.map_err(|error| HttpError::interrupted(&self.server, &error))?;
@@ -190,7 +192,7 @@ impl OpenBody {
             if connection.sender.is_ready() {
                 idle.add(connection);
             } else {
-                // The server may have answered before it has read the whole request.
+                // The server may have responded before reading the whole request.
                 tokio::spawn(async move {
                     if connection.sender.ready().await.is_ok() {
                         idle.add(connection);
@@ -225,8 +227,8 @@ mod tests {
 
     use super::*;
 
-    /// Answers each request with the number of its connection, but `/silent`, as a server with TLS `/secure`, and `/lost`
-    /// on a new connection alone.
+    /// Responds with the connection number. As exceptions, `/silent` gets no response, `/secure`
+    /// gets a TLS server's response, and `/lost` succeeds only on a new connection.
     async fn answer(mut stream: TcpStream, number: usize) {
         let (mut head, mut is_new) = (Vec::new(), true);
         while let Ok(byte) = stream.read_u8().await {
@@ -281,7 +283,7 @@ mod tests {
         }
         let late = get("/silent", Duration::from_millis(1)).await;
         assert!(matches!(late, Err(HttpError::Timeout { .. })), "{late:?}");
-        // Its connection has ended with it.
+        // The failed request's connection was closed.
         assert_eq!(get("/", Duration::MAX).await.expect("an answer"), "1");
         let secure = get("/secure", Duration::MAX).await.expect_err("no HTTP").to_string();
         assert!(secure.contains("https://"), "{secure}");

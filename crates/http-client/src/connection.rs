@@ -1,4 +1,4 @@
-//! Connections, and those that are kept for later requests.
+//! Connections and the idle connection pool.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -16,21 +16,22 @@ use tokio::task::JoinHandle;
 
 use crate::HttpError;
 
-/// Ports of addresses without one.
+/// Default ports.
 const HTTP_PORT: u16 = 80;
 const HTTPS_PORT: u16 = 443;
 
-/// Time for which a connection without a request is used again. Few servers close theirs before 5 seconds have passed.
+/// How long an idle connection can be reused. Few servers close an idle connection in less than 5
+/// seconds.
 const IDLE_MAX: Duration = Duration::from_secs(4);
 
 /// A connection, with or without TLS.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
-/// Connects to `host:port`. Without a port it is the protocol's own.
+/// Connects to `host:port`. If the port is omitted, uses the scheme's default port.
 ///
 /// # Errors
-/// The server can't be reached, or TLS refuses it.
+/// Fails if the server is unreachable or the TLS handshake fails.
 pub async fn connect(tls: Option<&ClientTls>, authority: &str) -> io::Result<Box<dyn Stream>> {
     let is_port = |port: &str| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     let split = authority.rsplit_once(':').filter(|(_, port)| is_port(port));
@@ -57,12 +58,12 @@ pub(crate) struct Server {
     pub authority: String,
 }
 
-/// A connection for one request after another. It ends when this is dropped.
+/// A connection for sequential requests, which is closed on drop.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub sender: SendRequest<Full<Bytes>>,
     server: Server,
-    /// Runtime of the task, without which nothing is sent.
+    /// The runtime that drives the connection task. The connection is reused only on this runtime.
     runtime: Id,
     task: JoinHandle<()>,
     idle_since: Instant,
@@ -86,14 +87,14 @@ impl Connection {
             sender,
             server: server.clone(),
             runtime: Handle::current().id(),
-            // Its failure is seen by the reader of the response.
+            // Connection errors surface when the response is read.
             task: tokio::spawn(async move { drop(connection.await) }),
             idle_since: Instant::now(),
         })
     }
 }
 
-/// Connections without a request.
+/// The pool of idle connections.
 #[derive(Debug, Default)]
 pub(crate) struct IdleConnections(Mutex<Vec<Connection>>);
 
@@ -103,7 +104,7 @@ impl IdleConnections {
         self.0.lock().push(connection);
     }
 
-    /// A connection to this server, if there is one that is still open.
+    /// Takes an open connection to `server` from the pool, if there is one.
     pub fn take(&self, server: &Server) -> Option<Connection> {
         let mut idle = self.0.lock();
         idle.retain(|one| one.idle_since.elapsed() < IDLE_MAX && !one.sender.is_closed());

@@ -1,4 +1,4 @@
-//! One URL that is asked now and then, for tokens and for the keys that they are signed by.
+//! A client for occasional requests to one URL, such as a token endpoint or a JWKS endpoint.
 
 use std::io;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use ottla_tls::ClientTls;
 use crate::client::server_at;
 use crate::{HttpClient, HttpError};
 
-/// Largest answer that is read.
+/// Maximum response size.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// A URL, and the way to it.
+/// A URL with its TLS settings and timeouts.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     uri: Uri,
@@ -25,11 +25,11 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// The endpoint at `url`. `tls` is called if it begins with `https`. The time for an answer begins once there is a
-    /// connection.
+    /// Creates an endpoint. `tls` is called only for an `https` URL. `answer_timeout` starts once
+    /// the connection is established.
     ///
     /// # Errors
-    /// The text is no URL of HTTP, or TLS can't be set up.
+    /// Fails if `url` is not a valid HTTP or HTTPS URL, or if TLS cannot be set up.
     pub fn new(
         url: &str,
         tls: impl FnOnce() -> Result<ClientTls, String>,
@@ -48,18 +48,18 @@ impl Endpoint {
         Ok(Self { uri, tls, connect_timeout, answer_timeout })
     }
 
-    /// Reads what is at the URL.
+    /// Sends a GET request.
     ///
     /// # Errors
-    /// The server can't be reached, or does not respond in time.
+    /// Fails if the server is unreachable or does not respond in time.
     pub async fn get(&self) -> Result<Response<String>, String> {
         self.ask(Method::GET, &[], String::new()).await
     }
 
-    /// Sends a body with further headers.
+    /// Sends a POST request with additional headers.
     ///
     /// # Errors
-    /// The server can't be reached, or does not respond in time.
+    /// Fails if the server is unreachable or does not respond in time.
     pub async fn post(
         &self,
         headers: &[(&str, &str)],
@@ -88,7 +88,7 @@ impl Endpoint {
     }
 
     async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        // Requests are rare: no connection is kept.
+        // Requests are rare, so connections are not pooled.
         let client = HttpClient::new(self.tls.clone());
         let connected = tokio::time::timeout(self.connect_timeout, client.connect(&self.uri)).await;
         connected.unwrap_or_else(|_| {
@@ -107,7 +107,7 @@ mod tests {
 
     #[tokio::test]
     async fn passwords_of_urls_are_not_in_errors() {
-        // It never begins with TLS.
+        // This server never starts the TLS handshake.
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures/root.pem");

@@ -1,4 +1,4 @@
-//! Failures to get an answer.
+//! HTTP client errors.
 
 use std::error::Error;
 use std::io;
@@ -12,10 +12,11 @@ use crate::connection::Server;
 pub enum HttpError {
     #[error("could not connect to {authority}: {source}")]
     Connect { authority: String, source: io::Error },
-    /// The connection ended before the whole response was read. The server may have carried out the request.
+    /// The connection closed before the whole response was read. The server may have processed the
+    /// request.
     #[error("{authority} did not respond: {detail}")]
     Interrupted { authority: String, detail: String },
-    /// The server may have carried out the request.
+    /// The request timed out. The server may have processed it.
     #[error("{authority} did not respond within {timeout_ms} ms")]
     Timeout { authority: String, timeout_ms: u128 },
 }
@@ -26,11 +27,12 @@ impl HttpError {
     }
 }
 
-/// An error with its cause. A server that wants a certificate says so with the first answer.
+/// Describes an error with its root cause. This includes TLS failures, because a missing client
+/// certificate is reported only on the first read.
 fn detail(server: &Server, error: &hyper::Error) -> String {
     if !server.is_secure && error.to_string() == "invalid HTTP version parsed" {
-        // So a server with TLS answers a request without.
-        return "it does not answer in HTTP: its address may begin with https://".to_owned();
+        // This is how a TLS server's reply to a plaintext request appears.
+        return "the response is not HTTP: the address may need to begin with https://".to_owned();
     }
     let (mut text, mut next) = (error.to_string(), error.source());
     while let Some(cause) = next {

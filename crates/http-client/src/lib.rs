@@ -1,13 +1,14 @@
-//! Client of servers over HTTP/1.1, with TLS by Kafka's settings.
+//! An HTTP/1.1 client whose TLS is configured with Kafka's settings.
 //!
-//! Its functions return boxed futures: so hyper and TLS are compiled here, and not again for each caller.
+//! The functions return boxed futures, so that hyper and TLS are compiled once here instead of in
+//! every calling crate.
 //!
 //! # Layout
-//! - `client`: requests and answers
-//! - `connection`: connections, and those that are kept for later requests
-//! - `endpoint`: one URL that is asked now and then
-//! - `error`: failures to get an answer
-//! - `text`: logins, hosts, and names in paths
+//! - `client`: requests and responses
+//! - `connection`: connections and the idle pool
+//! - `endpoint`: occasional requests to one URL
+//! - `error`: client errors
+//! - `text`: encoding of credentials, hosts and path segments
 mod client;
 mod connection;
 mod endpoint;

@@ -1,4 +1,4 @@
-//! Logins, hosts, and names in paths.
+//! Encoding of credentials, hosts and path segments.
 
 use std::fmt::Display;
 
@@ -7,7 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::header::HeaderValue;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// Value of `Authorization` for `user:password`. It stays out of logs.
+/// Builds the `Authorization` value for `user:password`, marked as sensitive to keep it out of
+/// logs.
 #[must_use]
 pub fn authorization(user_info: &str) -> HeaderValue {
     let value = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(user_info)));
@@ -16,14 +17,14 @@ pub fn authorization(user_info: &str) -> HeaderValue {
     value
 }
 
-/// `host:port` as URLs have it: with brackets around an IPv6 address.
+/// Formats `host:port` for a URL, with brackets around an IPv6 address.
 #[must_use]
 pub fn authority(host: &str, port: impl Display) -> String {
     let is_bare = host.contains(':') && !host.starts_with('[');
     if is_bare { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// A name as a part of a path or of a query.
+/// Percent-encodes a name for use in a path or query string.
 pub fn escaped(name: &str) -> impl Display + '_ {
     utf8_percent_encode(name, NON_ALPHANUMERIC)
 }

@@ -1,18 +1,18 @@
-//! Places to listen on.
+//! Listener addresses.
 
 use std::fmt;
 use std::net::{Ipv6Addr, SocketAddr};
 
-/// An address of `listeners`: `http://host:port`, `https://host:port`, or `host:port` for HTTP.
+/// An entry of `listeners`: `http://host:port`, `https://host:port`, or `host:port` for HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
     pub is_secure: bool,
-    /// `host:port`; an empty host is all interfaces.
+    /// `host:port`. An empty host means all interfaces.
     pub authority: String,
 }
 
 impl Address {
-    /// Reads an address; `None` for another protocol than HTTP.
+    /// Parses an address. Returns `None` if the scheme is not HTTP or HTTPS.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
@@ -22,13 +22,14 @@ impl Address {
         is_known.then(|| Self { is_secure, authority: rest.trim_end_matches('/').to_owned() })
     }
 
-    /// `http` or `https`.
+    /// Returns `http` or `https`.
     #[must_use]
     pub fn protocol(&self) -> &'static str {
         if self.is_secure { "https" } else { "http" }
     }
 
-    /// Host by which other machines reach the address: its own, or this machine's for all interfaces.
+    /// Returns the host to advertise: the configured host, or this machine's name for a wildcard
+    /// address.
     #[must_use]
     pub fn host(&self) -> String {
         match self.authority.rsplit_once(':').map_or("", |(host, _)| host) {
@@ -37,7 +38,7 @@ impl Address {
         }
     }
 
-    /// The socket address, if it stands for all interfaces.
+    /// Returns the socket address if it is a wildcard address.
     pub(crate) fn wildcard(&self) -> Option<SocketAddr> {
         let address: SocketAddr = match self.authority.strip_prefix(':') {
             Some(port) => (Ipv6Addr::UNSPECIFIED, port.parse().ok()?).into(),
@@ -53,7 +54,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// Name of this machine, for servers that listen on all interfaces.
+/// Returns this machine's host name, for servers that listen on all interfaces.
 #[must_use]
 pub fn machine_name() -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();

@@ -1,4 +1,4 @@
-//! Bodies of requests, within limits on their size, their duration, and the memory that they take once parsed.
+//! Reads request bodies, with limits on size, transfer time and memory use after parsing.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -14,28 +14,29 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::parameters;
 
-/// Longest wait for the next piece of a body.
+/// Maximum wait for the next chunk of a body.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// The slowest average rate of a body after its first [`PAUSE_MAX`].
+/// Minimum average transfer rate, after an initial grace period of [`PAUSE_MAX`].
 const BYTES_PER_SECOND_MIN: usize = 16 << 10;
-/// Bytes beyond its limit that are read of a body, and dropped. A client that is cut off while it sends sees a broken
-/// connection, and not the answer.
+/// Number of bytes past a body's limit that are read and discarded. A client that is cut off while
+/// sending would see a broken connection instead of the response.
 const EXCESS_MAX: usize = 16 << 20;
-/// A parsed field or value takes tens of bytes, even if it has two bytes in the body.
+/// A parsed field or value takes tens of bytes, even if it is only two bytes in the body.
 const FORM_FIELDS_MAX: usize = 50_000;
 const JSON_VALUES_MAX: usize = 250_000;
-/// The start of a body that is not charged to [`BODY_MEMORY`], so that large requests cannot block ordinary ones.
+/// The first bytes of each body are not charged to [`BODY_MEMORY`], so that large requests cannot
+/// block ordinary requests.
 const UNCHARGED_BYTES: usize = 64 << 10;
 
-/// Bytes that the bodies of all servers in this process may hold at once.
+/// The memory budget in bytes for request bodies, shared by all servers in this process.
 static BODY_MEMORY: Semaphore = Semaphore::const_new(64 << 20);
 
-/// Reason for which a body was not read to its end.
+/// An error from reading a request body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
     #[error("it is too large")]
     TooLarge,
-    #[error("the client sends it too slowly")]
+    #[error("the client is sending it too slowly")]
     Stalled,
     #[error("the client has not sent all of it")]
     Broken,
@@ -48,7 +49,7 @@ pub enum BodyError {
 }
 
 impl BodyError {
-    /// Status of the answer.
+    /// Returns the HTTP status for this error.
     #[must_use]
     pub fn status(self) -> StatusCode {
         match self {
@@ -62,7 +63,7 @@ impl BodyError {
     }
 }
 
-/// A share of the memory for all bodies, which is returned when the charge is dropped.
+/// A reservation from the body memory budget, which is released on drop.
 #[derive(Debug)]
 pub struct BodyCharge {
     budget: &'static Semaphore,
@@ -76,10 +77,10 @@ impl Default for BodyCharge {
 }
 
 impl BodyCharge {
-    /// Raises or lowers the charge to cover `held_bytes` of one body.
+    /// Grows or shrinks the reservation to cover `held_bytes` of one body.
     ///
     /// # Errors
-    /// Other bodies take all the memory.
+    /// Fails if the memory budget is exhausted.
     pub fn set(&mut self, held_bytes: usize) -> Result<(), BodyError> {
         let needed = held_bytes.saturating_sub(UNCHARGED_BYTES);
         let charged = self.permit.as_ref().map_or(0, SemaphorePermit::num_permits);
@@ -97,7 +98,8 @@ impl BodyCharge {
     }
 }
 
-/// Returns the time by which the next piece must arrive, after `read_bytes` have arrived since `started_at`.
+/// Returns the deadline for the next chunk, given that `read_bytes` have arrived since
+/// `started_at`.
 #[must_use]
 pub fn body_deadline(started_at: Instant, read_bytes: usize) -> Instant {
     let earned = Duration::from_secs((read_bytes / BYTES_PER_SECOND_MIN) as u64);
@@ -128,10 +130,11 @@ impl AsRef<[u8]> for Buffer {
     }
 }
 
-/// Reads a body of at most `bytes_max`. It counts against the memory for all bodies until the result is dropped.
+/// Reads a body of at most `bytes_max`. The body counts against the shared memory budget until the
+/// result is dropped.
 ///
 /// # Errors
-/// It is larger, the client does not send it in time, or other bodies take all the memory.
+/// Fails if the body is too large or arrives too slowly, or if the memory budget is exhausted.
 pub async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, BodyError> {
     read_within(body, bytes_max, &BODY_MEMORY).await
 }
@@ -142,7 +145,7 @@ async fn read_within(
     budget: &'static Semaphore,
 ) -> Result<Bytes, BodyError> {
     let read_max = bytes_max.saturating_add(EXCESS_MAX);
-    // A client that says so beforehand need not send it.
+    // Reject the body up front if its declared length is too large.
     if body.size_hint().lower() > read_max as u64 {
         return Err(BodyError::TooLarge);
     }
@@ -156,7 +159,7 @@ async fn read_within(
             Ok(None) => return outcome.map(Bytes::from_owner),
             Err(_) => return Err(BodyError::Stalled),
         };
-        // Trailers say nothing here.
+        // Ignore trailers.
         let Ok(piece) = frame.into_data() else { continue };
         read += piece.len();
         if read > read_max {
@@ -172,10 +175,11 @@ async fn read_within(
     }
 }
 
-/// Reads a body of JSON of at most `bytes_max`, as UTF-8 whatever encoding a file had that is sent.
+/// Reads a JSON body of at most `bytes_max` and converts it to UTF-8, because an uploaded file may
+/// use another encoding.
 ///
 /// # Errors
-/// As [`read_body`], or the body has too many values.
+/// Same as [`read_body`]. Also fails if the body has too many values.
 pub async fn read_json(body: Body, bytes_max: usize) -> Result<Bytes, BodyError> {
     let bytes = read_body(body, bytes_max).await?;
     let text = match json_as_utf8(&bytes) {
@@ -186,18 +190,18 @@ pub async fn read_json(body: Body, bytes_max: usize) -> Result<Bytes, BodyError>
     Ok(text)
 }
 
-/// Rejects a JSON text that would take too much memory to parse.
+/// Rejects JSON that would take too much memory to parse.
 ///
 /// # Errors
-/// It has too many values.
+/// Fails if the JSON has too many values.
 pub fn check_json_size(text: &[u8]) -> Result<(), BodyError> {
     if count_values(text) > JSON_VALUES_MAX { Err(BodyError::TooManyValues) } else { Ok(()) }
 }
 
-/// Decodes the body of a form into names and values.
+/// Decodes a form body into names and values.
 ///
 /// # Errors
-/// The form has too many fields.
+/// Fails if the form has too many fields.
 pub fn form_fields(body: &[u8]) -> Result<Vec<(String, String)>, BodyError> {
     if body.split(|byte| *byte == b'&').nth(FORM_FIELDS_MAX).is_some() {
         return Err(BodyError::TooManyFields);
@@ -214,7 +218,7 @@ mod tests {
 
     use super::*;
 
-    /// A body of 100 pieces that arrive ten seconds apart.
+    /// Returns a body of 100 chunks that arrive ten seconds apart.
     fn trickle(piece_bytes: usize) -> Body {
         let started_at = Instant::now();
         Body::from_stream(stream::unfold(0, move |sent| async move {

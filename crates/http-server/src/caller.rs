@@ -1,4 +1,4 @@
-//! The sender of a request, and the audit log of what it asks for.
+//! The caller of a request, and audit logging of requests.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -9,18 +9,18 @@ use ottla_security::Principal;
 
 use crate::Denied;
 
-/// Log target of decisions about clients, as of those of the broker.
+/// The audit log target, which the broker also uses.
 const AUDIT: &str = "ottla_audit";
 
-/// The other end of a connection, which is an extension of its requests.
+/// The remote end of a connection. It is attached to each request as an extension.
 #[derive(Clone, Debug)]
 pub struct Peer {
     pub address: SocketAddr,
-    /// By its certificate; `User:ANONYMOUS` without one.
+    /// The principal from the client certificate, or `User:ANONYMOUS` if there is no certificate.
     pub principal: Principal,
 }
 
-/// Parts of a request that decide whether it is answered.
+/// The parts of a request that are needed for access control.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked<'r> {
     pub method: &'r Method,
@@ -43,7 +43,8 @@ impl<'r, B> From<&'r Request<B>> for Asked<'r> {
     }
 }
 
-/// Logs a decision: denials, and changes by a user who has logged in, at INFO, and all others at DEBUG.
+/// Logs an access decision. Denials and changes by authenticated users are logged at INFO, and
+/// everything else at DEBUG.
 pub(crate) fn log(asked: Asked<'_>, user: Option<&str>, denied: Option<Denied>) {
     let line = Line { asked, user, denied };
     if denied.is_some() || user.is_some() && is_change(asked) {
@@ -54,7 +55,7 @@ pub(crate) fn log(asked: Asked<'_>, user: Option<&str>, denied: Option<Denied>) 
 }
 
 fn is_change(asked: Asked<'_>) -> bool {
-    /// Paths on which applications read and write rows of SQL, many times per second.
+    /// SQL data endpoints, which applications call many times per second.
     const DATA_PATHS: [&str; 4] = ["/query", "/query-stream", "/close-query", "/inserts-stream"];
     !asked.method.is_safe() && !DATA_PATHS.contains(&asked.path)
 }

@@ -1,4 +1,4 @@
-//! Settings of a server about its HTTP.
+//! A server's HTTP settings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,39 +11,39 @@ use crate::{
     login,
 };
 
-/// Keys that the servers of Kafka Connect, the schema registry and SQL share.
+/// Settings shared by Kafka Connect, the schema registry and the SQL server.
 pub const KEYS: &[Key] = &[
     Key::new(
         "access.control.allow.origin",
         Kind::String,
-        "Sites whose pages may read answers, as regular expressions; `*`: all.",
+        "Origins allowed to make cross-origin requests, as regular expressions; `*` allows all.",
     )
     .or(""),
-    Key::new("access.control.allow.methods", Kind::String, "Methods that these pages may use.")
+    Key::new("access.control.allow.methods", Kind::String, "Methods allowed in cross-origin requests.")
         .or(""),
-    Key::new("access.control.allow.headers", Kind::String, "Headers that these pages may send.")
+    Key::new("access.control.allow.headers", Kind::String, "Headers allowed in cross-origin requests.")
         .or(""),
     Key::new(
         "response.http.headers.config",
         Kind::String,
-        "Headers of every answer, such as `set X-Frame-Options: DENY`.",
+        "Headers added to every response, such as `set X-Frame-Options: DENY`.",
     )
     .or(""),
     Key::new(
         "java.security.auth.login.config",
         Kind::String,
-        "JAAS file that names the files of users and passwords.",
+        "Path of the JAAS file that points to the password files.",
     )
     .or(""),
 ];
 
-/// A setting that cannot be used, in Kafka's words.
+/// An invalid setting, with a message in Kafka's format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ConfigError(pub String);
 
 impl ConfigError {
-    /// A refusal of a value. No secret may be shown this way.
+    /// Creates an error that includes the invalid value. Never use this for a secret.
     #[must_use]
     pub fn invalid(key: &str, value: &str, reason: impl fmt::Display) -> Self {
         let (key, value, reason) = (key.to_owned(), Some(value.to_owned()), reason.to_string());
@@ -57,37 +57,38 @@ impl From<Vec<Invalid>> for ConfigError {
     }
 }
 
-/// Everything that lies in front of a server's routes.
+/// The TLS, authentication, CORS and response header settings of a server.
 #[derive(Clone, Debug, Default)]
 pub struct HttpConfig {
     /// Certificates for listeners with `https://`.
     pub https: Option<Https>,
-    /// Users who may send requests; `None`: all.
+    /// Basic authentication. `None` allows anyone to send requests.
     pub login: Option<Arc<Login>>,
-    /// Sites whose pages may read answers.
+    /// The CORS policy.
     pub cross_origin: Option<CrossOrigin>,
     pub response_headers: ResponseHeaders,
 }
 
 impl HttpConfig {
-    /// The rules for requests that a listener accepts.
+    /// Builds the request gate for a listener.
     #[must_use]
     pub fn gate(&self, listener: &HttpListener, pages: Pages) -> Gate {
         let (sites, headers) = (self.cross_origin.clone(), self.response_headers.clone());
         Gate::new(listener, pages, sites, headers)
     }
 
-    /// True if callers of a listener have to log in: by name and password or, where it `is_secure`, by a certificate.
+    /// Returns whether callers must authenticate, either with a password or, if the listener
+    /// `is_secure`, with a certificate.
     #[must_use]
     pub fn asks_for_login(&self, is_secure: bool) -> bool {
         let asks_for_certificate = || self.https.as_ref().is_some_and(Https::requires_certificate);
         self.login.is_some() || is_secure && asks_for_certificate()
     }
 
-    /// Lets requests of known users pass, and those to paths that need no login. The decision goes to the audit log.
+    /// Authenticates a request unless its path is exempt, and writes the decision to the audit log.
     ///
     /// # Errors
-    /// The request shows no known user, or one without the right role.
+    /// Fails if the credentials are missing or invalid, or if the user lacks a required role.
     pub fn authenticate<'r>(&self, request: impl Into<Asked<'r>>) -> Result<(), Denied> {
         let asked = request.into();
         let Some(login) = self.login.as_ref().filter(|login| !login.is_open(asked.path)) else {
@@ -101,8 +102,9 @@ impl HttpConfig {
     }
 }
 
-/// Looks up settings of TLS in properties as Kafka reads them: passwords as they are, all others without blanks around
-/// them. An empty one is as good as none, but for the one that turns the check of host names off.
+/// Returns a TLS settings lookup that reads properties as Kafka does. Values other than passwords
+/// are trimmed. An empty value is treated as unset, except for the setting where it disables host
+/// name verification.
 pub fn tls_settings(
     settings: BTreeMap<String, String>,
 ) -> impl Fn(&str) -> Option<String> + Clone + Send + Sync + 'static {

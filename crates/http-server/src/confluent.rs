@@ -1,4 +1,4 @@
-//! Settings of HTTP that Confluent's servers share: the schema registry and ksqlDB's.
+//! HTTP settings shared by Confluent's schema registry and ksqlDB.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +9,17 @@ use crate::{
     Address, ConfigError, CrossOrigin, HttpConfig, Https, Login, ResponseHeaders, tls_settings,
 };
 
-/// Confluent's own Java classes that only add something, with the effect of their absence.
+/// Confluent extension classes that only add features, each with the effect of ignoring it.
 const ADDITIONS: [(&str, &str); 3] = [
-    ("io.confluent.dekregistry.DekRegistryResourceExtension", "/dek-registry is not served"),
+    ("io.confluent.dekregistry.DekRegistryResourceExtension", "/dek-registry is not supported"),
     (
         "io.confluent.kafka.schemaregistry.rulehandler.RuleSetResourceExtension",
-        "rules are always kept",
+        "rules are always stored",
     ),
-    ("io.confluent.schema.exporter.SchemaExporterResourceExtension", "/exporters is not served"),
+    ("io.confluent.schema.exporter.SchemaExporterResourceExtension", "/exporters is not supported"),
 ];
-/// Classes without which a server is as safe as with them. The last one stands in the file that comes with ksqlDB.
+/// Classes that can be ignored without weakening security. The last class appears in ksqlDB's
+/// default configuration file.
 const HARMLESS: &[&str] = &[
     ADDITIONS[0].0,
     ADDITIONS[1].0,
@@ -26,35 +27,37 @@ const HARMLESS: &[&str] = &[
     "io.confluent.ksql.security.license.KsqlLicenseValidatorExtension",
 ];
 
-/// Reason to refuse keys that limit requests.
-pub const NO_LIMITS: &str = "requests are not limited here; hint: remove the key, and limit them in a proxy \
-         before the server";
-/// Reason to refuse keys that compare the name in a TLS handshake.
-pub const NO_NAMES: &str = "the name in a TLS handshake is not checked; hint: remove the key, and check it in a \
-         proxy before the server";
+/// The reason for rejecting request limit settings.
+pub const NO_LIMITS: &str = "request limits are not supported; hint: remove the setting, and limit requests in a proxy in \
+     front of the server";
+/// The reason for rejecting SNI check settings.
+pub const NO_NAMES: &str = "the name in a TLS handshake is not checked; hint: remove the setting, and check the name in a \
+     proxy in front of the server";
 
-/// A key with Java classes that authenticate or authorize users.
+/// Defines a setting that lists Java authentication or authorization classes. Such classes are
+/// rejected.
 #[must_use]
 pub const fn guard(name: &'static str) -> Key {
-    const REASON: &str = "Java classes cannot run here, and the server would be open without them; hint: \
-         remove the key, and set authentication.method=BASIC for users with passwords, or \
+    const REASON: &str = "Java classes cannot run here, and the server would be open without them; hint: remove the \
+         setting, and set authentication.method=BASIC for users with passwords, or \
          ssl.client.authentication=REQUIRED for certificates";
     Key::refused(name, Kind::List, "", REASON).idle(HARMLESS)
 }
 
-/// Keys that the servers share beside [`crate::KEYS`].
+/// Settings that these servers share in addition to [`crate::KEYS`].
 pub const KEYS: &[Key] = &[
-    Key::new("authentication.method", Kind::String, "BASIC: callers need a name and a password.")
+    Key::new("authentication.method", Kind::String, "BASIC requires callers to send a username and password.")
         .or("NONE"),
-    Key::new("authentication.realm", Kind::String, "Context of the users in the JAAS file.").or(""),
+    Key::new("authentication.realm", Kind::String, "The JAAS context that defines the users.").or(""),
     Key::new(
         "authentication.roles",
         Kind::List,
-        "Roles that may send requests; `*`: any role, `**`: users without one, too.",
+        "Roles that may send requests. `*` allows any role, and `**` also allows users without \
+         a role.",
     )
     .rule(Rule::AnyItems)
     .or("*"),
-    Key::new("authentication.skip.paths", Kind::List, "Paths that need no login.")
+    Key::new("authentication.skip.paths", Kind::List, "Paths that do not require authentication.")
         .rule(Rule::AnyItems)
         .or(""),
     Key::new(
@@ -63,13 +66,13 @@ pub const KEYS: &[Key] = &[
         "REQUIRED: callers need a certificate that ssl.truststore.location trusts.",
     )
     .or("NONE"),
-    Key::new("ssl.keystore.reload", Kind::Boolean, "Read changed stores for new connections.")
+    Key::new("ssl.keystore.reload", Kind::Boolean, "Whether to reload changed key stores and trust stores for new connections.")
         .or("true"),
     Key::unused(
         "ssl.keystore.watch.location",
         Kind::String,
         "",
-        "changes of ssl.keystore.location are seen",
+        "changes to the file at ssl.keystore.location are detected automatically",
     ),
     Key::unused("ssl.spire.enabled", Kind::Boolean, "false", "certificates come from files"),
     Key::unused("ssl.provider", Kind::String, "", "there is no JVM"),
@@ -77,8 +80,8 @@ pub const KEYS: &[Key] = &[
         "enable.fips",
         Kind::Boolean,
         "false",
-        "the cryptography is not validated by FIPS 140; hint: remove the key, or put a proxy \
-         that is before the server",
+        "the cryptography is not FIPS 140 validated; hint: remove the setting, and put a \
+         validated proxy in front of the server if you need one",
     ),
     guard("init.resource.extension.class"),
     guard("resource.extension.class"),
@@ -87,14 +90,15 @@ pub const KEYS: &[Key] = &[
     guard("websocket.servlet.initializor.classes"),
 ];
 
-/// Beginnings of the keys of TLS; those behind the second count before the others for listeners with `https://`.
+/// Prefixes of the TLS settings. For `https://` listeners, the second prefix takes precedence.
 const PREFIXES: [&str; 2] = ["ssl.", OF_LISTENER];
 const OF_LISTENER: &str = "listener.name.https.";
 
-/// Reads `listeners`: `host:port`, or `https://host:port`. Without a protocol it is HTTP.
+/// Parses `listeners`, whose entries are `host:port` or `https://host:port`. The default scheme is
+/// HTTP.
 ///
 /// # Errors
-/// There is none, or one with another protocol.
+/// Fails if the list is empty or an entry has an unsupported scheme.
 pub fn listeners(text: &str) -> Result<Vec<String>, ConfigError> {
     let invalid = |value: &str, reason: &str| ConfigError::invalid("listeners", value, reason);
     let entries = list_items(text).filter(|entry| !entry.is_empty());
@@ -107,12 +111,13 @@ pub fn listeners(text: &str) -> Result<Vec<String>, ConfigError> {
     if listeners.is_empty() { Err(invalid(text, "there is no listener")) } else { Ok(listeners) }
 }
 
-/// Checks the configuration of a server against its `own` keys and those of HTTP, and reads the latter. Certificates are
-/// read if one of the listeners `is_secure`. Also returns notices, of keys that belong to clients too.
+/// Validates a configuration against the server's `own` settings and the HTTP settings, and parses
+/// the HTTP settings. Certificates are loaded if a listener `is_secure`. The returned notices also
+/// cover client settings.
 ///
 /// # Errors
-/// A value cannot be used, a file of certificates or users cannot be read, or a key would protect the server and is not
-/// served.
+/// Fails if a value is invalid, a certificate or password file cannot be read, or an unsupported
+/// security setting is present.
 pub fn read(
     values: &BTreeMap<String, String>,
     own: impl Iterator<Item = &'static Key>,
@@ -149,7 +154,7 @@ pub fn read(
         }
         "BASIC" => Some(Arc::new(login(values)?)),
         other => {
-            let reason = "BASIC and NONE are served";
+            let reason = "only BASIC and NONE are supported";
             return Err(ConfigError::invalid("authentication.method", other, reason));
         }
     };
@@ -171,7 +176,8 @@ fn login(values: &BTreeMap<String, String>) -> Result<Login, ConfigError> {
     let realm = text("authentication.realm");
     if realm.is_empty() {
         let message =
-            "authentication.method=BASIC needs authentication.realm, a context of the JAAS file";
+            "authentication.method=BASIC needs authentication.realm, which names a context in \
+             the JAAS file";
         return Err(ConfigError(message.to_owned()));
     }
     let roles = match list("authentication.roles") {
@@ -183,7 +189,7 @@ fn login(values: &BTreeMap<String, String>) -> Result<Login, ConfigError> {
     Ok(login.with_roles(&roles).with_open_paths(&list("authentication.skip.paths")))
 }
 
-/// Looks up settings of TLS under the names that Kafka has for them.
+/// Returns a lookup for TLS settings by their Kafka names.
 pub fn tls(
     values: &BTreeMap<String, String>,
 ) -> impl Fn(&str) -> Option<String> + Clone + Send + Sync + 'static + use<> {
@@ -194,13 +200,13 @@ pub fn tls(
             .filter(|(key, _)| key.starts_with("ssl."))
             .map(|(key, value)| (key.to_owned(), value.clone()))
     };
-    // Those of the listener go before.
+    // Listener-specific settings take precedence.
     let find = tls_settings(named("").chain(named(OF_LISTENER)).collect());
     move |key| {
         if key != "ssl.client.auth" {
             return find(key);
         }
-        // `ssl.client.auth` is true or false here, and an older name.
+        // In Confluent's servers, `ssl.client.auth` is the older, boolean form of this setting.
         let newer = find("ssl.client.authentication").map(|value| value.to_lowercase());
         newer.or_else(|| match find(key)?.to_lowercase().as_str() {
             "true" => Some("required".to_owned()),

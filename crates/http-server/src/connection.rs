@@ -1,4 +1,4 @@
-//! One connection: TLS where the listener has it, then requests by HTTP/1.1 or HTTP/2.
+//! Serves one connection: an optional TLS handshake, then HTTP/1.1 or HTTP/2 requests.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -25,13 +25,14 @@ use tower::ServiceExt as _;
 use crate::{Https, Peer};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for the head of a request, on a new connection and on one that was kept open: that of Kafka's server.
+/// Timeout for receiving request headers on a new or keep-alive connection. It matches Kafka's
+/// server.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
-/// Spawns the task of a connection, and those of its HTTP/2 streams. A panic ends only its own task.
+/// Spawns the tasks for a connection and its HTTP/2 streams. A panic ends only its own task.
 #[derive(Clone, Copy)]
 pub(crate) struct ConnectionTasks;
 
@@ -42,19 +43,20 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for ConnectionTasks {
     }
 }
 
-/// Waits until the server stops, or is gone.
+/// Waits until the server is stopped or dropped.
 pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
-/// Answers the requests of a connection. Once the server stops, only those under way.
+/// Serves a connection's requests. After the server is stopped, only in-flight requests are
+/// completed.
 pub(crate) async fn serve(
     (stream, address): (TcpStream, SocketAddr),
     https: Option<Https>,
     routes: Router,
     mut stop: watch::Receiver<bool>,
 ) {
-    // Answers are small, and wanted at once. A socket that cannot do without the delay still works.
+    // Responses are small and latency-sensitive. The socket still works if this call fails.
     let _ = stream.set_nodelay(true);
     let (stream, principal): (Box<dyn Stream>, _) = match https {
         None => (Box::new(stream), Principal::anonymous()),
@@ -88,10 +90,10 @@ async fn answer(
     };
     let mut http = Builder::new(ConnectionTasks);
     http.http1().timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT);
-    // A client that is gone without a word is noticed by its silence.
+    // Keep-alive pings detect clients that disappear without closing the connection.
     http.http2().timer(TokioTimer::new()).keep_alive_interval(REQUEST_TIMEOUT);
     let mut serving = pin!(http.serve_connection_with_upgrades(TokioIo::new(stream), service));
-    // The protocol is known by the first bytes, and has no time limit before.
+    // The protocol is detected from the first bytes, and hyper applies no timeout until then.
     let mut first_request = pin!(sleep(REQUEST_TIMEOUT));
     let (mut is_new, mut is_stopping) = (true, false);
     loop {

@@ -1,4 +1,4 @@
-//! CORS: pages of the sites that `access.control.allow.origin` names may read answers, as Kafka's server lets them.
+//! CORS for the origins in `access.control.allow.origin`, matching the behavior of Kafka's server.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use fancy_regex::Regex;
@@ -8,27 +8,28 @@ use crate::ConfigError;
 const ORIGINS: &str = "access.control.allow.origin";
 const METHODS: &str = "access.control.allow.methods";
 const HEADERS: &str = "access.control.allow.headers";
-/// Methods that pages may use where [`METHODS`] names none.
+/// Allowed methods if [`METHODS`] is empty.
 const USUAL_METHODS: &str = "GET,HEAD,POST";
-/// Headers that pages may send where [`HEADERS`] names none.
+/// Allowed headers if [`HEADERS`] is empty.
 const USUAL_HEADERS: &str = "Content-Type";
-/// Time for which a browser remembers an answer to its question.
+/// How long a browser may cache a preflight response.
 const MAX_AGE_SECONDS: &str = "60";
 
-/// Sites whose pages may read answers.
+/// A CORS policy.
 #[derive(Clone, Debug)]
 pub struct CrossOrigin {
-    /// Expressions for whole origins, such as `https://.*\.example\.org`.
+    /// Regular expressions that must match the whole origin, such as `https://.*\.example\.org`.
     allowed: Vec<Regex>,
     methods: HeaderValue,
     headers: HeaderValue,
 }
 
 impl CrossOrigin {
-    /// Reads the settings that `value_of` looks up. `None`: no other site may.
+    /// Reads the settings through `value_of`. Returns `None` if no origins are allowed.
     ///
     /// # Errors
-    /// An origin is no regular expression, or a method no text for a header.
+    /// Fails if an origin is not a valid regular expression, or if the methods or headers are not a
+    /// valid header value.
     pub fn read(value_of: impl Fn(&str) -> Option<String>) -> Result<Option<Self>, ConfigError> {
         let text =
             |key: &str| value_of(key).map(|value| value.trim().to_owned()).unwrap_or_default();
@@ -55,13 +56,13 @@ impl CrossOrigin {
         }))
     }
 
-    /// True if pages of this origin may read answers.
+    /// Returns whether this origin is allowed.
     #[must_use]
     pub fn allows(&self, origin: &str) -> bool {
         self.allowed.iter().any(|allowed| allowed.is_match(origin).unwrap_or(false))
     }
 
-    /// True if a browser asks whether a page of a named site may send a request.
+    /// Returns whether this is a preflight request from an allowed origin.
     #[must_use]
     pub fn is_question(&self, method: &Method, request: &HeaderMap) -> bool {
         method == Method::OPTIONS
@@ -69,20 +70,20 @@ impl CrossOrigin {
             && self.site(request).is_some()
     }
 
-    /// The origin of a request, if it is a named site.
+    /// Returns the request's origin if it is allowed.
     fn site<'r>(&self, request: &'r HeaderMap) -> Option<&'r HeaderValue> {
         let is_allowed = |origin: &&HeaderValue| origin.to_str().is_ok_and(|one| self.allows(one));
         request.get(header::ORIGIN).filter(is_allowed)
     }
 
-    /// Headers of an answer to a request with these.
+    /// Returns the CORS response headers for a request.
     #[must_use]
     pub fn headers(&self, method: &Method, request: &HeaderMap) -> Vec<(HeaderName, HeaderValue)> {
         let fixed = HeaderValue::from_static;
         let mut headers = vec![(header::VARY, fixed("Origin"))];
         let Some(origin) = self.site(request) else { return headers };
         headers.push((header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone()));
-        // A browser asks before it sends what a form could not.
+        // Browsers send a preflight before any request that a plain form could not send.
         if self.is_question(method, request) {
             headers.push((header::ACCESS_CONTROL_ALLOW_METHODS, self.methods.clone()));
             headers.push((header::ACCESS_CONTROL_ALLOW_HEADERS, self.headers.clone()));

@@ -1,4 +1,4 @@
-//! Rules that every request to a listener passes, and headers that every answer gets.
+//! The checks applied to every request, and the headers added to every response.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use axum::response::Response;
 use crate::guard::{self, Foreign, Pages};
 use crate::{CrossOrigin, HttpListener, ResponseHeaders};
 
-/// The way through which requests of a listener reach the routes.
+/// Middleware between a listener and its routes.
 #[derive(Clone, Debug)]
 pub struct Gate {
     rules: Arc<Rules>,
@@ -35,7 +35,8 @@ impl Gate {
         Self { rules: Arc::new(Rules { is_loopback, is_secure, pages, sites, headers }) }
     }
 
-    /// Has `answer` respond to a request, or `refuse` if a page of another site may have sent it.
+    /// Handles a request with `answer`, or with `refuse` if it may be a disallowed cross-site
+    /// request.
     pub async fn pass<A: Future<Output = Response>>(
         &self,
         request: Request,
@@ -54,7 +55,7 @@ impl Gate {
         response
     }
 
-    /// True if a browser asks whether a page of a named site may send a request.
+    /// Returns whether this is a CORS preflight request from an allowed origin.
     #[must_use]
     pub fn is_question(&self, request: &Request) -> bool {
         let sites = self.rules.sites.as_ref();

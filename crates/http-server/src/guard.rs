@@ -1,28 +1,30 @@
-//! Requests that pages of other sites may have sent.
+//! Protection against cross-site requests and DNS rebinding.
 //!
-//! A page in the user's browser can send requests to loopback, and a name of its own can lead there (DNS rebinding).
-//! Such requests show the page in `Origin`, or that name in `Host`. So a server on loopback answers only requests that
-//! name a loopback host and come from no other site. With TLS the certificate proves the name.
+//! A web page can send requests to loopback, either directly or by making its own host name resolve
+//! there (DNS rebinding). The first case shows in `Origin` and the second in `Host`. A server on
+//! loopback therefore accepts only requests that have a loopback `Host` and no foreign `Origin`.
+//! With TLS, the `Host` check is skipped because the certificate proves the name.
 //!
-//! A server on other addresses has users of its own, and pages reach it in their name. There a browser asks before it
-//! sends JSON for another site, and does not ask before it sends a text or opens a websocket: these need a page of the
-//! server itself.
+//! A server on any other address authenticates its own users, and a malicious page could send
+//! requests on their behalf. Browsers send a CORS preflight before a cross-origin JSON request, but
+//! not before a plain-text POST or a WebSocket upgrade. Those requests must therefore come from the
+//! server's own origin.
 
 use std::net::IpAddr;
 
 use axum::http::header::{CONTENT_TYPE, HOST, HeaderName, ORIGIN, UPGRADE};
 use axum::http::{HeaderMap, Method, Uri};
 
-/// Pages that may send requests to a server on loopback.
+/// The origins that may send requests to a server on loopback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pages {
-    /// Pages of any server on this machine.
+    /// Any origin on this machine.
     OfThisMachine,
-    /// Pages of this server alone. Requests have to name it.
+    /// Only this server's origin. Requests must include a host.
     OfThisServer,
 }
 
-/// Part of a request that shows another site.
+/// The part of a request that marks it as cross-site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Foreign<'r> {
     /// There is no `Host`.
@@ -31,7 +33,8 @@ pub enum Foreign<'r> {
     Origin(&'r str),
 }
 
-/// Looks for another site in a request to a loopback address. `is_secure`: it came over TLS.
+/// Checks whether a request to a loopback address is cross-site. `is_secure` means that it arrived
+/// over TLS.
 pub(crate) fn find<'r>(
     address: &'r Uri,
     headers: &'r HeaderMap,
@@ -39,7 +42,7 @@ pub(crate) fn find<'r>(
     is_secure: bool,
 ) -> Option<Foreign<'r>> {
     let text = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
-    // HTTP/2 has the name in the address.
+    // In HTTP/2, the host is part of the URI.
     let hosts = [text(HOST), address.authority().map(|authority| authority.as_str())];
     let mut hosts = hosts.into_iter().flatten().peekable();
     let host = hosts.peek().copied();
@@ -58,7 +61,8 @@ pub(crate) fn find<'r>(
     (!page.is_some_and(is_own)).then_some(Foreign::Origin(origin))
 }
 
-/// Looks for another site in a request to an address that is not loopback, which a browser sent without asking.
+/// Checks whether a request to a non-loopback address is a cross-site request that needed no
+/// preflight.
 pub(crate) fn find_unasked<'r>(
     method: &Method,
     address: &'r Uri,
@@ -78,7 +82,7 @@ pub(crate) fn find_unasked<'r>(
     (!is_own).then_some(Foreign::Origin(origin))
 }
 
-/// True for names and addresses of this machine's loopback interface, with or without a port.
+/// Returns whether `host`, with or without a port, is a loopback name or address.
 #[must_use]
 pub fn is_loopback(host: &str) -> bool {
     let name = match host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
@@ -97,7 +101,7 @@ mod tests {
 
     use super::*;
 
-    /// True if a request to `address` with these headers is refused.
+    /// Returns whether a request to `address` with these headers is rejected.
     fn refuses(pages: Pages, is_secure: bool, address: &str, host: &str, origin: &str) -> bool {
         let mut headers = HeaderMap::new();
         for (name, value) in [(HOST, host), (ORIGIN, origin)] {

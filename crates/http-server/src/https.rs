@@ -1,4 +1,4 @@
-//! TLS of listeners. Stores are read again once their files have changed, for connections from then on.
+//! TLS for HTTP listeners. When a store file changes, it is reloaded for new connections.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use ottla_tls::{ServerStream, ServerTls, TlsError};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
-/// Time for which the files of stores count as unchanged.
+/// Minimum interval between checks for changed store files.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
-/// Protocols that clients choose from, the preferred one first.
+/// ALPN protocols in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 type Settings = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
@@ -21,7 +21,7 @@ type Settings = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 pub struct Https {
     tls: ServerTls,
     settings: Settings,
-    /// The last look at the files; `None` if they are read only once.
+    /// When the files were last checked. `None` if reloading is disabled.
     looked_at: Option<Arc<Mutex<Instant>>>,
 }
 
@@ -32,15 +32,16 @@ impl fmt::Debug for Https {
 }
 
 impl Https {
-    /// Reads the stores that the keys `ssl.…` name, which `settings` looks up. `ssl.keystore.reload=false` has them read
-    /// only once.
+    /// Loads the stores named by the `ssl.*` settings. `ssl.keystore.reload=false` disables
+    /// reloading.
     ///
     /// # Errors
-    /// They cannot be read, or the settings contradict each other.
+    /// Fails if a store cannot be read or the settings conflict.
     pub fn load(
         settings: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
     ) -> Result<Self, TlsError> {
-        // A renewed certificate may have other names, unless the settings say otherwise: clients check them anyway.
+        // By default a renewed certificate may have different names, because clients verify the
+        // names anyway.
         let settings = move |key: &str| {
             let default = || key.starts_with("ssl.allow.").then(|| "true".to_owned());
             settings(key).or_else(default)
@@ -52,13 +53,14 @@ impl Https {
         Ok(Self { tls, settings: Arc::new(settings), looked_at })
     }
 
-    /// True if clients without a trusted certificate are refused.
+    /// Returns whether clients must present a trusted certificate.
     pub(crate) fn requires_certificate(&self) -> bool {
         let client_auth = (self.settings)("ssl.client.auth");
         client_auth.is_some_and(|wanted| wanted.trim().eq_ignore_ascii_case("required"))
     }
 
-    /// Begins TLS on a connection, and names the client by its certificate. `None` if the client does not go along.
+    /// Performs the TLS handshake and maps the client certificate to a principal. Returns `None` if
+    /// either step fails.
     pub(crate) async fn accept(
         self,
         stream: TcpStream,
@@ -66,7 +68,7 @@ impl Https {
         let Self { tls, settings, looked_at } = self;
         if looked_at.is_some_and(|at| is_due(&at)) {
             let tls = tls.clone();
-            // Keys are decrypted, which takes its time.
+            // Decrypting keys is slow, so use a blocking thread.
             let reading = tokio::task::spawn_blocking(move || reload(&tls, &settings));
             if let Err(error) = reading.await {
                 tracing::error!(%error, "panic while reloading certificates");
@@ -86,7 +88,7 @@ impl Https {
     }
 }
 
-/// True for one caller in each interval.
+/// Returns true at most once per interval.
 fn is_due(looked_at: &Mutex<Instant>) -> bool {
     let mut looked_at = looked_at.lock();
     let is_due = looked_at.elapsed() >= LOOK_INTERVAL;

@@ -1,23 +1,30 @@
-//! HTTP for the servers of Ottla: metrics, Kafka Connect, the schema registry and SQL.
+//! Shared HTTP infrastructure for Ottla's servers: metrics, Kafka Connect, the schema registry and
+//! SQL.
 //!
-//! The servers have their own routes and their own words for a refusal. What lies in front of the routes is here.
+//! Each server has its own routes and error format. This crate provides everything that comes
+//! before routing.
 //!
-//! # Use
-//! A server reads an [`HttpConfig`] by the names that its settings have in Apache's or Confluent's server, binds an
-//! [`HttpListener`] for each [`Address`], and gives it to [`HttpServer::start`] with its routes. Each request passes
-//! the listener's [`Gate`].
+//! # Usage
+//! A server reads an [`HttpConfig`] using the setting names of its Apache or Confluent counterpart,
+//! binds an [`HttpListener`] for each [`Address`], and passes the listener and its routes to
+//! [`HttpServer::start`]. Every request goes through the listener's [`Gate`].
 //!
 //! # Layout
-//! - `address`: places to listen on
-//! - `listener`: bound addresses; `https`: their certificates
-//! - `server`: serves a listener until it is stopped; `connection`: one connection; `quota`: limits for each user or address
-//! - `body`: bodies of requests; `query`: their parameters
-//! - `gate`: rules for all requests; `guard`: pages of other sites; `cross_origin`: sites that may read answers;
-//!   `response_headers`: headers of every answer
-//! - `login`: users with passwords; `caller`: the sender of a request, and the audit log; `proxies`: senders
-//!   behind a reverse proxy
-//! - [`confluent`]: settings that Confluent's servers share
-//! - `config`: settings of a server, and mistakes in them; `start_error`: reasons for which it does not start
+//! - `address`, `listener`: listener addresses and bound sockets
+//! - `https`: TLS for listeners
+//! - `server`, `connection`: the accept loop and connection handling
+//! - `quota`: per-user and per-address limits
+//! - `body`, `query`: request bodies and query parameters
+//! - `gate`: checks applied to every request
+//! - `guard`: cross-site request protection
+//! - `cross_origin`: CORS
+//! - `response_headers`: headers added to every response
+//! - `login`: Basic authentication
+//! - `caller`: caller identity and the audit log
+//! - `proxies`: client addresses behind a reverse proxy
+//! - [`confluent`]: settings shared by Confluent's servers
+//! - `config`: server settings and configuration errors
+//! - `start_error`: startup errors
 
 mod address;
 mod body;

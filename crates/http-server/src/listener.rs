@@ -1,4 +1,4 @@
-//! Bound addresses.
+//! Listening sockets.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -10,7 +10,7 @@ use crate::{Address, Https};
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// A bound address.
+/// A bound listening socket.
 #[derive(Debug)]
 pub struct HttpListener {
     socket: TcpListener,
@@ -20,10 +20,12 @@ pub struct HttpListener {
 }
 
 impl HttpListener {
-    /// Binds an address. One with `https://` needs certificates. As in Java, `0.0.0.0` accepts IPv6 connections too.
+    /// Binds an address. An `https://` address requires certificates. As in Java, `0.0.0.0` also
+    /// accepts IPv6 connections.
     ///
     /// # Errors
-    /// The address is taken, or none of this machine; or there are no certificates.
+    /// Fails if the address is in use or does not belong to this machine, or if certificates are
+    /// missing.
     pub async fn bind(address: &Address, https: Option<&Https>) -> io::Result<Self> {
         let https = match (address.is_secure, https) {
             (false, _) => None,
@@ -43,7 +45,7 @@ impl HttpListener {
             Err(error) if wildcard.is_ipv6() && error.kind() == io::ErrorKind::AddrInUse => {
                 return Err(error);
             }
-            // The machine has no IPv6, or another socket has the port on an IPv6 address.
+            // Either IPv6 is unavailable, or another socket is using the port on an IPv6 address.
             Err(_) => {
                 wildcard.set_ip(Ipv4Addr::UNSPECIFIED.into());
                 TcpListener::bind(wildcard).await?
@@ -53,19 +55,19 @@ impl HttpListener {
         Ok(Self { socket, address: wildcard, https })
     }
 
-    /// The bound address.
+    /// Returns the bound address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// True if its connections begin with TLS.
+    /// Returns whether the listener uses TLS.
     #[must_use]
     pub fn is_secure(&self) -> bool {
         self.https.is_some()
     }
 
-    /// The next connection. Waits while this process can open no more files.
+    /// Accepts the next connection. Waits if the process is out of file descriptors.
     pub(crate) async fn accept(&mut self) -> (TcpStream, SocketAddr) {
         let (stream, peer) = axum::serve::Listener::accept(&mut self.socket).await;
         (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port()))

@@ -1,9 +1,11 @@
-//! Basic authentication (RFC 7617), by a JAAS file as Apache's and Confluent's servers have it.
+//! Basic authentication (RFC 7617), configured with a JAAS file as in Apache's and Confluent's
+//! servers.
 //!
-//! The file names a login module for each context; the module names a file with users.
+//! The JAAS file has a login module for each context, and the module points to a password file.
 //!
 //! # Layout
-//! - `users`: a file with users; `password`: forms of passwords in it
+//! - `users`: the password file
+//! - `password`: password formats
 
 mod password;
 mod users;
@@ -19,48 +21,48 @@ use ottla_security::jaas::LoginFile;
 use crate::ConfigError;
 use users::Users;
 
-/// Key for the path of the JAAS file, which Java's servers get as a system property.
+/// The setting for the JAAS file's path. Java servers take it as a system property.
 const LOGIN_FILE: &str = "java.security.auth.login.config";
 
 /// Roles that may send requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Roles {
-    /// `**`, or a server without roles: every user.
+    /// Any authenticated user. Selected by `**`, or by a server that has no roles.
     None,
-    /// `*`: whatever role a user has.
+    /// Any user with at least one role. Selected by `*`.
     Any,
     Named(Vec<String>),
 }
 
-/// Users with passwords, and the roles that they need.
+/// The users of a server and the roles that it requires.
 #[derive(Debug)]
 pub struct Login {
     context: String,
     users: Users,
     roles: Roles,
-    /// Paths that need no login, with `*` for any text.
+    /// Paths exempt from authentication. `*` matches any characters.
     open_paths: Vec<String>,
 }
 
-/// Reason to refuse a request.
+/// The reason why a request is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Denied {
-    /// 401: it shows no user with the right password.
+    /// 401: the credentials are missing or invalid.
     Unauthorized,
     /// 403: the user lacks a role.
     Forbidden,
 }
 
 impl Login {
-    /// Reads the users of a context of the JAAS file at `file`, the value of [`LOGIN_FILE`].
+    /// Loads the users of a JAAS context. `file` is the value of [`LOGIN_FILE`].
     ///
     /// # Errors
-    /// One of the files can't be read, or the login module is not served.
+    /// Fails if a file cannot be read or the login module is not supported.
     pub fn load(context: &str, file: Option<&str>) -> Result<Self, ConfigError> {
         let path = file.map(str::trim).filter(|path| !path.is_empty()).ok_or_else(|| {
             ConfigError(format!(
-                "the login of users needs a JAAS file with the context {context}\n  hint: set {LOGIN_FILE} to its path, \
-                 here or by -D{LOGIN_FILE}=… in KAFKA_OPTS"
+                "authentication needs a JAAS file with the context {context}\n  hint: set \
+                 {LOGIN_FILE} to its path, here or with -D{LOGIN_FILE}=… in KAFKA_OPTS"
             ))
         })?;
         let failed = |problem: &dyn std::fmt::Display| {
@@ -73,14 +75,15 @@ impl Login {
             [] => return Err(failed(&format_args!("the file has no context {context}"))),
             _ => {
                 return Err(failed(&format_args!(
-                    "{context} has several login modules, and one is served"
+                    "{context} has several login modules, but only one is supported"
                 )));
             }
         };
         Ok(Self { context: context.to_owned(), users, roles: Roles::None, open_paths: Vec::new() })
     }
 
-    /// Permits only users with one of these roles: `**` is every user, `*` every user with a role.
+    /// Allows only users with one of these roles. `**` matches every user, and `*` matches every
+    /// user who has a role.
     #[must_use]
     pub fn with_roles(self, roles: &[String]) -> Self {
         let has = |wanted: &str| roles.iter().any(|role| role == wanted);
@@ -92,13 +95,14 @@ impl Login {
         Self { roles, ..self }
     }
 
-    /// Lets requests to these paths pass without a login: `/a`, or `/a/*` for everything below too.
+    /// Exempts paths from authentication. `/a` matches only that path, and `/a/*` also matches
+    /// everything below it.
     #[must_use]
     pub fn with_open_paths(self, paths: &[String]) -> Self {
         Self { open_paths: paths.to_vec(), ..self }
     }
 
-    /// True if a path needs no login.
+    /// Returns whether a path is exempt from authentication.
     #[must_use]
     pub fn is_open(&self, path: &str) -> bool {
         self.open_paths
@@ -106,10 +110,10 @@ impl Login {
             .any(|open| open.strip_suffix("/*") == Some(path) || matches(open, path))
     }
 
-    /// Name of the user that a request shows.
+    /// Authenticates a request and returns the username.
     ///
     /// # Errors
-    /// Missing or wrong credentials, or a user without a permitted role.
+    /// Fails if the credentials are missing or invalid, or if the user has no permitted role.
     pub fn user(&self, headers: &HeaderMap) -> Result<String, Denied> {
         let (name, password) = credentials(headers).ok_or(Denied::Unauthorized)?;
         let roles = self.users.roles(&name, &password).ok_or(Denied::Unauthorized)?;
@@ -121,7 +125,7 @@ impl Login {
         if is_allowed { Ok(name) } else { Err(Denied::Forbidden) }
     }
 
-    /// Value of `WWW-Authenticate`, which has a browser ask for name and password.
+    /// Returns the `WWW-Authenticate` value that makes a browser prompt for credentials.
     #[must_use]
     pub fn challenge(&self) -> HeaderValue {
         let realm = self.context.replace(['"', '\\'], "");
@@ -130,12 +134,12 @@ impl Login {
     }
 }
 
-/// Name that a request shows, whether it is known or not.
+/// Returns the unverified username in a request.
 pub(crate) fn shown_user(headers: &HeaderMap) -> Option<String> {
     credentials(headers).map(|(name, _)| name)
 }
 
-/// Name and password of a request.
+/// Extracts the username and password from a request.
 fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
     let (scheme, encoded) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("basic") {
@@ -143,12 +147,12 @@ fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
     }
     let text = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
     let (name, password) = text.split_once(':')?;
-    // RFC 7617 rules out control characters. A line break would forge lines of the audit log.
+    // RFC 7617 forbids control characters. A line break could be used to forge audit log entries.
     let is_name = !name.is_empty() && !name.contains(char::is_control);
     is_name.then(|| (name.to_owned(), password.to_owned()))
 }
 
-/// True if a text is like a pattern, in which `*` is any text.
+/// Returns whether `text` matches a pattern in which `*` matches any characters.
 fn matches(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == text,
@@ -159,10 +163,10 @@ fn matches(pattern: &str, text: &str) -> bool {
     }
 }
 
-/// Value of `Authorization` for the `username` and `password` of a properties file.
+/// Builds an `Authorization` value from the `username` and `password` in a properties file.
 ///
 /// # Errors
-/// The file can't be read, or lacks one of them.
+/// Fails if the file cannot be read or lacks either property.
 pub fn authorization_of_file(path: &str) -> Result<HeaderValue, ConfigError> {
     let failed = |problem: &dyn std::fmt::Display| ConfigError(format!("{path}: {problem}"));
     let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
@@ -179,7 +183,7 @@ pub fn authorization_of_file(path: &str) -> Result<HeaderValue, ConfigError> {
     Ok(value)
 }
 
-/// Warns of a file with secrets that other users of this machine can read.
+/// Logs a warning if other users of this machine can read a file with secrets.
 fn warn_if_readable(path: &Path) {
     use std::os::unix::fs::PermissionsExt as _;
     if std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o044 != 0) {
@@ -265,7 +269,7 @@ mod tests {
             login.user(&[(AUTHORIZATION, client)].into_iter().collect()),
             Ok("alice".to_owned())
         );
-        // A changed file counts at once.
+        // A changed file takes effect immediately.
         let file = folder.path().join("users");
         fs::write(&file, "alice=another\n").expect("written");
         let later = std::time::SystemTime::now() + std::time::Duration::from_secs(5);

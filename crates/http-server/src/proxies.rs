@@ -9,10 +9,10 @@ use axum::http::HeaderMap;
 pub struct TrustedProxies(Vec<(u128, u32)>);
 
 impl TrustedProxies {
-    /// Parses IP addresses and CIDR ranges, separated by commas.
+    /// Parses comma-separated IP addresses and CIDR ranges.
     ///
     /// # Errors
-    /// An entry is neither.
+    /// Fails if an entry is neither.
     pub fn parse(text: &str) -> Result<Self, String> {
         let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
         let networks = entries.map(|entry| {
@@ -54,7 +54,7 @@ fn parse_network(text: &str) -> Option<(u128, u32)> {
     (length <= 128).then(|| (bits(address), length))
 }
 
-/// Some proxies add the client's port.
+/// Parses one hop. Some proxies include the client's port.
 fn parse_hop(bytes: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(bytes).ok()?.trim();
     text.parse().ok().or_else(|| Some(text.parse::<std::net::SocketAddr>().ok()?.ip()))

@@ -1,8 +1,8 @@
-//! Query strings.
+//! Query string parsing.
 
 use percent_encoding::percent_decode_str;
 
-/// Names and values of a query string in their order, which has the encoding of a form.
+/// Decodes a form-encoded query string into names and values, preserving their order.
 #[must_use]
 pub fn parameters(query: &str) -> Vec<(String, String)> {
     let decoded =

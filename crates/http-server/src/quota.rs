@@ -1,4 +1,4 @@
-//! A limit on what each owner holds at once, so that no user or address can take all of a shared resource.
+//! Per-owner concurrency limits, so that no user or address can monopolize a shared resource.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -14,7 +14,7 @@ pub struct Quota<K> {
     counts: Counts<K>,
 }
 
-/// One unit of an owner's quota, which is returned when it is dropped.
+/// One unit of an owner's quota, released on drop.
 pub struct QuotaPermit<K: Eq + Hash> {
     owner: K,
     counts: Counts<K>,

@@ -1,4 +1,5 @@
-//! `response.http.headers.config`: headers that every answer gets, by the rules of Jetty's `HeaderFilter`.
+//! `response.http.headers.config`: headers added to every response, following the rules of Jetty's
+//! `HeaderFilter`.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -7,7 +8,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::ConfigError;
 
-/// Rules in their order, such as `set X-Frame-Options: DENY`.
+/// An ordered list of rules such as `set X-Frame-Options: DENY`.
 #[derive(Clone, Debug, Default)]
 pub struct ResponseHeaders {
     rules: Arc<[Rule]>,
@@ -17,28 +18,28 @@ pub struct ResponseHeaders {
 struct Rule {
     name: HeaderName,
     value: Value,
-    /// Beside others of the same name.
+    /// Whether to append the header even if it is already present.
     is_added: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Value {
     Text(HeaderValue),
-    /// The time of the answer and this much.
+    /// The response time plus this duration.
     Date(Duration),
 }
 
 impl ResponseHeaders {
-    /// Reads rules that are separated by commas. A rule with a comma of its own stands in quotes.
+    /// Parses comma-separated rules. A rule that contains a comma must be quoted.
     ///
     /// # Errors
-    /// A rule has another form.
+    /// Fails if a rule is malformed.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let rules = split(text).into_iter().filter(|rule| !rule.trim().is_empty());
         Ok(Self { rules: rules.map(|text| rule(text.trim())).collect::<Result<_, _>>()? })
     }
 
-    /// Adds the headers to those of an answer, whose own go before.
+    /// Adds the headers to a response. The response's existing headers take precedence.
     pub(crate) fn add_to(&self, headers: &mut HeaderMap) {
         for rule in &*self.rules {
             let value = match &rule.value {
@@ -54,7 +55,7 @@ impl ResponseHeaders {
     }
 }
 
-/// Splits at commas outside of quotes, and takes the quotes away.
+/// Splits at unquoted commas and removes the quotes.
 fn split(text: &str) -> Vec<String> {
     let mut items = vec![String::new()];
     let (mut is_quoted, mut characters) = (false, text.chars());
@@ -113,9 +114,9 @@ fn rule(text: &str) -> Result<Rule, ConfigError> {
     }
 }
 
-/// A moment as HTTP has it: `Sun, 06 Nov 1994 08:49:37 GMT`.
+/// Formats an HTTP date: `Sun, 06 Nov 1994 08:49:37 GMT`.
 fn date(at: SystemTime) -> HeaderValue {
-    // The form has four digits for the year.
+    // The format allows only four-digit years.
     let at = at.min(UNIX_EPOCH + Duration::from_secs(253_402_300_799));
     HeaderValue::from_str(&httpdate::fmt_http_date(at)).expect("ASCII text")
 }

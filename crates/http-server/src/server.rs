@@ -17,14 +17,15 @@ use tokio::time::timeout;
 use crate::connection::{self, stopped};
 use crate::{HttpListener, Quota};
 
-/// Connections of a listener. More wait until one of them has ended.
+/// Maximum connections per listener. Further connections wait until a connection closes.
 const CONNECTIONS_MAX: u32 = 10_000;
-/// One IP address may hold one in this many of the connections that a listener can have.
+/// One IP address may use at most `1 / ADDRESS_SHARE` of a listener's connections.
 const ADDRESS_SHARE: u64 = 4;
-/// Connections leave one in so many file descriptors to the rest of the process: to the logs of a node and its clients.
+/// `1 / DESCRIPTORS_LEFT` of the file descriptors is reserved for the rest of the process, such as
+/// a node's logs and Kafka clients.
 const DESCRIPTORS_LEFT: u64 = 4;
 
-/// A running server. Dropping it ends it as [`HttpServer::close`] does.
+/// A running server. Dropping it has the same effect as [`HttpServer::close`].
 #[derive(Debug)]
 pub struct HttpServer {
     /// The bound address.
@@ -35,8 +36,8 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// Serves a listener: HTTP/1.1 and HTTP/2. Its routes are built when the first client connects: most servers beside
-    /// a node never see one.
+    /// Starts serving HTTP/1.1 and HTTP/2 on a listener. The routes are built on the first
+    /// connection, because most servers embedded in a node are never used.
     pub fn start(listener: HttpListener, routes: impl FnOnce() -> Router + Send + 'static) -> Self {
         Self::start_boxed(listener, Box::new(routes))
     }
@@ -51,22 +52,22 @@ impl HttpServer {
         Self { address, is_secure, stop, task }
     }
 
-    /// Address with its protocol, such as `http://127.0.0.1:8083`.
+    /// Returns the server's URL, such as `http://127.0.0.1:8083`.
     #[must_use]
     pub fn url(&self) -> String {
         format!("{}://{}", if self.is_secure { "https" } else { "http" }, self.address)
     }
 
-    /// Stops listening, and ends connections once the requests under way are answered.
+    /// Stops listening. Connections close once their in-flight requests have completed.
     pub fn close(&self) {
         self.stop.send_replace(true);
         self.task.abort();
     }
 
-    /// Stops after the requests under way are answered, or this much time.
+    /// Shuts down gracefully, waiting up to `patience` for in-flight requests.
     pub async fn stop(mut self, patience: Duration) {
         self.stop.send_replace(true);
-        // What is left ends with the process.
+        // Any remaining connections end when the process exits.
         let _ = timeout(patience, &mut self.task).await;
     }
 }
@@ -77,13 +78,14 @@ impl Drop for HttpServer {
     }
 }
 
-/// The number of file descriptors that connections may use.
+/// Returns the number of file descriptors that connections may use.
 fn usable_descriptors() -> u64 {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     limit - limit / DESCRIPTORS_LEFT
 }
 
-/// True for a connection with one of the last descriptors. The system assigns the lowest free number.
+/// Returns whether a connection has a reserved file descriptor. This works because the OS assigns
+/// the lowest free number.
 fn takes_last(stream: &TcpStream) -> bool {
     u64::try_from(stream.as_raw_fd()).is_ok_and(|number| number >= usable_descriptors())
 }
@@ -122,7 +124,7 @@ async fn serve(
         });
     }
     drop(listener);
-    // All places are free once the last connection has ended.
+    // All permits are available once the last connection has closed.
     let _ = places.acquire_many(CONNECTIONS_MAX).await;
 }
 
@@ -143,7 +145,7 @@ mod tests {
         HttpServer::start(listener, move || routes)
     }
 
-    /// Sends a text, and returns all that comes until the server closes the connection.
+    /// Sends `text` and reads until the server closes the connection.
     async fn exchange(address: SocketAddr, text: &str) -> String {
         let mut stream = TcpStream::connect(address).await.expect("a server");
         stream.write_all(text.as_bytes()).await.expect("sent");

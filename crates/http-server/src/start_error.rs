@@ -1,31 +1,31 @@
-//! Failures of servers, for people: a sentence, the cause, and a hint.
+//! User-facing server errors, each with a summary, a cause and a hint.
 
 use std::fmt;
 use std::path::Path;
 
-/// The reason for which a server does not start, or stops by itself.
+/// The reason why a server failed to start or stopped unexpectedly.
 #[derive(Clone, Debug)]
 pub struct StartError {
     /// The step that failed.
     pub primary: String,
     /// The cause.
     pub detail: String,
-    /// The next thing to do.
+    /// The suggested next step.
     pub hint: Option<String>,
 }
 
 impl StartError {
-    /// An error in the step `primary`, caused by `detail`.
+    /// Creates an error for the step `primary`, caused by `detail`.
     pub fn new(primary: impl Into<String>, detail: impl fmt::Display) -> Self {
         Self { primary: primary.into(), detail: detail.to_string(), hint: None }
     }
 
-    /// An error in the step `primary`, caused by `error` and its sources.
+    /// Creates an error for the step `primary`, caused by `error` and its sources.
     pub fn caused(primary: impl Into<String>, error: &dyn std::error::Error) -> Self {
         let mut detail = error.to_string();
         let mut next = error.source();
         while let Some(source) = next {
-            // Some errors have their source in their own message.
+            // Some errors already include their source in their message.
             let cause = source.to_string();
             if !detail.ends_with(&cause) {
                 detail = format!("{detail}: {cause}");
@@ -35,17 +35,17 @@ impl StartError {
         Self::new(primary, detail)
     }
 
-    /// An invalid value of a configuration key.
+    /// Creates an error for an invalid setting.
     pub fn config(key: &str, detail: impl fmt::Display) -> Self {
         Self::new(format!("invalid configuration {key}"), detail)
     }
 
-    /// An unusable log directory.
+    /// Creates an error for an unusable log directory.
     pub fn directory(path: &Path, detail: impl fmt::Display) -> Self {
         Self::new(format!("cannot open log directory {}", path.display()), detail)
     }
 
-    /// A log directory that an error makes unusable.
+    /// Creates an error for an unusable log directory, caused by `error` and its sources.
     pub fn directory_failed(path: &Path, error: &dyn std::error::Error) -> Self {
         Self::caused(format!("cannot open log directory {}", path.display()), error)
     }

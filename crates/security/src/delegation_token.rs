@@ -1,7 +1,7 @@
-//! Delegation tokens (KIP-48): short-lived credentials that stand in for a principal.
+//! Delegation tokens (KIP-48): short-lived credentials that act on behalf of a principal.
 //!
-//! A token's password is the Base64 text of its HMAC, which the cluster can always compute again from
-//! `delegation.token.secret.key` and never stores.
+//! A token's password is its Base64-encoded HMAC. The cluster never stores the HMAC, because it can
+//! recompute it from `delegation.token.secret.key`.
 
 use std::fmt;
 
@@ -26,22 +26,22 @@ pub struct DelegationTokens {
     renewal_ms: i64,
 }
 
-/// A wish for a token.
+/// A request to create a token.
 #[derive(Clone, Copy, Debug)]
 pub struct NewToken<'a> {
     pub owner: &'a Principal,
     pub requester: &'a Principal,
     pub renewers: &'a [Principal],
-    /// Zero or less means as long as possible.
+    /// Zero or less selects the cluster's maximum lifetime.
     pub lifetime_max_ms: i64,
 }
 
 /// The outcome of ExpireDelegationToken.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Expiry {
-    /// The token is removed at once.
+    /// The token is removed immediately.
     Removed,
-    /// It is renewed, with another expiry.
+    /// The token has a new expiration time.
     Changed(DelegationTokenRecord),
 }
 
@@ -52,20 +52,20 @@ impl fmt::Debug for DelegationTokens {
 }
 
 impl DelegationTokens {
-    /// Tokens under a secret key.
+    /// Creates a token manager with this secret key.
     #[must_use]
     pub fn new(secret: &str, lifetime_max_ms: i64, renewal_ms: i64) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA512, secret.as_bytes());
         Self { key, lifetime_max_ms, renewal_ms }
     }
 
-    /// The HMAC of a token, which its owner gets once.
+    /// Computes a token's HMAC, which is returned to its owner on creation.
     #[must_use]
     pub fn hmac(&self, token_id: &str) -> Vec<u8> {
         hmac::sign(&self.key, token_id.as_bytes()).as_ref().to_vec()
     }
 
-    /// The token with that HMAC. Requests to renew and to expire name a token so.
+    /// Finds a token by its HMAC, which is how renew and expire requests identify it.
     pub fn find<'a, Record: AsRef<DelegationTokenRecord>>(
         &self,
         mut tokens: impl Iterator<Item = &'a Record>,
@@ -77,7 +77,7 @@ impl DelegationTokens {
     /// Creates a token.
     ///
     /// # Errors
-    /// A renewer is no user.
+    /// Fails if a renewer is not a `User` principal.
     pub fn create(
         &self,
         wish: NewToken<'_>,
@@ -104,10 +104,10 @@ impl DelegationTokens {
         })
     }
 
-    /// Gives a token a later end, at most its maximum.
+    /// Extends a token's expiration time, up to its maximum lifetime.
     ///
     /// # Errors
-    /// It has expired, or `caller` is neither owner nor renewer.
+    /// Fails if the token has expired, or if `caller` is neither its owner nor a renewer.
     pub fn renew(
         &self,
         token: &DelegationTokenRecord,
@@ -123,10 +123,10 @@ impl DelegationTokens {
         Ok(ending(token, now_ms.saturating_add(period)))
     }
 
-    /// Gives a token another end, or removes it where `period_ms` is negative.
+    /// Sets a token's expiration time, or removes the token if `period_ms` is negative.
     ///
     /// # Errors
-    /// As for [`renew`](Self::renew); an expired token can still be removed.
+    /// Same as [`renew`](Self::renew), except that an expired token can still be removed.
     pub fn expire(
         &self,
         token: &DelegationTokenRecord,
@@ -144,9 +144,10 @@ impl DelegationTokens {
         Ok(Expiry::Changed(ending(token, now_ms.saturating_add(period_ms))))
     }
 
-    /// The account for a login by token: its id is the name, the Base64 text of its HMAC the password.
+    /// Returns the SCRAM account for a token. The username is the token ID, and the password is the
+    /// Base64-encoded HMAC. Returns `None` if the owner is not a valid principal.
     ///
-    /// This derives keys, which takes milliseconds of processor time.
+    /// The key derivation takes milliseconds of CPU time.
     #[must_use]
     pub fn account(
         &self,
@@ -162,7 +163,7 @@ impl DelegationTokens {
     }
 }
 
-/// True once a token may no longer be used; the cluster removes it at its next check.
+/// Returns whether a token has expired. The cluster removes expired tokens at its next check.
 #[must_use]
 pub fn is_expired(token: &DelegationTokenRecord, now_ms: i64) -> bool {
     token.max_timestamp < now_ms || token.expiration_timestamp < now_ms

@@ -1,38 +1,48 @@
-//! Pure. Kafka's security rules: logins, permissions, quotas, delegation tokens, certificates and key stores.
+//! Kafka's security logic: authentication, authorization, quotas, delegation tokens, certificates
+//! and key stores.
 //!
-//! Bytes, texts and times come in, decisions come out. Settings have Kafka's names, errors its words. Secrets stay
-//! out of every `Debug` and error text.
+//! This crate performs no I/O. Callers pass in bytes, strings and timestamps, and get decisions
+//! back. Setting names and error messages match Kafka's. Secrets never appear in `Debug` output or
+//! error messages.
 //!
-//! # Use
-//! **The broker's router** keeps an [`acl::Authorizer`] beside the metadata image. It changes a clone of it by the
-//! entries that a delta adds and removes, and publishes that. A check names the caller, the operation and the
-//! resource: [`Authorizer::authorize`](acl::Authorizer::authorize). Its [`Verdict`](acl::Verdict) has the reason for
-//! the audit log. APIs that report `authorizedOperations` take
-//! [`Authorizer::authorized_operations`](acl::Authorizer::authorized_operations). After a request the broker counts
-//! its bytes and its time in [`quota::ClientQuotas`], which return the delay for the client.
+//! # Usage
+//! **The broker's router** keeps an [`acl::Authorizer`] alongside the metadata image. For each
+//! metadata delta, it applies the added and removed ACLs to a clone and publishes the clone.
+//! [`Authorizer::authorize`](acl::Authorizer::authorize) checks a caller, operation and resource,
+//! and its [`Verdict`](acl::Verdict) includes the reason for the audit log. APIs that report
+//! `authorizedOperations` use
+//! [`Authorizer::authorized_operations`](acl::Authorizer::authorized_operations). After each
+//! request, the broker records the bytes and processing time in [`quota::ClientQuotas`], which
+//! returns the throttle time.
 //!
-//! **A listener** has an optional step for TLS and one for SASL. [`stores`] give certificates and keys for the first;
-//! the peer's certificate becomes a principal by [`certificate::Certificate::subject`] and
-//! [`certificate::PrincipalRules`]. For the second each connection has a [`sasl::SaslSession`]: it answers
-//! SaslHandshake and SaslAuthenticate, and has the [`Login`](sasl::Login) and its end. [`sasl::Accounts`] is what it
-//! looks up, implemented over the metadata image and the login modules of [`jaas`]. [`quota::ConnectionRates`]
-//! decide whether a new connection is served.
+//! **A listener** has an optional TLS stage and an optional SASL stage. For TLS, [`stores`]
+//! provides certificates and keys, and [`certificate::Certificate::subject`] and
+//! [`certificate::PrincipalRules`] map the peer's certificate to a principal. For SASL, each
+//! connection has a [`sasl::SaslSession`], which handles SaslHandshake and SaslAuthenticate and
+//! holds the [`Login`](sasl::Login) and its expiration time. The session looks up credentials
+//! through [`sasl::Accounts`], which is implemented on top of the metadata image and the [`jaas`]
+//! login modules. [`quota::ConnectionRates`] decides whether to accept a new connection.
 //!
-//! **A client** reads its properties into a [`sasl::ClientLogin`], which starts a [`sasl::SaslClient`] for each
-//! connection: a first message, then an answer to each of the server's.
+//! **A client** parses its properties into a [`sasl::ClientLogin`], which starts a
+//! [`sasl::SaslClient`] for each connection. The client produces an initial message and then a
+//! response to each server challenge.
 //!
-//! **The controller** turns requests into records: [`acl::Acl::to_record`], [`scram::ScramCredential::to_record`],
-//! and [`delegation_token::DelegationTokens`], which creates, renews and expires tokens.
+//! **The controller** converts requests to metadata records with [`acl::Acl::to_record`],
+//! [`scram::ScramCredential::to_record`] and [`delegation_token::DelegationTokens`], which creates,
+//! renews and expires tokens.
 //!
 //! # Layout
-//! - [`principal`]: identities, such as `User:alice`
-//! - [`acl`]: entries, filters and the authorizer
-//! - [`sasl`]: sessions and mechanisms; [`scram`] and [`oauth`]: the larger ones; [`jaas`]: login modules
-//! - [`delegation_token`]: tokens that stand in for a principal
-//! - [`quota`]: rates of clients and of connections
-//! - [`certificate`]: names in certificates; [`stores`]: PEM, PKCS12 and JKS
+//! - [`principal`]: identities such as `User:alice`
+//! - [`acl`]: ACLs, filters and the authorizer
+//! - [`sasl`]: SASL sessions and mechanisms
+//! - [`scram`], [`oauth`]: the SCRAM and OAUTHBEARER mechanisms
+//! - [`jaas`]: login modules
+//! - [`delegation_token`]: delegation tokens
+//! - [`quota`]: client and connection quotas
+//! - [`certificate`]: names in certificates
+//! - [`stores`]: PEM, PKCS12 and JKS stores
 //!
-//! `fixtures/make.sh` writes the certificates, stores and tokens that the tests read, by keytool and OpenSSL.
+//! `fixtures/make.sh` generates the test certificates, stores and tokens with keytool and OpenSSL.
 
 // Some helpers for DER and JWT are used only by the modules that need ring.
 #![cfg_attr(not(feature = "ring"), allow(dead_code))]

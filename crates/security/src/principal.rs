@@ -1,12 +1,12 @@
-//! Principals, as Kafka writes them: `User:alice`.
+//! Principals in Kafka's format, such as `User:alice`.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// The type of every principal that a login or a certificate gives.
+/// The type of all principals that come from SASL or a certificate.
 const USER: &str = "User";
 
-/// An identity that permissions are given to: a type and a name.
+/// An identity to which permissions are granted, consisting of a type and a name.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Principal {
     text: String,
@@ -14,49 +14,49 @@ pub struct Principal {
     colon: usize,
 }
 
-/// A text that is no principal.
+/// The error for a string that is not a valid principal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a string in format principalType:principalName but got {0}")]
 pub struct NotAPrincipal(pub String);
 
 impl Principal {
-    /// A principal of any type.
+    /// Creates a principal of any type.
     #[must_use]
     pub fn new(kind: &str, name: &str) -> Self {
         Self { text: format!("{kind}:{name}"), colon: kind.len() }
     }
 
-    /// `User:name`.
+    /// Creates `User:name`.
     #[must_use]
     pub fn user(name: &str) -> Self {
         Self::new(USER, name)
     }
 
-    /// `User:ANONYMOUS`, the principal of connections without authentication.
+    /// Returns `User:ANONYMOUS`, the principal of unauthenticated connections.
     #[must_use]
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
     }
 
-    /// The type, before the first colon.
+    /// Returns the type, which precedes the first colon.
     #[must_use]
     pub fn kind(&self) -> &str {
         &self.text[..self.colon]
     }
 
-    /// The name, which may hold colons of its own.
+    /// Returns the name, which may itself contain colons.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.text[self.colon + 1..]
     }
 
-    /// Type and name, with a colon between.
+    /// Returns the principal as `type:name`.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// True for type `User`, the only type that may renew delegation tokens.
+    /// Returns whether the type is `User`, the only type that may renew delegation tokens.
     #[must_use]
     pub fn is_user(&self) -> bool {
         self.kind() == USER

@@ -1,4 +1,4 @@
-//! The client's end.
+//! The client side of TLS.
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::trust::Roots;
 use crate::verifier::ServerVerifier;
 use crate::{Settings, settings};
 
-/// TLS for connections to servers. Clones share what [`reload`](Self::reload) changes.
+/// TLS for outgoing connections. [`reload`](Self::reload) affects all clones.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
     state: Arc<ArcSwap<State>>,
@@ -59,19 +59,20 @@ impl State {
 }
 
 impl ClientTls {
-    /// Reads the settings of a client, and its stores. Without a trust store the certificates that the operating system
-    /// trusts count.
+    /// Loads a client's settings and stores. Without a trust store, the operating system's CA
+    /// certificates are trusted.
     ///
     /// # Errors
-    /// A setting is wrong or not supported, or a store can't be read.
+    /// Fails if a setting is invalid or unsupported, or if a store cannot be read.
     pub fn load(settings: Settings<'_>) -> Result<Self, TlsError> {
         Self::load_with(settings, true)
     }
 
-    /// As [`load`](Self::load), but takes any certificate of a server: bytes are encrypted for whichever host answers.
+    /// Like [`load`](Self::load), but accepts any server certificate. Traffic is encrypted, but the
+    /// server is not authenticated.
     ///
     /// # Errors
-    /// As [`load`](Self::load).
+    /// Same as [`load`](Self::load).
     pub fn load_unverified(settings: Settings<'_>) -> Result<Self, TlsError> {
         Self::load_with(settings, false)
     }
@@ -81,10 +82,11 @@ impl ClientTls {
         Ok(Self { state, verifies })
     }
 
-    /// Reads settings and stores again, for new connections. An error leaves all as it was.
+    /// Reloads the settings and stores for new connections. On failure, the previous configuration
+    /// stays in effect.
     ///
     /// # Errors
-    /// As [`load`](Self::load).
+    /// Same as [`load`](Self::load).
     pub fn reload(&self, settings: Settings<'_>) -> Result<(), TlsError> {
         self.state.store(Arc::new(State::load(settings, self.verifies)?));
         Ok(())
@@ -94,25 +96,26 @@ impl ClientTls {
         Arc::clone(self.state.load().connector.config())
     }
 
-    /// Returns true if a store's file is another one than when it was read.
+    /// Returns whether a store file has changed since it was loaded.
     #[must_use]
     pub fn has_changed_files(&self) -> bool {
         self.state.load().stores.have_changed()
     }
 
-    /// Does the handshake with the server at `host`, a name or an address. The caller sets the time limit.
+    /// Performs the handshake with `host`, which is a name or an IP address. The caller must apply
+    /// a timeout.
     ///
     /// # Errors
-    /// The server went away, or TLS refused the connection ([`TlsFailure::of`]).
+    /// Fails if the connection is lost or the handshake is rejected (see [`TlsFailure::of`]).
     pub async fn connect<S>(&self, host: &str, stream: S) -> io::Result<ClientStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
-        // IPv6 addresses stand in brackets, and can have a network interface behind them.
+        // IPv6 addresses are bracketed and may end with a zone ID.
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let host = host.split('%').next().unwrap_or_default();
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("'{host}' is no host name"))
+            io::Error::new(io::ErrorKind::InvalidInput, format!("'{host}' is not a valid host name"))
         })?;
         let connected = self.state.load().connector.connect(name, stream);
         connected.await.map_err(TlsFailure::explain)

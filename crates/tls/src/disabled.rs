@@ -1,7 +1,7 @@
-//! The client's types in a build without the Cargo feature `tls`.
+//! Stub client types for builds without the Cargo feature `tls`.
 //!
-//! Loading the settings fails, so the types have no values. Other crates keep their fields and signatures, and need no
-//! conditional compilation.
+//! Loading the settings always fails, so the types are uninhabited. Other crates keep the same
+//! fields and signatures, and need no conditional compilation.
 
 use std::convert::Infallible;
 use std::{fmt, io};
@@ -28,7 +28,7 @@ impl ClientTls {
     }
 }
 
-/// A connection that TLS refused, which cannot happen in this build.
+/// A TLS protocol failure, which cannot occur in this build.
 #[derive(Clone, Debug)]
 pub struct TlsFailure(Infallible);
 

@@ -1,11 +1,11 @@
-//! Handshakes that failed, in words for people.
+//! Human-readable messages for failed handshakes.
 
 use std::io;
 
 use ottla_security::certificate::WrongHost;
 use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};
 
-/// A connection that TLS refused, here or at the peer. Another attempt would end in the same way.
+/// A connection that either side rejected at the TLS level. Retrying would fail in the same way.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{text}")]
 pub struct TlsFailure {
@@ -19,8 +19,9 @@ impl TlsFailure {
         Self { text: text(&source), source }
     }
 
-    /// The failure behind an error of a stream; `None` if the connection itself was lost. In TLS 1.3 a client learns by
-    /// its first read that the server has refused its certificate.
+    /// Extracts the TLS failure from a stream error. Returns `None` for a plain I/O error, such as
+    /// a lost connection. In TLS 1.3, a client learns only on its first read that the server
+    /// rejected its certificate.
     #[must_use]
     pub fn of(error: &io::Error) -> Option<Self> {
         let inner = error.get_ref()?;
@@ -31,7 +32,7 @@ impl TlsFailure {
         Some(Self::new(source.clone()))
     }
 
-    /// Replaces the messages of rustls by plainer ones.
+    /// Replaces a rustls error message with a clearer message.
     pub(crate) fn explain(error: io::Error) -> io::Error {
         match Self::of(&error) {
             Some(failure) => io::Error::new(error.kind(), failure),
@@ -43,10 +44,10 @@ impl TlsFailure {
 fn text(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => certificate(error),
-        Error::NoCertificatesPresented => "the peer has shown no certificate".to_owned(),
+        Error::NoCertificatesPresented => "the peer presented no certificate".to_owned(),
         Error::AlertReceived(alert) => refusal(*alert),
         Error::InvalidMessage(_) | Error::InappropriateMessage { .. } => {
-            "the peer does not speak TLS; hint: its port may be one without TLS".to_owned()
+            "the peer does not speak TLS; hint: the port may be a plaintext listener".to_owned()
         }
         Error::PeerIncompatible(
             PeerIncompatible::Tls12NotOffered
@@ -55,7 +56,7 @@ fn text(error: &Error) -> String {
             | PeerIncompatible::ServerDoesNotSupportTls12Or13
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
             | PeerIncompatible::SupportedVersionsExtensionRequired
-            // Versions before 1.2 have none.
+            // Versions before TLS 1.2 do not have this extension.
             | PeerIncompatible::SignatureAlgorithmsExtensionRequired,
         ) => "the peer has no version of TLS in common; hint: see ssl.enabled.protocols".to_owned(),
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
@@ -74,11 +75,11 @@ fn certificate(error: &CertificateError) -> String {
             "the certificate of the peer, or of its issuer, is not valid yet; hint: compare the clocks"
         }
         CertificateError::UnknownIssuer => {
-            "the certificate of the peer comes from no trusted authority; hint: its issuer must be in the trust store, \
-             ssl.truststore.location"
+            "the certificate of the peer was not issued by a trusted authority; hint: its \
+             issuer must be in the trust store, ssl.truststore.location"
         }
         CertificateError::BadSignature => {
-            "the signature of the peer, or under its certificate, is wrong"
+            "the peer's handshake signature or certificate signature is invalid"
         }
         CertificateError::InvalidPurpose => {
             "the certificate of the peer is not meant for this use; hint: see its key usage"
@@ -86,20 +87,21 @@ fn certificate(error: &CertificateError) -> String {
         CertificateError::Other(error) if error.0.is::<WrongHost>() => {
             let reason = error.to_string();
             return format!(
-                "the certificate of the peer is refused: {}; hint: connect to a name that it has, or leave \
-                 ssl.endpoint.identification.algorithm empty",
+                "the certificate of the peer was rejected: {}; hint: connect with a host name \
+                 that is in the certificate, or leave ssl.endpoint.identification.algorithm \
+                 empty",
                 reason.trim_end_matches('.')
             );
         }
         CertificateError::Other(error) => {
-            return format!("the certificate of the peer is refused: {error}");
+            return format!("the certificate of the peer was rejected: {error}");
         }
-        error => return format!("the certificate of the peer is refused: {error}"),
+        error => return format!("the certificate of the peer was rejected: {error}"),
     };
     reason.to_owned()
 }
 
-/// Alerts by their names in the standard, as other clients print them.
+/// Describes an alert by its standard name, as other clients do.
 fn refusal(alert: AlertDescription) -> String {
     let (name, reason) = match alert {
         AlertDescription::CertificateExpired => {
@@ -111,15 +113,16 @@ fn refusal(alert: AlertDescription) -> String {
         ),
         AlertDescription::CertificateRequired => (
             "certificate_required",
-            "; hint: the peer wants a certificate of an authority that it trusts, in ssl.keystore.location",
+            "; hint: the peer requires a certificate from a CA that it trusts; set \
+             ssl.keystore.location",
         ),
         AlertDescription::BadCertificate => (
             "bad_certificate",
-            "; hint: the peer wants a certificate that it trusts, in ssl.keystore.location",
+            "; hint: the peer requires a certificate that it trusts; check ssl.keystore.location",
         ),
         AlertDescription::CertificateUnknown => (
             "certificate_unknown",
-            "; hint: the peer refuses the certificate in ssl.keystore.location",
+            "; hint: the peer rejected the certificate in ssl.keystore.location",
         ),
         AlertDescription::ProtocolVersion => {
             ("protocol_version", "; hint: see ssl.enabled.protocols on both sides")

@@ -1,4 +1,4 @@
-//! Own keys with their certificates, and which of them to show to a peer.
+//! The local keys and certificates, and the choice of which to present to a peer.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use rustls::sign::{CertifiedKey, SigningKey};
 
 use crate::error::TlsError;
 
-/// The keys of a store, in its order. There is at least one.
+/// The keys of a store, in store order. Never empty.
 #[derive(Debug)]
 pub(crate) struct Identity(Vec<Arc<CertifiedKey>>);
 
@@ -24,7 +24,7 @@ impl Identity {
     }
 }
 
-/// The first key whose signatures the peer understands.
+/// Returns the first key with a signature scheme that the peer supports.
 fn first_for<'a>(
     schemes: &[SignatureScheme],
     mut entries: impl Iterator<Item = &'a Arc<CertifiedKey>>,
@@ -39,7 +39,8 @@ impl ResolvesServerCert for Identity {
 }
 
 impl ResolvesClientCert for Identity {
-    /// As Java: a client without a certificate of the authorities that a server names shows none.
+    /// As in Java, a client presents no certificate unless it has one from a CA that the server
+    /// lists.
     fn resolve(
         &self,
         authorities: &[&[u8]],
@@ -66,8 +67,8 @@ fn certified(entry: &KeyEntry, provider: &CryptoProvider) -> Result<CertifiedKey
     let own = entry.chain.first().ok_or_else(|| refused("it has no certificate"))?;
     let key = signing_key(&entry.key, own, provider).ok_or_else(|| {
         refused(
-            "its kind is not supported; hint: RSA keys of 2048 to 4096 bits, EC keys of secp256r1 and secp384r1, and \
-             Ed25519 are",
+            "its type is not supported; hint: use an RSA key of 2048 to 4096 bits, an EC key \
+             on secp256r1 or secp384r1, or an Ed25519 key",
         )
     })?;
     let certified = Details::read(own.der()).map(|details| details.public_key);

@@ -1,7 +1,7 @@
-//! Chains from a peer's certificate to a trusted one, for certificates that webpki always refuses: of version
-//! 1, as `openssl x509 -req` writes them, and those of an authority that runs a server itself.
+//! Path validation for peer certificates that webpki always rejects: version 1 certificates, which
+//! `openssl x509 -req` creates, and CA certificates that are used directly by a server.
 //!
-//! All authorities of the chain must be valid. One with constraints of names is not followed.
+//! Every intermediate CA in the chain must be valid. A CA with name constraints is never accepted.
 
 use ottla_security::certificate::Details;
 use rustls::CertificateError;
@@ -10,10 +10,11 @@ use webpki::RawPublicKeyEntity;
 
 use crate::trust::{algorithms, check_time, may_issue};
 
-/// Most signatures that are verified for one peer, which chooses the certificates.
+/// Maximum signature verifications per peer. The limit is needed because the peer chooses the
+/// certificates.
 const SIGNATURES_MAX: usize = 32;
 
-/// Most authorities between a peer's certificate and a trusted one.
+/// Maximum number of intermediate CAs.
 const AUTHORITIES_MAX: u32 = 6;
 
 /// The search for an issuer.
@@ -36,7 +37,7 @@ impl<'a> Search<'a> {
         Self { trusted: read(trusted), sent: read(sent), now, signatures_left: SIGNATURES_MAX }
     }
 
-    /// Looks for a trusted issuer, or one that has a trusted issuer itself.
+    /// Searches for a chain from `own` to a trusted certificate.
     pub(crate) fn find_issuer(mut self, own: &Details<'_>) -> Result<(), CertificateError> {
         match own.is_understood() {
             true if self.has_issuer(own, 0) => Ok(()),
@@ -45,7 +46,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// `below` counts the authorities between `certificate` and the peer's own.
+    /// Returns whether `certificate` chains to a trusted certificate. `below` counts the
+    /// intermediate CAs on the path so far.
     fn has_issuer(&mut self, certificate: &Details<'_>, below: u32) -> bool {
         for place in 0..self.trusted.len() {
             let issuer = self.trusted[place];

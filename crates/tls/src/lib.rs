@@ -1,19 +1,23 @@
-//! TLS by Kafka's settings (`ssl.…`), for servers and clients.
+//! TLS for servers and clients, configured with Kafka's `ssl.*` settings.
 //!
-//! rustls speaks TLS. This crate gives it keys, trusted certificates and rules, so that what works with Java's TLS
-//! works here: the same stores, the same names of protocols and ciphers, the same certificates.
+//! rustls implements the protocol. This crate supplies it with keys, trusted certificates and
+//! validation rules, so that a Java configuration works unchanged, with the same stores, protocol
+//! and cipher names, and certificates.
 //!
 //! # Layout
-//! - `server`, `client`: both ends, with the reload of their stores
-//! - [`session`]: records after a server's handshake, encrypted in place; `opening`: that handshake
-//! - `settings`: protocols, ciphers and the demands on a peer
-//! - `stores`: reading key stores and trust stores, and noticing that they have changed
-//! - `identity`: own keys with their certificates
-//! - `trust`: validates a peer's certificate; `issuers`: certificates that webpki refuses and Java accepts
-//! - `verifier`: rustls's questions to `trust`
-//! - `trial`: a handshake in memory
-//! - `error`: mistakes in settings; `failure`: handshakes that failed, in words for people
-//! - `disabled`: the client's types in a build without the Cargo feature `tls`
+//! - `server`, `client`: the two sides, including store reloading
+//! - [`session`]: in-place record encryption after a server handshake
+//! - `opening`: the handshake for such a session
+//! - `settings`: protocols, cipher suites and peer verification settings
+//! - `stores`: loads key stores and trust stores, and detects changes
+//! - `identity`: local keys and certificates
+//! - `trust`: validates a peer's certificate
+//! - `issuers`: validates certificates that webpki rejects but Java accepts
+//! - `verifier`: adapts `trust` to rustls
+//! - `trial`: an in-memory handshake
+//! - `error`: configuration errors
+//! - `failure`: messages for failed handshakes
+//! - `disabled`: stub client types for builds without the Cargo feature `tls`
 
 #[cfg(feature = "tls")]
 mod client;
@@ -60,5 +64,5 @@ pub use session::Session;
 #[cfg(feature = "tls")]
 pub use tokio_rustls::{client::TlsStream as ClientStream, server::TlsStream as ServerStream};
 
-/// Looks up a setting by its key. For a listener, its own key (`listener.name.x.…`) takes precedence.
+/// Looks up a setting by name. For a listener, the `listener.name.x.*` override takes precedence.
 pub type Settings<'a> = &'a (dyn Fn(&str) -> Option<String> + 'a);

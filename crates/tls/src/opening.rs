@@ -1,4 +1,4 @@
-//! The handshake of a server whose records go through [`Session`].
+//! The server handshake for connections whose records are handled by [`Session`].
 
 use std::io;
 
@@ -11,7 +11,8 @@ use crate::failure::TlsFailure;
 use crate::server::{ServerTls, say_farewell};
 use crate::session::{RECORD_MAX, Session, record_end};
 
-/// Bytes that may arrive before a handshake is complete. rustls takes no longer messages than half of it.
+/// Maximum bytes buffered during a handshake. This is twice the largest message that rustls
+/// accepts.
 const ARRIVED_MAX: usize = 128 << 10;
 
 /// The next step of a handshake.
@@ -23,11 +24,12 @@ enum Step {
 }
 
 impl ServerTls {
-    /// Does the handshake with a client, as [`accept`](Self::accept) does, for a caller that carries the records itself.
-    /// Returns the session, and the bytes that have arrived after the handshake.
+    /// Performs the handshake like [`accept`](Self::accept), for a caller that does its own record
+    /// I/O. Returns the session and any bytes received after the handshake.
     ///
     /// # Errors
-    /// The client went away, or TLS refused it ([`TlsFailure::of`]). The client has then got an alert with the reason.
+    /// Fails if the connection is lost or the handshake is rejected (see [`TlsFailure::of`]). A
+    /// rejected client is sent an alert with the reason.
     pub async fn open<S>(&self, stream: &mut S) -> io::Result<(Session, Vec<u8>)>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -35,7 +37,8 @@ impl ServerTls {
         let refused = |error| io::Error::new(io::ErrorKind::InvalidData, TlsFailure::new(error));
         let mut connection = UnbufferedServerConnection::new(self.config()).map_err(refused)?;
         let (mut arrived, mut leaving) = (Vec::new(), Vec::new());
-        // rustls sees one record at a time: those behind the handshake are not its business.
+        // Pass rustls one record at a time, so that it never consumes records that follow the
+        // handshake.
         let mut shown = 0;
         loop {
             let UnbufferedStatus { discard, state } =
@@ -66,13 +69,13 @@ impl ServerTls {
                 }
                 Step::Read => shown = next_record(stream, &mut arrived, shown).await?,
                 Step::Refuse(error) => {
-                    // The alert with the reason. rustls must not be called again after it.
+                    // Encode the alert. rustls must not be called again afterward.
                     if let Ok(ConnectionState::EncodeTlsData(mut record)) =
                         connection.process_tls_records(&mut arrived[..shown]).state
                     {
                         append(&mut record, &mut leaving)?;
                     }
-                    // It may have gone without waiting for it.
+                    // The client may have disconnected without waiting for the alert.
                     if stream.write_all(&leaving).await.is_ok() {
                         say_farewell(stream).await;
                     }
@@ -94,7 +97,7 @@ fn append(
     Ok(())
 }
 
-/// Waits for the record behind the first `shown` bytes, and returns its end.
+/// Reads the record that follows the first `shown` bytes, and returns its end position.
 async fn next_record(
     stream: &mut (impl AsyncRead + Unpin),
     arrived: &mut Vec<u8>,
@@ -105,7 +108,7 @@ async fn next_record(
             return Ok(shown + length);
         }
         if arrived.len() >= ARRIVED_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a handshake without end"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the handshake is too large"));
         }
         if stream.read_buf(arrived).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

@@ -1,4 +1,4 @@
-//! The server's end.
+//! The server side of TLS.
 
 use std::io;
 use std::sync::Arc;
@@ -22,11 +22,11 @@ use crate::stores::Stores;
 use crate::trust::Trust;
 use crate::verifier::ClientVerifier;
 
-/// Limits on bytes that are read from a refused peer until it has received the reason.
+/// Limits on draining input from a rejected peer while the alert is delivered.
 const FAREWELL_BYTES_MAX: usize = 64 << 10;
 const FAREWELL_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// TLS for the connections of a listener. Clones share what [`reload`](Self::reload) changes.
+/// TLS for a listener's connections. [`reload`](Self::reload) affects all clones.
 #[derive(Clone, Debug)]
 pub struct ServerTls {
     state: Arc<ArcSwap<State>>,
@@ -70,9 +70,10 @@ impl State {
             }
         };
         let mut config = builder.with_cert_resolver(Arc::new(identity));
-        // As Java's servers do: clients in Java ask for the slowest cipher first.
+        // Use the server's cipher order, as Java servers do. Java clients list the slowest cipher
+        // first.
         config.ignore_client_order = true;
-        // For sessions, which encrypt themselves.
+        // `Session` needs the keys to do its own encryption.
         config.enable_secret_extraction = true;
         Ok(Self { acceptor: Arc::new(config).into(), stores: Arc::new(stores), rules })
     }
@@ -86,16 +87,16 @@ impl State {
 }
 
 impl ServerTls {
-    /// Reads the settings of a listener, and its stores.
+    /// Loads a listener's settings and stores.
     ///
     /// # Errors
-    /// A setting is wrong or not supported, or a store can't be read.
+    /// Fails if a setting is invalid or unsupported, or if a store cannot be read.
     pub fn load(settings: Settings<'_>) -> Result<Self, TlsError> {
         let state = Arc::new(ArcSwap::from_pointee(State::load(settings)?));
         Ok(Self { state, alpn_protocols: Vec::new() })
     }
 
-    /// Offers protocols to clients that choose one by TLS (ALPN), such as `h2`, the preferred one first.
+    /// Sets the ALPN protocols, such as `h2`, in order of preference.
     #[must_use]
     pub fn with_alpn(self, protocols: &[&[u8]]) -> Self {
         let alpn_protocols: Vec<Vec<u8>> =
@@ -104,20 +105,22 @@ impl ServerTls {
         Self { state: Arc::new(ArcSwap::from_pointee(state)), alpn_protocols }
     }
 
-    /// Reads settings and stores again, for new connections. An error leaves all as it was.
+    /// Reloads the settings and stores for new connections. On failure, the previous configuration
+    /// stays in effect.
     ///
     /// # Errors
-    /// As [`load`](Self::load); or the new certificate has another subject or fewer names than the old one, unless
-    /// `ssl.allow.dn.changes` and `ssl.allow.san.changes` allow it.
+    /// Same as [`load`](Self::load). Also fails if the new certificate changes the subject or drops
+    /// an alternative name, unless `ssl.allow.dn.changes` or `ssl.allow.san.changes` allows that
+    /// change.
     pub fn reload(&self, settings: Settings<'_>) -> Result<(), TlsError> {
         self.state.store(Arc::new(self.replacement(settings)?));
         Ok(())
     }
 
-    /// Does what [`reload`](Self::reload) does, but leaves all as it was.
+    /// Checks that [`reload`](Self::reload) would succeed, without applying it.
     ///
     /// # Errors
-    /// As [`reload`](Self::reload).
+    /// Same as [`reload`](Self::reload).
     pub fn check(&self, settings: Settings<'_>) -> Result<(), TlsError> {
         self.replacement(settings).map(|_| ())
     }
@@ -136,13 +139,14 @@ impl ServerTls {
         Arc::clone(self.state.load().acceptor.config())
     }
 
-    /// Returns true if a store's file is another one than when it was read.
+    /// Returns whether a store file has changed since it was loaded.
     #[must_use]
     pub fn has_changed_files(&self) -> bool {
         self.state.load().stores.have_changed()
     }
 
-    /// The time at which the first of the server's own certificates expires, in seconds since the Unix epoch.
+    /// Returns the earliest expiration time of the server's leaf certificates, in seconds since the
+    /// Unix epoch.
     #[must_use]
     pub fn expires_at_s(&self) -> Option<i64> {
         let state = self.state.load();
@@ -152,10 +156,11 @@ impl ServerTls {
             .min()
     }
 
-    /// Does the handshake with a client. The caller sets the time limit.
+    /// Performs the handshake with a client. The caller must apply a timeout.
     ///
     /// # Errors
-    /// The client went away, or TLS refused it ([`TlsFailure::of`]). The client has then got an alert with the reason.
+    /// Fails if the connection is lost or the handshake is rejected (see [`TlsFailure::of`]). A
+    /// rejected client is sent an alert with the reason.
     pub async fn accept<S>(&self, stream: S) -> io::Result<ServerStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -172,19 +177,21 @@ impl ServerTls {
         }
     }
 
-    /// The principal of a connection, by the certificate of its client; `User:ANONYMOUS` without one.
+    /// Returns the principal from the client certificate, or `User:ANONYMOUS` if there is no
+    /// certificate.
     ///
     /// # Errors
-    /// No rule of `ssl.principal.mapping.rules` matches; the connection is to be closed.
+    /// Fails if no rule in `ssl.principal.mapping.rules` matches. The caller must then close the
+    /// connection.
     pub fn principal<S>(&self, stream: &ServerStream<S>) -> Result<Principal, TlsError> {
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
         self.principal_by(certificates.first().map(|own| own.as_ref()))
     }
 
-    /// As [`principal`](Self::principal), for a session.
+    /// Like [`principal`](Self::principal), but for a `Session`.
     ///
     /// # Errors
-    /// As [`principal`](Self::principal).
+    /// Same as [`principal`](Self::principal).
     pub fn principal_of(&self, session: &Session) -> Result<Principal, TlsError> {
         self.principal_by(session.certificate())
     }
@@ -198,9 +205,10 @@ impl ServerTls {
     }
 }
 
-/// Closes a connection so that its peer can read the alert: with unread bytes the system would reset it.
+/// Closes a connection gracefully, so that the peer can read the alert. Closing with unread input
+/// would cause a TCP reset.
 pub(crate) async fn say_farewell<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) {
-    // It may be gone already.
+    // The peer may already have disconnected.
     let _ = tokio::time::timeout(FAREWELL_TIME_MAX, read_to_end(stream)).await;
 }
 

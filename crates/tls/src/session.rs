@@ -1,7 +1,13 @@
-//! Sessions after their handshake: records, encrypted and decrypted where they lie.
+//! The TLS record layer after the handshake, with in-place encryption and decryption.
 //!
-//! rustls does the handshake and hands over the keys, as it does for kernels that encrypt themselves. Its own buffers would
-//! have each byte copied twice more. The rest is here: RFC 8446, 5.2 and 4.6.3, for TLS 1.3; RFC 5246, 6.2.3.3, for TLS 1.2.
+//! rustls performs the handshake and exports the keys through its kernel TLS interface. Using
+//! rustls's own buffers would add two copies of every byte. This module implements the rest: RFC
+//! 8446 sections 5.2 and 4.6.3 for TLS 1.3, and RFC 5246 section 6.2.3.3 for TLS 1.2.
+//!
+//! Each direction has its own key and sequence number. An outgoing nonce is the IV XORed with the
+//! sequence number, so it never repeats under one key. When the write key reaches its record limit,
+//! or the peer requests an update, `Session::seal_own` sends a KeyUpdate and switches keys. TLS 1.2
+//! has no key update, so the session fails at that limit.
 
 use std::ops::Range;
 
@@ -17,30 +23,31 @@ use rustls::{
 
 use crate::failure::TlsFailure;
 
-/// Data in one record at most.
+/// Maximum plaintext bytes per record.
 pub const PLAINTEXT_MAX: usize = 1 << 14;
 
-/// Bytes of a record beside its data at most: header, nonce, type and tag.
+/// Maximum overhead bytes per record: header, nonce, content type and tag.
 pub const RECORD_EXTRA_MAX: usize = HEADER + EXPLICIT_NONCE + 1 + TAG;
 
 const HEADER: usize = 5;
 const EXPLICIT_NONCE: usize = 8;
 const TAG: usize = 16;
 
-/// The longest record behind its header; TLS 1.2 allows the most.
+/// Maximum record size excluding the header. This is the TLS 1.2 limit, which is the larger.
 const BODY_MAX: usize = PLAINTEXT_MAX + 2048;
 
-/// The longest record.
+/// Maximum record size in bytes.
 pub const RECORD_MAX: usize = HEADER + BODY_MAX;
 
-/// Records under one key. AES in this mode is safe for twice as many.
+/// Maximum records per key. AES-GCM is safe for twice as many.
 const RECORDS_MAX: u64 = 1 << 23;
 
 const ALERT: u8 = 21;
 const HANDSHAKE: u8 = 22;
 const DATA: u8 = 23;
 
-/// The end of the record at the front of `bytes`, once it has arrived whole. What is no record ends with the bytes.
+/// Returns the end of the first record in `bytes`, or `None` if it is incomplete. If the header is
+/// invalid, all of `bytes` is treated as the record.
 pub(crate) fn record_end(bytes: &[u8]) -> Option<usize> {
     let header = bytes.first_chunk::<HEADER>()?;
     let body = usize::from(u16::from_be_bytes([header[3], header[4]]));
@@ -50,12 +57,12 @@ pub(crate) fn record_end(bytes: &[u8]) -> Option<usize> {
     Some(HEADER + body).filter(|end| *end <= bytes.len())
 }
 
-/// An open session of a server.
+/// An established server-side TLS session.
 pub struct Session {
     reading: Keys,
     writing: Keys,
     kernel: KernelConnection<ServerConnectionData>,
-    /// The next record announces new keys.
+    /// Whether the next outgoing record must be a KeyUpdate.
     owes_new_keys: bool,
     certificate: Option<Vec<u8>>,
 }
@@ -63,9 +70,9 @@ pub struct Session {
 /// Contents of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// Data, at this place.
+    /// Application data in this byte range.
     Data(Range<usize>),
-    /// A message of the session itself, which is done with.
+    /// A TLS control message that has already been handled.
     Own,
     /// The peer has ended the session.
     End,
@@ -78,7 +85,7 @@ impl std::fmt::Debug for Session {
 }
 
 impl Session {
-    /// Takes over after a handshake.
+    /// Takes over the connection after the handshake.
     pub(crate) fn new(connection: UnbufferedServerConnection) -> Result<Self, Error> {
         let certificate = connection.peer_certificates().and_then(|chain| chain.first());
         let certificate = certificate.map(|own| own.to_vec());
@@ -94,16 +101,16 @@ impl Session {
         })
     }
 
-    /// The certificate that the client has shown, in DER.
+    /// Returns the client's DER-encoded certificate, if it presented one.
     pub(crate) fn certificate(&self) -> Option<&[u8]> {
         self.certificate.as_deref()
     }
 
-    /// Decrypts the record at the front of `bytes` in place. Returns its length and what it holds; `None` until it has
-    /// arrived whole.
+    /// Decrypts the first record in `bytes` in place. Returns its length and content, or `None` if
+    /// it is incomplete.
     ///
     /// # Errors
-    /// The peer has sent something else, or the reason why it ends the session.
+    /// Fails if the record is invalid or is a fatal alert.
     pub fn open(&mut self, bytes: &mut [u8]) -> Result<Option<(usize, Content)>, TlsFailure> {
         let Some(end) = record_end(bytes) else { return Ok(None) };
         let content = self.open_record(&mut bytes[..end]).map_err(TlsFailure::new)?;
@@ -118,7 +125,7 @@ impl Session {
             (ALERT, [_, 0]) => Ok(Content::End),
             (ALERT, [_, 90]) => Ok(Content::Own),
             (ALERT, [_, code]) => Err(Error::AlertReceived(AlertDescription::from(*code))),
-            // The peer has new keys, and may want us to have some too.
+            // A KeyUpdate: the peer has switched keys and may ask us to do the same.
             (HANDSHAKE, [24, 0, 0, 1, wish @ (0 | 1)]) if self.reading.format == Format::Tls13 => {
                 self.owes_new_keys |= *wish == 1;
                 let secrets = self.kernel.update_rx_secret()?;
@@ -129,17 +136,17 @@ impl Session {
         }
     }
 
-    /// Returns true if the session itself has something to say.
+    /// Returns whether a control message must be sent before more data.
     #[must_use]
     pub fn has_own(&self) -> bool {
         self.owes_new_keys || self.writing.next >= RECORDS_MAX
     }
 
-    /// Writes into `room` what the session itself has to say before the next data, and returns its length: none most of the
-    /// time, and never more than [`RECORD_EXTRA_MAX`] and 5 bytes.
+    /// Writes any pending control message into `room`, to be sent before the next data. Returns its
+    /// length, which is usually zero and at most [`RECORD_EXTRA_MAX`] plus 5 bytes.
     ///
     /// # Errors
-    /// The keys are worn out, and TLS 1.2 has no others.
+    /// Fails if the key has reached its record limit in TLS 1.2, which cannot update keys.
     pub fn seal_own(&mut self, room: &mut [u8]) -> Result<usize, TlsFailure> {
         if !self.has_own() {
             return Ok(0);
@@ -155,25 +162,26 @@ impl Session {
         sealed.map_err(TlsFailure::new)
     }
 
-    /// The place in a record at which its data begins.
+    /// Returns the offset of the plaintext within a record.
     #[must_use]
     pub fn lead(&self) -> usize {
         self.writing.lead()
     }
 
-    /// Makes a record around the `length` bytes of data that lie in `room` from [`lead`](Self::lead) on, and returns its
-    /// length. The room for it is [`RECORD_EXTRA_MAX`] bytes longer than the data.
+    /// Encrypts the `length` bytes at offset [`lead`](Self::lead) of `room` into a record in place,
+    /// and returns the record's length. `room` must be [`RECORD_EXTRA_MAX`] bytes longer than the
+    /// data.
     ///
     /// # Errors
-    /// The data is too long for a record.
+    /// Fails if the data is too long for one record.
     pub fn seal(&mut self, length: usize, room: &mut [u8]) -> Result<usize, TlsFailure> {
         self.writing.seal(DATA, length, room).map_err(TlsFailure::new)
     }
 
-    /// Makes the last record, which ends the session, and returns its length.
+    /// Writes the `close_notify` record that ends the session, and returns its length.
     ///
     /// # Errors
-    /// There is no room for it.
+    /// Fails if `room` is too small.
     pub fn seal_end(&mut self, room: &mut [u8]) -> Result<usize, TlsFailure> {
         let begin = self.writing.lead();
         room[begin..begin + 2].copy_from_slice(&[1, 0]);
@@ -181,17 +189,17 @@ impl Session {
     }
 }
 
-/// The look of records.
+/// The record format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
     Tls13,
-    /// TLS 1.2 with AES: each record has a part of its nonce.
+    /// TLS 1.2 with AES, where each record carries part of its nonce.
     ExplicitNonce,
     /// TLS 1.2 with ChaCha20.
     ImplicitNonce,
 }
 
-/// The key of one direction, and the number of its next record.
+/// The key and next sequence number for one direction.
 struct Keys {
     key: LessSafeKey,
     iv: [u8; 12],
@@ -214,9 +222,9 @@ impl Keys {
             ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => {
                 (&CHACHA20_POLY1305, key, iv, Format::ImplicitNonce)
             }
-            _ => return Err(Error::General("a cipher suite without keys".to_owned())),
+            _ => return Err(Error::General("unsupported cipher suite".to_owned())),
         };
-        let wrong = |_| Error::General("a key of another length".to_owned());
+        let wrong = |_| Error::General("invalid key length".to_owned());
         let key = UnboundKey::new(algorithm, key.as_ref()).map_err(wrong)?;
         let mut own_iv = [0; 12];
         own_iv.copy_from_slice(iv.as_ref());
@@ -228,7 +236,7 @@ impl Keys {
         HEADER + if self.format == Format::ExplicitNonce { EXPLICIT_NONCE } else { 0 }
     }
 
-    /// The nonce of the next record.
+    /// Returns the nonce of the next record.
     fn nonce(&self) -> [u8; 12] {
         let mut nonce = self.iv;
         for (byte, number) in nonce[4..].iter_mut().zip(self.next.to_be_bytes()) {
@@ -237,7 +245,8 @@ impl Keys {
         nonce
     }
 
-    /// Bytes that the tag of a record covers beside its data: its header; in TLS 1.2 its number, type and the data's length.
+    /// Returns the additional authenticated data and its length. In TLS 1.3 this is the record
+    /// header. In TLS 1.2 it is the sequence number, type, version and plaintext length.
     fn covered(&self, kind: u8, length: usize) -> ([u8; 13], usize) {
         let mut covered = [0; 13];
         let [high, low] = (length as u16).to_be_bytes();
@@ -278,7 +287,7 @@ impl Keys {
         Ok(end + TAG)
     }
 
-    /// Decrypts a whole record, and returns its type and the place of its contents.
+    /// Decrypts a complete record, and returns its content type and plaintext range.
     fn open(&mut self, record: &mut [u8]) -> Result<(u8, Range<usize>), Error> {
         let begin = self.lead();
         let kind = *record.first().ok_or(Error::DecryptError)?;
@@ -299,7 +308,7 @@ impl Keys {
         self.next += 1;
         let (kind, length) = match is_tls13 {
             false => (kind, opened.len()),
-            // The type comes behind the data, and zeros can follow it.
+            // The content type follows the data, and may be followed by zero padding.
             true => {
                 let last = opened.iter().rposition(|byte| *byte != 0);
                 let last = last.ok_or(PeerMisbehaved::IllegalTlsInnerPlaintext)?;

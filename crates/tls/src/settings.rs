@@ -1,4 +1,4 @@
-//! Protocols, ciphers and the demands on a peer, by the names that Java has for them.
+//! Settings for protocols, cipher suites and peer verification, using Java's names.
 
 use std::sync::Arc;
 
@@ -13,11 +13,11 @@ use crate::error::TlsError;
 const PROTOCOLS: [(&str, &SupportedProtocolVersion); 2] =
     [("TLSv1.2", &TLS12), ("TLSv1.3", &TLS13)];
 
-/// The names of `ssl.protocol` that Java knows. Both ends choose the newest version that they have enabled, so they
-/// make no difference.
+/// The `ssl.protocol` values that Java accepts. They have no effect, because the handshake selects
+/// the newest version that both sides have enabled.
 const CONTEXTS: [&str; 7] = ["TLS", "TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "SSL", "SSLv3"];
 
-/// Kafka's own class for connections with TLS, of which this crate is the counterpart.
+/// Kafka's default SSL engine factory, which this crate replaces.
 const OWN_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
 
 /// `ssl.client.auth`
@@ -36,7 +36,7 @@ fn invalid(key: &'static str, value: &str, reason: impl Into<String>) -> TlsErro
     TlsError::Invalid { key, value: value.to_owned(), reason: reason.into() }
 }
 
-/// `ssl.enabled.protocols`, after a look at the settings that name classes and contexts of Java.
+/// Parses `ssl.enabled.protocols`, after validating `ssl.engine.factory.class` and `ssl.protocol`.
 pub(crate) fn protocols(
     settings: Settings<'_>,
 ) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
@@ -54,7 +54,7 @@ pub(crate) fn protocols(
     for name in list(&enabled) {
         let known = PROTOCOLS.iter().find(|(known, _)| *known == name);
         let (_, version) = known.ok_or_else(|| {
-            let reason = format!("{name} is not supported; hint: TLSv1.2 and TLSv1.3 are");
+            let reason = format!("{name} is not supported; hint: TLSv1.2 and TLSv1.3 are supported");
             invalid("ssl.enabled.protocols", &enabled, reason)
         })?;
         versions.push(*version);
@@ -65,12 +65,12 @@ pub(crate) fn protocols(
     Ok(versions)
 }
 
-/// Cryptography by ring, with the ciphers of `ssl.cipher.suites`.
+/// Returns the ring crypto provider, restricted to `ssl.cipher.suites`.
 pub(crate) fn provider(settings: Settings<'_>) -> Result<Arc<CryptoProvider>, TlsError> {
-    // Its successor brings a second library for cryptography.
+    // The replacement would pull in a second cryptography library.
     #[allow(deprecated)]
     let mut provider = rustls::crypto::ring::default_provider();
-    // Java's order. The others cost several times the processor time.
+    // This is Java's order. The other groups take several times as much CPU time.
     provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
     let wanted = settings("ssl.cipher.suites").unwrap_or_default();
     let mut suites = Vec::new();
@@ -78,25 +78,25 @@ pub(crate) fn provider(settings: Settings<'_>) -> Result<Arc<CryptoProvider>, Tl
         let known = ALL_CIPHER_SUITES.iter().find(|suite| java_name(suite) == name);
         suites.push(*known.ok_or_else(|| {
             let names: Vec<String> = ALL_CIPHER_SUITES.iter().map(java_name).collect();
-            let reason = format!("{name} is not supported; hint: {} are", names.join(", "));
+            let reason = format!("{name} is not supported; hint: use one of {}", names.join(", "));
             invalid("ssl.cipher.suites", &wanted, reason)
         })?);
     }
     if suites.is_empty() {
         suites = ALL_CIPHER_SUITES.to_vec();
-        // Keys of 128 bits first: they are as good, and a quarter faster.
+        // Prefer 128-bit keys, which are just as adequate and 25% faster.
         suites.sort_by_key(|suite| !java_name(suite).contains("AES_128_GCM"));
     }
     provider.cipher_suites = suites;
     Ok(Arc::new(provider))
 }
 
-/// The name that Java and IANA have for a cipher suite.
+/// Returns the Java and IANA name of a cipher suite.
 fn java_name(suite: &rustls::SupportedCipherSuite) -> String {
     format!("{:?}", suite.suite()).replace("TLS13_", "TLS_")
 }
 
-/// `ssl.client.auth`
+/// Parses `ssl.client.auth`.
 pub(crate) fn client_auth(settings: Settings<'_>) -> Result<ClientAuth, TlsError> {
     const KEY: &str = "ssl.client.auth";
     let value = settings(KEY).unwrap_or_else(|| "none".to_owned());
@@ -108,7 +108,7 @@ pub(crate) fn client_auth(settings: Settings<'_>) -> Result<ClientAuth, TlsError
     }
 }
 
-/// `ssl.endpoint.identification.algorithm`: whether a server's certificate must name its host.
+/// Returns whether `ssl.endpoint.identification.algorithm` enables host name verification.
 pub(crate) fn checks_host_names(settings: Settings<'_>) -> Result<bool, TlsError> {
     const KEY: &str = "ssl.endpoint.identification.algorithm";
     match settings(KEY) {
@@ -116,13 +116,13 @@ pub(crate) fn checks_host_names(settings: Settings<'_>) -> Result<bool, TlsError
         Some(value) if value.trim().is_empty() => Ok(false),
         Some(value) if value.trim().eq_ignore_ascii_case("https") => Ok(true),
         Some(value) => {
-            let reason = format!("Unknown identification algorithm: {value}; hint: https, or none");
+            let reason = format!("Unknown identification algorithm: {value}; hint: use https or an empty value");
             Err(invalid(KEY, &value, reason))
         }
     }
 }
 
-/// A setting that is `true` or `false`, the default.
+/// Parses a boolean setting that defaults to `false`.
 pub(crate) fn flag(settings: Settings<'_>, key: &'static str) -> Result<bool, TlsError> {
     let Some(value) = settings(key) else { return Ok(false) };
     match value.trim().to_ascii_lowercase().as_str() {

@@ -1,4 +1,4 @@
-//! Key stores and trust stores in files: reading them, and noticing that they have changed.
+//! Loads key store and trust store files, and detects when they change.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -27,7 +27,7 @@ struct File {
 struct State {
     len: u64,
     modified: Option<SystemTime>,
-    /// Differs once a file was replaced by another one of the same age and size.
+    /// Detects a replacement file that has the same modification time and size.
     inode: u64,
 }
 
@@ -38,7 +38,8 @@ impl Stores {
         let mut read = |what, location: &Option<String>, kind: &Option<String>| {
             let Some(location) = location else { return Ok(None) };
             let path = PathBuf::from(location);
-            // The state goes first: a file that changes meanwhile is read again later.
+            // Capture the state before reading, so that a concurrent change triggers another
+            // reload.
             files.push(File { state: state(&path), path: path.clone() });
             fs::read(&path).map(Some).map_err(|error| StoreError::Load {
                 what,
@@ -59,7 +60,8 @@ impl Stores {
         })
     }
 
-    /// Returns true if a file is another one than when it was read. One that is absent may be about to be replaced.
+    /// Returns whether a file has changed since it was loaded. A missing file is ignored, because
+    /// it may be in the middle of being replaced.
     pub(crate) fn have_changed(&self) -> bool {
         self.files.iter().any(|file| {
             let state = state(&file.path);
@@ -72,7 +74,7 @@ fn reason(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::NotFound => "the file does not exist".to_owned(),
         io::ErrorKind::PermissionDenied => {
-            "the file may not be read by the user that runs this process".to_owned()
+            "the file is not readable by the user that runs this process".to_owned()
         }
         _ => error.to_string(),
     }
@@ -93,7 +95,8 @@ fn warn_of_readers(path: &Path) {
     use std::os::unix::fs::PermissionsExt;
     use std::sync::Mutex;
     const READABLE_BY_ALL: u32 = 0o004;
-    /// Several listeners may have one store, and it is read again and again.
+    /// Paths that have been warned about. Listeners may share a store, and stores are reloaded
+    /// repeatedly.
     static TOLD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
     let mode = fs::metadata(path).map_or(0, |metadata| metadata.permissions().mode());
     if mode & READABLE_BY_ALL != 0 && TOLD.lock().is_ok_and(|mut told| told.insert(path.to_owned()))

@@ -1,4 +1,4 @@
-//! Both ends in one process, with certificates that are right, and wrong in each way.
+//! In-process handshake tests with valid certificates and each kind of invalid certificate.
 
 use std::io;
 
@@ -9,7 +9,7 @@ use super::*;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
-/// A look-up in pairs of keys and values.
+/// Builds a settings lookup from name and value pairs.
 fn settings<'a>(pairs: &'a [(&str, &str)]) -> impl Fn(&str) -> Option<String> + 'a {
     move |key: &str| {
         pairs.iter().find(|(known, _)| *known == key).map(|(_, value)| (*value).to_owned())
@@ -20,7 +20,7 @@ fn fixture(name: &str) -> String {
     format!("{FIXTURES}/{name}")
 }
 
-/// A server that shows the certificate in `file`, with further settings.
+/// Returns a server that presents the certificate in `file`, with additional settings.
 fn server(file: &str, further: &[(&str, &str)]) -> ServerTls {
     let location = fixture(file);
     let mut pairs = vec![("ssl.keystore.location", location.as_str())];
@@ -29,7 +29,7 @@ fn server(file: &str, further: &[(&str, &str)]) -> ServerTls {
     ServerTls::load(&settings(&pairs)).expect("valid settings")
 }
 
-/// A client that trusts the certificates in `file`, with further settings.
+/// Returns a client that trusts the certificates in `file`, with additional settings.
 fn client(file: &str, further: &[(&str, &str)]) -> ClientTls {
     let location = fixture(file);
     let mut pairs = vec![("ssl.truststore.location", location.as_str())];
@@ -49,7 +49,8 @@ fn told(error: io::Error) -> String {
     TlsFailure::of(&error).map_or_else(|| format!("io: {error}"), |failure| failure.to_string())
 }
 
-/// A handshake and one byte for the client. Returns the client's principal, and the outcome on its side.
+/// Performs a handshake and sends the client one byte. Returns the client's principal and the
+/// client-side result.
 async fn meet(
     server: &ServerTls,
     client: &ClientTls,
@@ -76,7 +77,7 @@ const BOTH: [(&str, &str); 2] =
 
 #[tokio::test]
 async fn certificates_that_java_takes_are_taken() {
-    // the server's certificate, what its client trusts
+    // server certificate, client trust store
     let cases = [
         ("server.pem", "root.pem"),
         ("below-authority.pem", "root.pem"),
@@ -162,13 +163,14 @@ async fn unverified_clients_take_any_certificate() {
 async fn clients_are_known_by_their_certificates() {
     let anonymous = || Ok(Principal::anonymous());
     let alice = || Ok(Principal::user("CN=alice,O=Ottla"));
-    // ssl.client.auth, the client's key, its principal or the reason of the refusal
+    // ssl.client.auth, client key, expected principal or error
     let cases: [(&str, Option<&str>, Result<Principal, &str>); 9] = [
         ("none", Some("client.pem"), anonymous()),
         ("requested", None, anonymous()),
         ("requested", Some("client.pem"), alice()),
         ("requested", Some("expired.pem"), Err("has expired")),
-        // As in Java: the server has named its authorities, and this is from none of them.
+        // As in Java, the client sends no certificate, because its issuer is not among the CAs that
+        // the server lists.
         ("requested", Some("foreign.pem"), anonymous()),
         ("required", Some("client.pem"), alice()),
         ("required", None, Err("has shown no certificate")),
@@ -301,7 +303,7 @@ async fn reloads_count_for_new_connections_and_keep_the_names() {
     let path = folder.path().join("server.pem");
     let location = path.to_str().expect("UTF-8");
     let place = |file: &str| {
-        // As tools replace certificates: a new file takes the place of the old one.
+        // Replace the file by renaming, as certificate tools do.
         let new = folder.path().join("new");
         std::fs::copy(fixture(file), &new).expect("a copy");
         std::fs::rename(new, &path).expect("a new file");
@@ -312,7 +314,7 @@ async fn reloads_count_for_new_connections_and_keep_the_names() {
     assert!(!server.has_changed_files());
     let client = client("root.pem", &[]);
 
-    // The same subject from another authority.
+    // The same subject from a different CA.
     place("below-authority.pem");
     server.check(&settings(&pairs)).expect("the same names");
     assert!(server.has_changed_files());

@@ -1,4 +1,5 @@
-//! A handshake in memory: checks before any connection that both ends would accept each other.
+//! An in-memory handshake that checks in advance whether a client and server would accept each
+//! other.
 
 use std::io;
 
@@ -10,10 +11,11 @@ use crate::failure::TlsFailure;
 use crate::server::ServerTls;
 
 impl ServerTls {
-    /// Tries a handshake with a client. Its check of host names would be one of `localhost`.
+    /// Performs a trial handshake with `client`. Host name verification, if enabled, uses
+    /// `localhost`.
     ///
     /// # Errors
-    /// One of both refuses the other.
+    /// Fails if either side rejects the other.
     pub fn try_with(&self, client: &ClientTls) -> Result<(), TlsFailure> {
         shake_hands(self, client).map_err(TlsFailure::new)
     }
@@ -32,7 +34,7 @@ fn shake_hands(server: &ServerTls, client: &ClientTls) -> Result<(), Error> {
     Ok(())
 }
 
-/// Passes on what one end has to say, and returns its length.
+/// Transfers one side's pending output to the other side, and returns the byte count.
 fn pass<From, To>(
     from: &mut ConnectionCommon<From>,
     to: &mut ConnectionCommon<To>,

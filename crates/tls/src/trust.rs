@@ -1,6 +1,7 @@
-//! Validates a peer's certificate: trust anchor, validity period, key usage.
+//! Validates a peer certificate's trust anchor, validity period and key usage.
 //!
-//! webpki checks chains. Certificates that it refuses and Java accepts are checked by `issuers`.
+//! webpki validates most chains. `issuers` handles the certificates that webpki rejects but Java
+//! accepts.
 
 use std::sync::{Arc, OnceLock};
 
@@ -16,12 +17,12 @@ use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter};
 use crate::error::TlsError;
 use crate::issuers::Search;
 
-/// Trusted certificates: authorities, or those of peers themselves.
+/// Trusted certificates, which belong either to CAs or to individual peers.
 pub(crate) struct Trust {
     certificates: Vec<CertificateDer<'static>>,
     /// Certificates that may issue others.
     anchors: Vec<TrustAnchor<'static>>,
-    /// The subjects of them all, which a server names to its clients.
+    /// The subjects of all trusted certificates, which a server advertises to clients.
     pub(crate) subjects: Vec<DistinguishedName>,
 }
 
@@ -31,16 +32,17 @@ impl std::fmt::Debug for Trust {
     }
 }
 
-/// The certificates by which a client knows servers.
+/// The certificates that a client uses to verify servers.
 #[derive(Debug)]
 pub(crate) enum Roots {
     Store(Arc<Trust>),
-    /// Read when the first server shows a certificate: they take time and memory, and many clients never need them.
+    /// The operating system's CA certificates. They are loaded on first use, because that takes
+    /// time and memory and many clients never need them.
     System,
 }
 
 impl Roots {
-    /// The certificates of a trust store; without one those of the operating system.
+    /// Uses the trust store if there is one, and the operating system's certificates otherwise.
     pub(crate) fn new(store: Option<&Truststore>) -> Result<Self, TlsError> {
         store.map_or(Ok(Self::System), |store| Trust::new(Some(store)).map(Self::Store))
     }
@@ -54,7 +56,7 @@ impl Roots {
 }
 
 impl Trust {
-    /// The certificates of a trust store; without one those of the operating system.
+    /// Loads the trust store if there is one, and the operating system's certificates otherwise.
     pub(crate) fn new(store: Option<&Truststore>) -> Result<Arc<Self>, TlsError> {
         let Some(store) = store else { return Ok(Arc::clone(Self::of_system())) };
         let mut trust = Self::empty();
@@ -70,13 +72,14 @@ impl Trust {
         Self { certificates: Vec::new(), anchors: Vec::new(), subjects: Vec::new() }
     }
 
-    /// Read once, since there are hundreds of them.
+    /// Returns the operating system's certificates. There are hundreds, so they are loaded only
+    /// once.
     fn of_system() -> &'static Arc<Self> {
         static SYSTEM: OnceLock<Arc<Trust>> = OnceLock::new();
         SYSTEM.get_or_init(|| {
             let mut trust = Self::empty();
             for certificate in rustls_native_certs::load_native_certs().certs {
-                // An unreadable certificate of the operating system is skipped: it is no fault of this process.
+                // Skip malformed system certificates, which are outside this process's control.
                 let _ = trust.add(certificate);
             }
             if trust.certificates.is_empty() {
@@ -99,7 +102,7 @@ impl Trust {
         Ok(())
     }
 
-    /// Checks the certificate of a peer, with those that it has sent beside it.
+    /// Verifies a peer's certificate, using the intermediate certificates that the peer sent.
     pub(crate) fn verify(
         &self,
         own: &CertificateDer<'_>,
@@ -131,7 +134,8 @@ impl Trust {
     }
 }
 
-/// As Java, the use is checked for the peer's own certificate alone.
+/// Accepts any extended key usage in a chain. As in Java, only the leaf certificate's usage is
+/// checked, in a separate step.
 struct AnyUse;
 
 impl ExtendedKeyUsageValidator for AnyUse {
@@ -140,8 +144,8 @@ impl ExtendedKeyUsageValidator for AnyUse {
     }
 }
 
-/// Returns true if a trusted certificate vouches for those that its key has signed. One of a peer counts for that peer
-/// alone, as in Java; version 1 does not tell them apart.
+/// Returns whether a trusted certificate may act as an issuer. As in Java, a trusted end-entity
+/// certificate is valid only for that peer. Version 1 certificates do not make this distinction.
 pub(crate) fn may_issue(trusted: &Details<'_>) -> bool {
     trusted.version < 3 || trusted.authorities_below_max().is_some()
 }
@@ -170,18 +174,19 @@ fn certificate_error(error: webpki::Error) -> CertificateError {
     }
 }
 
-/// Algorithms of signatures under certificates: those of TLS, and older ones that Java takes from authorities of one's
-/// own.
+/// Returns the accepted certificate signature algorithms: the standard TLS algorithms, plus legacy
+/// algorithms that Java accepts from private CAs.
 pub(crate) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
     static ALGORITHMS: OnceLock<Vec<&'static dyn SignatureVerificationAlgorithm>> = OnceLock::new();
     ALGORITHMS.get_or_init(|| {
-        // The first that fits a signature decides, and the older ones take longer keys too.
+        // The first algorithm that matches a signature decides. The legacy algorithms go first,
+        // because they also accept longer keys.
         let older = OLDER.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm);
         older.chain(webpki::ALL_VERIFICATION_ALGS.iter().copied()).collect()
     })
 }
 
-/// RSA with keys from 1024 bits on.
+/// RSA with keys of at least 1024 bits.
 #[derive(Debug)]
 struct OlderRsa {
     signature: AlgorithmIdentifier,

@@ -1,4 +1,4 @@
-//! rustls's questions about the certificates of peers.
+//! Implementations of rustls's certificate verifier traits.
 
 use std::sync::Arc;
 
@@ -14,16 +14,16 @@ use webpki::RawPublicKeyEntity;
 
 use crate::trust::{Roots, Trust};
 
-/// A client's view of servers.
+/// Verifies server certificates on behalf of a client.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
-    /// Without it any certificate is taken, and names don't count.
+    /// If `None`, any certificate is accepted and host names are not checked.
     pub(crate) roots: Option<Roots>,
     pub(crate) checks_host_names: bool,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// A server's view of clients.
+/// Verifies client certificates on behalf of a server.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     pub(crate) trust: Arc<Trust>,
@@ -38,7 +38,7 @@ fn public_key<'a>(
     Ok(details.public_key.into())
 }
 
-/// In TLS 1.2 a scheme leaves the curve of the key open.
+/// Tries every algorithm of the scheme, because a TLS 1.2 scheme does not specify the key's curve.
 fn verify_tls12(
     algorithms: &WebPkiSupportedAlgorithms,
     message: &[u8],

@@ -1,4 +1,4 @@
-//! Records that wait for a sink or a query, also in partitions where it has committed nothing yet.
+//! The backlog of a sink or query, including partitions without a committed offset.
 
 use futures_util::future::try_join;
 use ottla_client::cluster::Topics;
@@ -8,10 +8,10 @@ use crate::groups::{self, Position};
 use crate::patience::within;
 use crate::topics::{led_partitions, offsets};
 
-/// Positions of a group in all partitions of these topics.
+/// Returns a group's positions in all partitions of `topics`.
 ///
 /// # Errors
-/// The cluster does not answer in time.
+/// Fails if the cluster does not respond in time.
 pub async fn backlog(
     admin: &Admin,
     group: &str,
@@ -34,7 +34,7 @@ pub async fn backlog(
     Ok(logs.into_iter().map(position).collect())
 }
 
-/// Records that wait for a reader which begins at the oldest, as a sink does.
+/// Returns the backlog of a reader that starts at the earliest offset, as sinks do.
 #[must_use]
 pub fn waiting(position: &Position) -> Option<i64> {
     position.lag().or_else(|| position.log.as_ref().map(|log| log.end - log.start))

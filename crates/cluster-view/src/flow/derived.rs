@@ -1,7 +1,9 @@
-//! Records that came of one, in the topics that its readers write.
+//! Searches the output topics of a record's readers for records derived from it.
 //!
-//! Kafka keeps no such link. Queries and dead letters keep a record's headers and mostly its key and time, so the search
-//! begins at that time and is short. It reads as the user, and tells places only: no mask applies to those.
+//! Kafka does not track lineage. However, query results and dead-letter records preserve the
+//! original headers, and usually the key and timestamp, so a short search from that timestamp is
+//! enough. The search uses the user's credentials. It returns only record locations, which need no
+//! masking.
 
 use std::collections::BTreeSet;
 
@@ -15,24 +17,25 @@ use crate::figures::{count, counted};
 use crate::patience::within;
 use crate::records::{Cursor, Search, Source, Start};
 
-/// Topics that are searched, records that are read in each, and records that are found in each.
+/// Limits on topics searched, records read per topic, and matches per topic.
 const TOPICS_MAX: usize = 4;
 const READ_MAX: usize = 10_000;
 const FOUND_MAX: usize = 10;
-/// Time after a record's own in which others may have come of it.
+/// How far past the original record's timestamp the search extends.
 const SOON_MS: i64 = 60_000;
-/// Header of W3C Trace Context.
+/// The W3C Trace Context header.
 const TRACE: &[u8] = b"traceparent";
 
-/// The reason to take a record for the result of another.
+/// The evidence that a record was derived from another record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
     SameTrace,
-    /// It is the first with the same key from the other's time on. That is a guess.
+    /// The first record with the same key at or after the original's timestamp. This is a
+    /// heuristic.
     SameKey,
 }
 
-/// The place of a record that came of another.
+/// The location of a derived record.
 #[derive(Clone, Debug)]
 pub struct Derived {
     pub topic: String,
@@ -41,23 +44,24 @@ pub struct Derived {
     pub evidence: Evidence,
 }
 
-/// The result of a search for them.
+/// The result of a search for derived records.
 #[derive(Debug, Default)]
 pub struct DerivedRecords {
     pub found: Vec<Derived>,
-    /// Sentences on topics that have none, or may have more.
+    /// Notes about topics that had no match or were not searched completely.
     pub remarks: Vec<String>,
 }
 
 impl Flow {
-    /// Searches the topics that the readers write for records that came of `origin`.
+    /// Searches the readers' output topics for records derived from `origin`.
     pub async fn derived(&self, admin: &Admin, origin: &ConsumerRecord) -> DerivedRecords {
         let topics: BTreeSet<&String> =
             self.readers.iter().flat_map(|reader| &reader.outputs).collect();
         let mut all = DerivedRecords::default();
         if !topics.is_empty() && origin.key.is_none() && trace(origin).is_none() {
             all.remarks.push(
-                "They cannot be found: it has neither a key nor a header traceparent.".to_owned(),
+                "Derived records cannot be found: this record has neither a key nor a \
+                 traceparent header.".to_owned(),
             );
             return all;
         }
@@ -72,7 +76,7 @@ impl Flow {
         if topics.len() > TOPICS_MAX {
             all.remarks.push(format!(
                 "Not searched: {}.",
-                counted(topics.len() - TOPICS_MAX, "further topic")
+                counted(topics.len() - TOPICS_MAX, "more topic")
             ));
         }
         all
@@ -85,12 +89,13 @@ async fn in_topic(admin: &Admin, origin: &ConsumerRecord, topic: &str) -> Derive
         .await
         .unwrap_or_else(|error| vec![format!("{}.", error.to_string().trim_end_matches('.'))]);
     if found.is_empty() && gaps.is_empty() {
-        gaps.push("none within a minute of its time.".to_owned());
+        gaps.push("none within a minute of this record's timestamp.".to_owned());
     }
     DerivedRecords { found, remarks: gaps.iter().map(|gap| format!("In {topic}: {gap}")).collect() }
 }
 
-/// Adds to `found`, which so outlasts a timeout. Returns reasons why records may be missing.
+/// Appends matches to `found`, so that they survive a timeout. Returns the reasons why the result
+/// may be incomplete.
 async fn search(
     admin: &Admin,
     origin: &ConsumerRecord,
@@ -143,7 +148,8 @@ async fn search(
     Ok(search.gaps())
 }
 
-/// A record of another trace has not come of `origin`, whatever its key.
+/// Checks whether `other` was derived from `origin`. A record from a different trace never matches,
+/// even if it has the same key.
 fn evidence(origin: &ConsumerRecord, other: &ConsumerRecord) -> Option<Evidence> {
     if other.topic_partition() == origin.topic_partition() && other.offset <= origin.offset {
         return None;

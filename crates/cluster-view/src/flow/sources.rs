@@ -1,4 +1,5 @@
-//! Asks for the neighbours of a topic. A source that is silent leaves a gap, and the others are there.
+//! Fetches the writers and readers of a topic. An unresponsive source is reported as a gap and does
+//! not affect the other sources.
 
 use futures_util::future::join3;
 use futures_util::{StreamExt as _, stream};
@@ -12,11 +13,11 @@ use crate::patience::PATIENCE;
 use crate::services::connect::{self, Connector};
 use crate::services::{Service, ServiceError, ServiceKind, Services, sql};
 
-/// Requests to a worker that are under way at a time.
+/// Maximum number of concurrent requests to a worker.
 const REQUESTS_MAX: usize = 8;
 
 impl Flow {
-    /// The neighbours of a topic that the user may see.
+    /// Fetches the writers and readers of a topic that the user is authorized to see.
     pub async fn ask(admin: &Admin, services: &Services, topic: &str) -> Self {
         let (groups, connectors, catalog) = join3(
             groups::of_topic(admin, topic),
@@ -41,7 +42,7 @@ fn or_gap<T: Default>(answer: Result<T, String>, things: &str, gaps: &mut Vec<St
         .unwrap_or_default()
 }
 
-/// The answer of a server; empty where there is none to ask.
+/// Awaits a server's response. Returns an empty value if there is no such server.
 async fn answer<T: Default>(
     asking: Option<impl Future<Output = Result<T, ServiceError>>>,
 ) -> Result<T, String> {
@@ -53,11 +54,11 @@ async fn answer<T: Default>(
             source: HttpError::Connect { .. },
         })) => Ok(T::default()),
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err("their server does not answer in time".to_owned()),
+        Err(_) => Err("the server did not respond in time".to_owned()),
     }
 }
 
-/// Connectors with the topics that they have used, where their configuration names none.
+/// Returns all connectors, with the active topics of those whose configuration lists no topics.
 async fn connectors(service: &Service) -> Result<Vec<(Connector, Vec<String>)>, ServiceError> {
     let mut asking = Vec::new();
     for connector in connect::connectors(service).await? {

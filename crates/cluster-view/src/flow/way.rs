@@ -1,4 +1,5 @@
-//! The fate of one record with each reader of its topic, by committed offsets, traces and the processing log. Pure.
+//! Determines the status of one record for each reader of its topic, from committed offsets, stack
+//! traces and the processing log. No I/O.
 
 use ottla_client::TopicPartition;
 
@@ -6,23 +7,24 @@ use super::{Neighbour, NeighbourKind};
 use crate::services::connect::FailedRecords;
 use crate::services::sql::PassedOver;
 
-/// The state of a record with one reader.
+/// The status of a record for one reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// The reader has committed an offset after it, the last time at `committed_at_ms`.
+    /// The reader has committed an offset past the record. Its latest commit was at
+    /// `committed_at_ms`.
     Read { committed_at_ms: Option<i64> },
     /// The reader has `before` records to read first, which takes `in_ms` at its rate.
     Waits { before: i64, in_ms: Option<i64> },
-    /// A sink has failed on it, or on a batch that has it.
+    /// A sink failed on the record, or on a batch that contains it.
     Failed { cause: String, is_alone: bool },
-    /// A query has passed it over.
+    /// A query skipped the record.
     PassedOver { reason: String },
-    /// The reader has committed no offset in its partition.
+    /// The reader has no committed offset in the record's partition.
     Unknown,
 }
 
 impl Neighbour {
-    /// The fate of a record with this reader.
+    /// Returns the status of a record for this reader.
     #[must_use]
     pub fn fate(&self, partition: &TopicPartition, offset: i64, passed: &[PassedOver]) -> Fate {
         let has_it = |records: &FailedRecords| {

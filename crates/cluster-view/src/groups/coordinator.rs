@@ -1,4 +1,5 @@
-//! The groups of one broker, with members and offsets: hundreds of them in each request.
+//! Fetches the groups of one coordinator with their members and offsets, hundreds of groups per
+//! request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,20 +16,21 @@ use super::group::{Group, GroupKind, Position};
 use super::members;
 use crate::patience::{PATIENCE, within};
 
-/// Groups in one request: few enough for a busy broker to describe within the time limit.
+/// Maximum groups per request, small enough for a busy broker to describe before the timeout.
 const BATCH_MAX: usize = 250;
-/// Versions of OffsetFetch that take several groups (KIP-709) and name topics.
+/// The OffsetFetch versions that accept multiple groups (KIP-709) and identify topics by name.
 const SEVERAL_GROUPS_FROM: i16 = 8;
 const NAMES_UP_TO: i16 = 9;
 
-/// Groups of one broker that are asked for together.
+/// Groups of one coordinator that are requested together.
 pub(super) struct Batch<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) broker: i32,
     groups: BTreeMap<String, Group>,
 }
 
-/// The groups that a broker coordinates, or `only` the one of an id. Their positions lack the logs.
+/// Returns the groups that a broker coordinates, or just the group named by `only`. The positions
+/// do not include log offsets yet.
 pub(super) async fn groups(
     cluster: &Cluster,
     broker: i32,
@@ -52,7 +54,7 @@ async fn list(cluster: &Cluster, broker: i32) -> Result<Vec<ListedGroup>, Error>
         let response = cluster.call(broker, &ListGroupsRequest::default()).await?;
         match ApiError::check(response.error_code, None) {
             Ok(()) => return Ok(response.groups),
-            // A coordinator loads its groups after a start or an election.
+            // A coordinator loads its groups after a restart or an election.
             Err(refusal) => retry.again(refusal.into()).await?,
         }
     }
@@ -92,7 +94,8 @@ impl Batch<'_> {
         self.groups.get_mut(id)
     }
 
-    /// The group that an answer is about, unless the answer is a refusal, which is noted.
+    /// Returns the group that a response refers to. If the response is an error, records the error
+    /// in the group and returns `None`.
     pub(super) fn answered(
         &mut self,
         id: &str,
@@ -111,7 +114,7 @@ impl Batch<'_> {
         }
     }
 
-    /// Fetches the offsets that did not come with an explanation.
+    /// Fetches the committed offsets of groups whose description had no `GroupExplanation`.
     async fn fetch_committed_offsets(&mut self) -> Result<(), Error> {
         let ids = self.ids(|group| group.kind != GroupKind::Share && group.history.is_none());
         let (target, versions) = (Target::Node(self.broker), 2..=NAMES_UP_TO);
@@ -186,7 +189,8 @@ impl Batch<'_> {
     }
 }
 
-/// Asks for all offsets of these groups, or of the first where the version takes only one.
+/// Builds a request for all offsets of these groups, or only of the first group if `version` does
+/// not support batching.
 fn offset_fetch(version: i16, ids: &[String]) -> OffsetFetchRequest {
     let mut requests = ids.iter().map(|id| fetch_offsets(version, id, None, false));
     let mut request = requests.next().unwrap_or_default();
@@ -196,7 +200,8 @@ fn offset_fetch(version: i16, ids: &[String]) -> OffsetFetchRequest {
     request
 }
 
-/// Sorts the positions, names their members, and adds those of partitions that have a member and no offset.
+/// Sorts the positions, links each to its member, and adds positions for assigned partitions that
+/// have no committed offset.
 fn with_assignments(mut group: Group) -> Group {
     let by_partition =
         group.positions.drain(..).map(|position| (position.partition.clone(), position));

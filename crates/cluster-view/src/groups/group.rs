@@ -1,4 +1,4 @@
-//! A group, its members, and its positions in partitions. Pure.
+//! A group, its members, and its position in each partition. No I/O.
 
 use std::ops::Range;
 
@@ -7,12 +7,14 @@ use ottla_client::{ApiError, TopicPartition};
 
 use crate::rights::Rights;
 
-/// Share of the write rate by which reads have to differ from it to be a trend: the two are measured at different moments.
+/// Minimum difference between the read and write rates, as a fraction of the write rate, to count
+/// as a trend. The two rates are sampled at different times.
 const TREND_SHARE_MIN: f64 = 0.1;
-/// Seconds of writes that wait for a group which keeps up, because it commits only now and then.
+/// Lag, in seconds of writes, that is normal for a group that keeps up, because offsets are
+/// committed only periodically.
 const COMMIT_INTERVAL_MAX_SECONDS: f64 = 30.0;
 
-/// Kafka's types of groups.
+/// Kafka's group types.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GroupKind {
     #[default]
@@ -22,7 +24,7 @@ pub enum GroupKind {
     Streams,
 }
 
-/// A group as its coordinator and the leaders of its partitions tell it.
+/// A group as reported by its coordinator and the partition leaders.
 #[derive(Clone, Debug)]
 pub struct Group {
     pub id: String,
@@ -32,12 +34,12 @@ pub struct Group {
     /// `Stable`, `Empty`, …
     pub state: String,
     pub coordinator: i32,
-    /// Empty while there is none.
+    /// Empty if no assignor is selected.
     pub assignor: String,
     pub members: Vec<Member>,
     /// Partitions with an offset or a member, sorted.
     pub positions: Vec<Position>,
-    /// `None` from Apache Kafka's brokers.
+    /// `None` on Apache Kafka brokers.
     pub history: Option<History>,
     pub rights: Rights,
     /// The reason why members or offsets are missing.
@@ -50,53 +52,54 @@ pub struct Member {
     pub id: String,
     pub instance_id: Option<String>,
     pub client_id: String,
-    /// With a leading `/`, as Kafka has it.
+    /// Has a leading `/`, as in Kafka.
     pub host: String,
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The last rebalances of a group.
+/// A group's recent rebalances.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// Time at which the coordinator was loaded: it knows of none before.
+    /// Time when the coordinator was loaded. Earlier rebalances are unknown.
     pub since_ms: i64,
-    /// The latest last.
+    /// Oldest first.
     pub rebalances: Vec<Rebalance>,
 }
 
-/// The place of a group in one partition.
+/// A group's position in one partition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Position {
     pub partition: TopicPartition,
-    /// The next offset to read; the start offset of a share group.
+    /// The next offset to read or, for a share group, the start offset.
     pub committed: Option<i64>,
-    /// `None` from Apache Kafka's brokers, as are expiry and rates.
+    /// `None` on Apache Kafka brokers, as are the expiration time and the rates.
     pub committed_at_ms: Option<i64>,
     /// Also `None` while the offset is in use.
     pub expires_at_ms: Option<i64>,
-    /// Log start offset up to high watermark; `None` where the leader did not answer.
+    /// From the log start offset to the high watermark. `None` if the leader did not respond.
     pub log: Option<Range<i64>>,
-    /// Records that a share group has not finished, which are fewer than those after its start offset.
+    /// Number of records that a share group has not finished. This can be less than the number of
+    /// records after its start offset.
     pub unfinished: Option<i64>,
-    /// Index of a member that reads it.
+    /// Index of a member that is assigned the partition.
     pub member: Option<usize>,
-    /// Records a second, over the last minute.
+    /// Records per second over the last minute.
     pub read_rate: Option<f64>,
     pub write_rate: Option<f64>,
 }
 
-/// The direction of lag, in records a second.
+/// How lag is changing, in records per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Trend {
     KeepsUp,
     FallsBack(f64),
     CatchesUp(f64),
-    /// Records wait, and none are read or written.
+    /// There is lag, but no records are being read or written.
     Stands,
 }
 
 impl GroupKind {
-    /// Kafka's name, in lower case.
+    /// Returns Kafka's name for the type, in lowercase.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -107,7 +110,7 @@ impl GroupKind {
         }
     }
 
-    /// The verb of `ottla` for such groups.
+    /// Returns the `ottla` subcommand for this group type.
     #[must_use]
     pub fn verb(self) -> &'static str {
         match self {
@@ -119,7 +122,7 @@ impl GroupKind {
 }
 
 impl Group {
-    /// A group of which nothing is known yet.
+    /// Creates a group with only its ID and type filled in.
     #[must_use]
     pub fn new(id: String, kind: GroupKind) -> Self {
         Self {
@@ -137,25 +140,25 @@ impl Group {
         }
     }
 
-    /// True if it has members, also such as the user may not see.
+    /// Returns whether the group has members, including members that the user may not see.
     #[must_use]
     pub fn is_active(&self) -> bool {
         !self.members.is_empty() || !matches!(self.state.as_str(), "Empty" | "Dead" | "")
     }
 
-    /// Records that wait, in the partitions for which that is known; `None` if it is for none.
+    /// Returns the sum of the known partition lags, or `None` if no lag is known.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
         self.positions.iter().filter_map(Position::lag).reduce(i64::saturating_add)
     }
 
-    /// The number of partitions with an offset whose lag is not known.
+    /// Returns the number of partitions that have a committed offset but unknown lag.
     #[must_use]
     pub fn unknown_lags(&self) -> usize {
         self.positions.iter().filter(|one| one.committed.is_some() && one.lag().is_none()).count()
     }
 
-    /// Records read a second.
+    /// Returns the records read per second.
     #[must_use]
     pub fn read_rate(&self) -> Option<f64> {
         self.positions
@@ -169,7 +172,7 @@ impl Group {
         Trend::of(&self.positions)
     }
 
-    /// The time from which the first of its offsets may be removed.
+    /// Returns the earliest time at which one of the group's offsets can expire.
     #[must_use]
     pub fn expires_at_ms(&self) -> Option<i64> {
         self.positions.iter().filter_map(|position| position.expires_at_ms).min()
@@ -182,7 +185,7 @@ impl Group {
 }
 
 impl Member {
-    /// The name that a person knows it by.
+    /// Returns the member's display name.
     #[must_use]
     pub fn name(&self) -> &str {
         match &self.instance_id {
@@ -194,7 +197,7 @@ impl Member {
 }
 
 impl Position {
-    /// A position of which nothing is known yet.
+    /// Creates a position with only its partition filled in.
     #[must_use]
     pub fn new(partition: TopicPartition) -> Self {
         Self {
@@ -210,7 +213,7 @@ impl Position {
         }
     }
 
-    /// Records that wait. Deleted ones do not.
+    /// Returns the number of unread records, excluding deleted records.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
         let after_offset = || {
@@ -220,7 +223,7 @@ impl Position {
         self.unfinished.or_else(after_offset)
     }
 
-    /// Records that were deleted before the group read them.
+    /// Returns the number of records that were deleted before the group read them.
     #[must_use]
     pub fn missed(&self) -> i64 {
         let both = self.log.as_ref().zip(self.committed);
@@ -229,7 +232,7 @@ impl Position {
 }
 
 impl Trend {
-    /// The trend of positions together; `None` if the brokers tell no rates.
+    /// Returns the combined trend of `positions`, or `None` if the brokers do not report rates.
     pub fn of<'a>(positions: impl IntoIterator<Item = &'a Position>) -> Option<Self> {
         let known = |one: &Position| Some((one.lag()? as f64, one.read_rate?, one.write_rate?));
         let sum = |sum: (f64, f64, f64), one: (f64, f64, f64)| {

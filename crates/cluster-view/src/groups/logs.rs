@@ -1,6 +1,6 @@
-//! Offsets and rates of the partitions that groups read, and lag in time.
+//! Log offsets, write rates and time lag for the partitions that groups consume.
 //!
-//! Each leader is asked by itself, so one that is silent leaves only its own partitions unknown.
+//! Each leader is queried separately, so an unresponsive leader affects only its own partitions.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -13,13 +13,13 @@ use super::group::{Group, Position};
 use crate::patience::{list_offsets, within};
 use crate::{topics, traffic};
 
-/// Bounds of the search for the age of a record: a second, and thirty years.
+/// Bounds of the search for a record's age: one second to thirty years.
 const AGE_MS_MIN: f64 = 1e3;
 const AGE_MS_MAX: f64 = 1e12;
-/// Halvings of that range, which leave an error of two in a hundred.
+/// Number of bisection steps, which gives an error of 2%.
 const SEARCH_STEPS: usize = 10;
 
-/// Adds the logs and their write rates to the positions of groups.
+/// Fills in the log offsets and write rates of the groups' positions.
 pub(super) async fn add_to(admin: &Admin, groups: &mut [Group]) {
     let positions = groups.iter().flat_map(|group| &group.positions);
     let partitions: BTreeSet<_> = positions.map(|position| position.partition.clone()).collect();
@@ -38,12 +38,13 @@ pub(super) async fn add_to(admin: &Admin, groups: &mut [Group]) {
     }
 }
 
-/// The first record of each partition whose timestamp is at least the given one; offset -1 where there is none.
+/// Returns the first record at or after the given timestamp in each partition. The offset is -1 if
+/// there is no such record.
 pub(crate) async fn offsets_at(
     admin: &Admin,
     times_ms: Vec<(TopicPartition, i64)>,
 ) -> HashMap<TopicPartition, ResolvedOffset> {
-    // Negative timestamps have other meanings.
+    // Negative timestamps have special meanings in ListOffsets.
     let query = |(partition, time_ms): (TopicPartition, i64)| {
         (partition, OffsetSpec::Timestamp(time_ms.max(0)))
     };
@@ -51,10 +52,11 @@ pub(crate) async fn offsets_at(
         .await
 }
 
-/// Lag in time: the age in milliseconds of the first record that waits, for each of these positions of one group.
+/// Returns the time lag of each of a group's positions: the age in milliseconds of the first unread
+/// record.
 ///
-/// It is searched by timestamps, for all partitions at once. That transfers no record, takes no permission to read, and
-/// works with any broker.
+/// The age is found by a binary search over timestamps, for all partitions at once. This transfers
+/// no records, needs no Read permission, and works with any broker.
 pub async fn waiting_times(admin: &Admin, positions: &[Position]) -> HashMap<TopicPartition, i64> {
     let now_ms = admin.cluster().now_ms();
     let mut searches: HashMap<_, _> = positions.iter().filter_map(Search::of).collect();
@@ -81,7 +83,7 @@ pub async fn waiting_times(admin: &Admin, positions: &[Position]) -> HashMap<Top
     ages
 }
 
-/// The range in which the age of the record at an offset lies.
+/// Lower and upper bounds on the age of the record at an offset.
 struct Search {
     offset: i64,
     least_ms: f64,
@@ -99,7 +101,7 @@ impl Search {
         (self.least_ms * self.most_ms).sqrt()
     }
 
-    /// Takes the offset of the first record that is not older than the guess.
+    /// Narrows the bounds, given the offset of the first record that is no older than the guess.
     fn narrow(&mut self, found: i64) {
         match (0..self.offset).contains(&found) {
             true => self.most_ms = self.guess_ms(),

@@ -1,4 +1,5 @@
-//! Members of groups, by the request that each kind has for them, and the explanations of Ottla's coordinators.
+//! Fetches group members with the describe API of each group type, along with the
+//! `GroupExplanation` that Ottla coordinators add.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ use crate::rights::Rights;
 /// The first version of DescribeGroups with authorized operations.
 const OPERATIONS_FROM: i16 = 3;
 
-/// Also explains streams groups, whose own request has no explanation.
+/// Describes classic groups. Also fetches the `GroupExplanation` of streams groups, because their
+/// own API does not carry it.
 pub(super) async fn of_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
     let ids = batch.ids(|group| matches!(group.kind, GroupKind::Classic | GroupKind::Streams));
     if ids.is_empty() {
@@ -147,7 +149,7 @@ fn describe(group: &mut Group, state: String, assignor: String, operations: i32)
     group.rights = Rights(Some(operations).filter(|bits| *bits >= 0));
 }
 
-/// Takes history and offsets from an explanation. One that cannot be read counts as none.
+/// Copies history and offsets from a `GroupExplanation`. A malformed explanation is ignored.
 fn explain(group: &mut Group, fields: &[RawTaggedField]) {
     let Ok(Some(explanation)) = GroupExplanation::find(fields) else { return };
     let (since_ms, rebalances) = (explanation.known_since_ms, explanation.rebalances);
@@ -166,7 +168,7 @@ fn explain(group: &mut Group, fields: &[RawTaggedField]) {
     }
 }
 
-/// Partitions that tasks of Kafka Streams read.
+/// Returns the input partitions of Kafka Streams tasks.
 fn inputs(topology: &[Subtopology], tasks: &[TaskIds]) -> Vec<TopicPartition> {
     let mut inputs = Vec::new();
     for task in tasks {
@@ -179,7 +181,8 @@ fn inputs(topology: &[Subtopology], tasks: &[TaskIds]) -> Vec<TopicPartition> {
     inputs
 }
 
-/// Partitions of an assignment. Each kind of group has a type of its own for the topics, which `parts` takes apart.
+/// Returns the partitions of an assignment. Each group type has its own topic struct, from which
+/// `parts` extracts the name and partitions.
 fn assigned<T>(topics: &[T], parts: fn(&T) -> (&String, &Vec<i32>)) -> Vec<TopicPartition> {
     topics.iter().map(parts).flat_map(|(topic, indexes)| partitions(topic, indexes)).collect()
 }

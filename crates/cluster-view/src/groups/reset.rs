@@ -1,4 +1,4 @@
-//! Changes of a group without members: new offsets, and the deletion of offsets.
+//! Resets and deletes the offsets of an inactive group.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -10,19 +10,19 @@ use super::group::{Group, GroupKind, Position};
 use super::logs::{add_to, offsets_at};
 use crate::records::epoch_ms;
 
-/// The place from which a group shall go on.
+/// The target of an offset reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     Oldest,
     Newest,
-    /// The first record with this timestamp or a later one, in milliseconds since the epoch.
+    /// The first record at or after this timestamp, in milliseconds since the epoch.
     Time(i64),
-    /// This offset, or the end of the log that is nearest to it.
+    /// This offset, clamped to the range of the log.
     Offset(i64),
 }
 
 impl Place {
-    /// The place at a time in ISO 8601, which is in UTC unless it has an offset.
+    /// Parses an ISO 8601 time as a reset target. The time is in UTC unless it has a UTC offset.
     #[must_use]
     pub fn at(time: &str) -> Option<Self> {
         epoch_ms(time.trim()).map(Self::Time)
@@ -33,13 +33,14 @@ impl Place {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     pub offsets: Vec<(TopicPartition, i64)>,
-    /// Records that will be read once more.
+    /// Number of records that will be reprocessed.
     pub again: i64,
-    /// Records that will never be read.
+    /// Number of records that will be skipped.
     pub skipped: i64,
 }
 
-/// The positions that a reset hits: all that have an offset, or those in all partitions of a `topic`.
+/// Returns the positions that a reset affects: every partition of `topic` if given, otherwise every
+/// partition with a committed offset.
 pub async fn scope(admin: &Admin, group: &Group, topic: Option<&str>) -> Vec<Position> {
     let mut positions = group.positions.clone();
     let Some(topic) = topic else {
@@ -63,7 +64,7 @@ pub async fn scope(admin: &Admin, group: &Group, topic: Option<&str>) -> Vec<Pos
 /// Plans a reset of these positions.
 ///
 /// # Errors
-/// The leader of one of them does not answer: a reset of the others alone would surprise.
+/// Fails if any partition leader does not respond, because a partial reset would be surprising.
 pub async fn plan(admin: &Admin, positions: &[Position], place: Place) -> Result<Plan, Error> {
     let found = match place {
         Place::Time(time_ms) => {
@@ -80,10 +81,10 @@ pub async fn plan(admin: &Admin, positions: &[Position], place: Place) -> Result
     Ok(plan_with(positions, place, &found)?)
 }
 
-/// Sets the offsets of a plan.
+/// Commits the offsets of a plan.
 ///
 /// # Errors
-/// The group has members, or the user may not.
+/// Fails if the group has members or the user is not authorized.
 pub async fn apply(admin: &Admin, group: &Group, plan: &Plan) -> Result<(), Error> {
     if group.kind == GroupKind::Share {
         return all_done(admin.alter_share_group_offsets(&group.id, &plan.offsets).await??);
@@ -95,10 +96,10 @@ pub async fn apply(admin: &Admin, group: &Group, plan: &Plan) -> Result<(), Erro
     all_done(admin.alter_group_offsets(&group.id, &commits).await?)
 }
 
-/// Deletes the offsets that a group has in a topic.
+/// Deletes a group's offsets for a topic.
 ///
 /// # Errors
-/// A member subscribes to the topic, or the user may not.
+/// Fails if a member is subscribed to the topic or the user is not authorized.
 pub async fn delete_offsets(admin: &Admin, group: &Group, topic: &str) -> Result<(), Error> {
     if group.kind == GroupKind::Share {
         return all_done(admin.delete_share_group_offsets(&group.id, &[topic.to_owned()]).await??);
@@ -112,7 +113,7 @@ fn all_done<K>(results: PerItem<K, ()>) -> Result<(), Error> {
     Ok(results.into_iter().try_for_each(|(_, result)| result)?)
 }
 
-/// `found` has the answers of ListOffsets for [`Place::Time`].
+/// Builds the plan. `found` holds the ListOffsets results for [`Place::Time`].
 fn plan_with(
     positions: &[Position],
     place: Place,
@@ -122,14 +123,14 @@ fn plan_with(
     for Position { partition, committed, log, .. } in positions {
         let unanswered = || ApiError {
             code: ErrorCode::LeaderNotAvailable,
-            message: Some(format!("the leader of {partition} does not tell its offsets")),
+            message: Some(format!("the leader of {partition} did not return its offsets")),
         };
         let Range { start, end } = log.clone().ok_or_else(unanswered)?;
         let wanted = match place {
             Place::Oldest => start,
             Place::Newest => end,
             Place::Offset(offset) => offset,
-            // No record is as late as that.
+            // There is no record at or after the timestamp.
             Place::Time(_) => match *found.get(partition).ok_or_else(unanswered)? {
                 ..0 => end,
                 offset => offset,

@@ -1,4 +1,4 @@
-//! All that the rules know of a cluster, at one moment. Pure.
+//! A snapshot of the cluster state that the health rules evaluate. No I/O.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Display;
@@ -18,32 +18,35 @@ use crate::topics::is_internal;
 use crate::traffic::NodeReport;
 use crate::transactions::QuietTransaction;
 
-/// Time without a fetch after which a controller counts as away. Followers fetch twice a second.
+/// Time without a fetch after which a controller is considered unavailable. Followers fetch twice
+/// per second.
 const VOTER_SILENCE_MS: i64 = 10_000;
 
-/// Facts of a cluster. Those of a source that did not answer are empty, and [`Facts::gaps`] says so.
+/// Facts about a cluster. If a source did not respond, its fields are empty and it is listed in
+/// [`Facts::gaps`].
 #[derive(Debug, Default)]
 pub struct Facts {
     pub now_ms: i64,
     pub image: Arc<MetadataImage>,
-    /// Brokers, also fenced ones, and controllers.
+    /// Controllers and brokers, including fenced brokers.
     pub nodes: BTreeMap<i32, NodeFacts>,
-    /// The error says why the controllers gave no answer; `None` for a user who may not ask.
+    /// The quorum, or the reason why the controllers did not respond. `None` if the user is not
+    /// authorized.
     pub(super) quorum: Option<Result<QuorumInfo, String>>,
     /// Partitions that are being reassigned, each with the number of replicas that it is adding.
     pub(super) moving: HashMap<TopicPartition, usize>,
     /// `min.insync.replicas` of the topics that have a replica out of sync.
     pub(super) min_in_sync: HashMap<String, usize>,
-    /// Diskless topics among those that have one replica.
+    /// Single-replica topics that are diskless.
     pub(super) diskless: HashSet<String>,
     pub groups: Vec<Group>,
-    /// Deletions that are near, in the partitions in which groups lag.
+    /// Upcoming retention deletions in partitions where a group has lag.
     pub(super) deletions: HashMap<TopicPartition, Deletion>,
-    /// Open transactions whose producers have been quiet for a while.
+    /// Open transactions whose producers have been idle for a while.
     pub(super) transactions: Vec<QuietTransaction>,
     pub connectors: Vec<Connector>,
     pub queries: Vec<Query>,
-    /// Records that queries have passed over lately, by the id of the query.
+    /// Records that queries skipped recently, by query ID.
     pub(super) passed_over: BTreeMap<String, PassedRecords>,
     pub(super) events: Vec<Event>,
     /// Background jobs that keep failing, by name and node.
@@ -54,11 +57,11 @@ pub struct Facts {
 /// A broker, a controller, or both.
 #[derive(Debug, Default)]
 pub struct NodeFacts {
-    /// Address for clients; `None` for a controller that is no broker.
+    /// Client address. `None` for a controller-only node.
     pub address: Option<String>,
     pub rack: Option<String>,
     pub is_fenced: bool,
-    /// The reason why a broker that is not fenced gave no answer.
+    /// The reason why an unfenced broker did not respond.
     pub silence: Option<String>,
     pub directories: PerItem<String, LogDirDescription>,
     pub report: Option<NodeReport>,
@@ -72,21 +75,22 @@ pub(super) struct Deletion {
     pub(super) retention_ms: i64,
 }
 
-/// Records that one query has passed over.
+/// Records that one query skipped.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PassedRecords {
     pub(super) count: usize,
-    /// Of the latest one.
+    /// Why the most recent record was skipped.
     pub(super) reason: String,
     pub(super) record: Option<(TopicPartition, i64)>,
 }
 
-/// A part that could not be looked at.
+/// Something that could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gap {
     pub part: String,
     pub reason: String,
-    /// True if its source should have answered; false if the user may not ask, or the broker cannot tell.
+    /// True if the source should have responded. False if the user is not authorized or the broker
+    /// does not support the request.
     pub is_fault: bool,
 }
 
@@ -99,7 +103,7 @@ impl Gap {
         Self { is_fault: false, ..Self::fault(part, reason) }
     }
 
-    /// The gap that the error of a request leaves.
+    /// Converts a request error to a gap.
     pub(super) fn of(part: impl Display, error: &Error) -> Self {
         match error.code() {
             Some(code) if code.name().ends_with("AUTHORIZATION_FAILED") => {
@@ -108,7 +112,7 @@ impl Gap {
             code if code == Some(ErrorCode::UnsupportedVersion)
                 || error.kind() == ErrorKind::Unsupported =>
             {
-                Self::limit(part, "this broker cannot tell")
+                Self::limit(part, "this broker does not support the request")
             }
             _ => Self::fault(part, error),
         }
@@ -121,7 +125,7 @@ impl NodeFacts {
         self.is_fenced || self.silence.is_some()
     }
 
-    /// Free and total bytes of the volume that has least room.
+    /// Returns the free and total bytes of the volume with the least free space.
     #[must_use]
     pub fn room(&self) -> Option<(i64, i64)> {
         let online = self.directories.iter().filter_map(|(_, directory)| directory.as_ref().ok());
@@ -130,7 +134,7 @@ impl NodeFacts {
 }
 
 impl Facts {
-    /// All partitions, with their topics.
+    /// Returns all partitions with their topics.
     pub(super) fn partitions(&self) -> impl Iterator<Item = (&TopicMetadata, &PartitionMetadata)> {
         self.image
             .topics
@@ -138,7 +142,7 @@ impl Facts {
             .flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)))
     }
 
-    /// The cluster in numbers, as a list of phrases. Internal topics are not counted.
+    /// Returns the node, topic, partition and group counts as phrases, excluding internal topics.
     #[must_use]
     pub fn summary(&self) -> [String; 4] {
         let topics = self.image.topics.values().filter(|topic| !is_internal(topic)).count();
@@ -162,13 +166,14 @@ impl Facts {
         ]
     }
 
-    /// The number of partitions that a broker leads.
+    /// Returns the number of partitions that a broker leads.
     #[must_use]
     pub fn led_by(&self, broker: i32) -> usize {
         self.partitions().filter(|(_, partition)| partition.leader == Some(broker)).count()
     }
 
-    /// The number of a broker's replicas that are not in sync, but for those of a reassignment.
+    /// Returns the number of a broker's out-of-sync replicas, excluding partitions that are being
+    /// reassigned.
     #[must_use]
     pub fn out_of_sync(&self, broker: i32) -> usize {
         let lacks = |(topic, partition): &(&TopicMetadata, &PartitionMetadata)| {
@@ -182,7 +187,7 @@ impl Facts {
         self.partitions().filter(lacks).count()
     }
 
-    /// A node's roles and state, in words.
+    /// Describes a node's roles and state.
     #[must_use]
     pub fn role(&self, id: i32) -> String {
         let quorum = self.quorum.as_ref().and_then(|quorum| quorum.as_ref().ok());
@@ -206,7 +211,7 @@ impl Facts {
             .join(", ")
     }
 
-    /// Controllers that do not follow the active one.
+    /// Returns the voters that are not fetching from the active controller.
     pub(super) fn absent_voters(&self) -> Vec<i32> {
         let Some(Ok(quorum)) = &self.quorum else { return Vec::new() };
         let followers = quorum.voters.iter().filter(|voter| voter.id != quorum.leader_id);
@@ -215,7 +220,8 @@ impl Facts {
         absent.map(|voter| voter.id).collect()
     }
 
-    /// Time since the active controller has heard of a node, by the clock of that controller.
+    /// Returns the time since the active controller last heard from a node, measured on the
+    /// controller's clock.
     pub(super) fn unheard_ms(&self, id: i32) -> Option<i64> {
         let quorum = self.quorum.as_ref()?.as_ref().ok()?;
         let replicas = || quorum.voters.iter().chain(&quorum.observers);
@@ -238,7 +244,7 @@ pub(super) mod examples {
 
     pub(in crate::health) const NOW_MS: i64 = 1_800_000_000_000;
 
-    /// A healthy cluster whose nodes are brokers and controllers.
+    /// Returns a healthy cluster of combined broker and controller nodes.
     pub(in crate::health) fn cluster(nodes: i32) -> Facts {
         let voter =
             |id| QuorumReplica { id, last_fetch_ms: Some(NOW_MS), ..QuorumReplica::default() };
@@ -259,7 +265,7 @@ pub(super) mod examples {
         }
     }
 
-    /// Adds a topic of one partition, which the first replica in sync leads.
+    /// Adds a single-partition topic, led by the first in-sync replica.
     pub(in crate::health) fn topic(
         facts: &mut Facts,
         name: &str,
@@ -288,7 +294,7 @@ pub(super) mod examples {
         facts.nodes.get_mut(&id).expect("a node of the cluster")
     }
 
-    /// Each finding on a line.
+    /// Formats each finding as one line.
     pub(in crate::health) fn lines(facts: &Facts) -> Vec<String> {
         let findings = crate::health::rules::findings(facts).into_iter();
         findings

@@ -1,21 +1,22 @@
-//! A result of a rule. Pure.
+//! The output of a health rule. No I/O.
 //!
-//! Its texts hold names and messages that users wrote: they go through `text::visible` before they are shown.
+//! A finding's strings contain user-supplied names and messages, so they must go through
+//! `text::visible` before display.
 
 use std::fmt;
 
 use ottla_client::TopicPartition;
 
-/// How soon a person has to act; the most urgent is the least.
+/// How soon an operator must act. The most urgent variant sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
-    /// Clients fail or wait.
+    /// Clients are failing or blocked.
     Now,
-    /// Something is falling back.
+    /// Something is falling behind.
     Behind,
     /// Something will fail or be lost.
     Soon,
-    /// Worth knowing; needs no person.
+    /// Informational; no action is required.
     Look,
 }
 
@@ -28,12 +29,12 @@ pub enum Subject {
     Group(String),
     Connector(String),
     Query(String),
-    /// By its transactional id, or else its producer.
+    /// Identified by transactional ID or, failing that, by producer ID.
     Transaction(String),
     Client(String),
 }
 
-/// One fault. Texts are parts of sentences: in lower case, without a full stop.
+/// One problem. The strings are sentence fragments: lowercase, with no final period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub urgency: Urgency,
@@ -45,7 +46,7 @@ pub struct Finding {
     pub cause: String,
     pub stake: String,
     pub next_step: String,
-    /// The record at which it happened.
+    /// The record where the problem occurred.
     pub record: Option<(TopicPartition, i64)>,
 }
 
@@ -62,7 +63,7 @@ impl Urgency {
 }
 
 impl Subject {
-    /// The noun before its name.
+    /// Returns the noun that precedes the subject's name.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -99,7 +100,7 @@ impl fmt::Display for Subject {
 }
 
 impl Finding {
-    /// The word that stands before it.
+    /// Returns the label that is shown in front of the finding.
     #[must_use]
     pub fn label(&self) -> &'static str {
         match (&self.subject, self.urgency) {

@@ -1,4 +1,4 @@
-//! Asks all sources at once, each with a time limit.
+//! Gathers facts from all sources concurrently, each with a timeout.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -22,14 +22,14 @@ use crate::topics::led_partitions;
 use crate::traffic::{self, DAY_MS, Untold};
 use crate::{activity, transactions};
 
-/// Time for the first answer, which has all topics and may take a connection and a login.
+/// Timeout for the first request, which lists all topics and may have to connect and authenticate.
 const CONTACT: Duration = Duration::from_secs(4);
 const CONTACT_PAUSE: Duration = Duration::from_millis(250);
-/// Retention counts as near in its last quarter, and a day before at most.
+/// A deletion is imminent during the last quarter of the retention time, capped at one day.
 const RETENTION_SHARE: i64 = 4;
 const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 
-/// Facts of a cluster and of its servers.
+/// Gathers facts about a cluster and its services.
 pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts, Error> {
     let image = metadata(admin.cluster()).await?;
     let blank = || Facts {
@@ -72,7 +72,8 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
     Ok(facts)
 }
 
-/// Metadata of all topics. The error is that of the last attempt, which says more than a timeout.
+/// Fetches the metadata of all topics. On failure, returns the error of the last attempt, which is
+/// more informative than a timeout.
 async fn metadata(cluster: &Cluster) -> Result<Arc<MetadataImage>, Error> {
     let deadline = Instant::now() + CONTACT;
     let timeout_ms = CONTACT.as_secs() * 1000;
@@ -97,7 +98,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
         within("DescribeCluster", admin.describe_cluster(options)),
         traffic::reports(admin, &image),
         traffic::ask_brokers::<JobFailures>(admin, &image),
-        // Without partitions: their sizes are not needed.
+        // Request no partitions, because their sizes are not needed.
         join_all(
             brokers
                 .chunks(1)
@@ -128,7 +129,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
         facts.nodes.insert(id, node);
     }
     for (id, failures) in failures {
-        // A broker without a report has left a gap or a finding already.
+        // A broker that sent no report is already covered by a gap or a finding.
         let has_report = facts.nodes.get(&id).is_some_and(|node| node.report.is_some());
         match failures {
             Ok(failures) => {
@@ -150,7 +151,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
         }
         Err(error) => facts.gaps.push(Gap::of("fenced brokers", &error)),
     }
-    // Brokers before Kafka 4.0 name a fenced one only as a replica.
+    // Before Kafka 4.0, a fenced broker appears only in replica lists.
     for id in image
         .topics
         .values()
@@ -190,14 +191,15 @@ async fn add_replication(admin: &Admin, facts: &mut Facts) {
     };
 }
 
-/// The diskless topics among those that have one replica in a cluster of several brokers.
+/// Returns the single-replica topics that are diskless, if the cluster has multiple brokers.
 async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
     let single = facts.partitions().filter(|(_, partition)| partition.replicas.len() == 1);
     let single: BTreeSet<String> = single.map(|(topic, _)| topic.name.to_string()).collect();
     if single.is_empty() || facts.image.nodes.len() < 2 {
         return HashSet::new();
     }
-    // Without an answer the topics are reported for their single replica, which is no gap.
+    // If this request fails, the topics are reported as having a single replica, so no gap is
+    // recorded.
     let settings = settings(admin, single, &[DISKLESS_ENABLE], &mut Vec::new()).await;
     let is_diskless = |values: &BTreeMap<String, String>| {
         values.get(DISKLESS_ENABLE).is_some_and(|value| value.eq_ignore_ascii_case("true"))
@@ -205,7 +207,7 @@ async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
     settings.into_iter().filter(|(_, values)| is_diskless(values)).map(|(topic, _)| topic).collect()
 }
 
-/// The quorum, and the partitions that are being reassigned.
+/// Fetches the quorum state and the partitions that are being reassigned.
 async fn ask_controllers(
     shared: &Admin,
     asks_moves: bool,
@@ -215,7 +217,7 @@ async fn ask_controllers(
     if !asks_moves {
         return Ok((quorum, Vec::new()));
     }
-    // Without an answer, replicas that are being added count as out of sync.
+    // If this request fails, replicas that are being added are treated as out of sync.
     let moves =
         within("ListPartitionReassignments", admin.list_partition_reassignments(None)).await;
     let moves = moves.unwrap_or_default().into_iter();
@@ -243,13 +245,13 @@ async fn add_groups(admin: &Admin, facts: &mut Facts) {
     let unknown: BTreeSet<_> = unknown.map(|position| &position.partition).collect();
     if !unknown.is_empty() {
         let part = format!("lag in {}", counted(unknown.len(), "partition"));
-        facts.gaps.push(Gap::fault(part, "no leader tells the offsets"));
+        facts.gaps.push(Gap::fault(part, "no leader returned the offsets"));
     }
     facts.deletions = deletions(admin, &found.groups, facts.now_ms, &mut facts.gaps).await;
     facts.groups = found.groups;
 }
 
-/// The records that retention will delete soon, in partitions for which a member lags.
+/// Finds the records that retention will delete soon in assigned partitions that have lag.
 async fn deletions(
     admin: &Admin,
     groups: &[Group],
@@ -289,7 +291,7 @@ async fn deletions(
     deletions
 }
 
-/// Values of keys, by topic.
+/// Fetches the values of the settings `keys` for each topic.
 async fn settings(
     admin: &Admin,
     topics: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! The rules, in the order in which their findings are shown within one urgency. Pure.
+//! The health rules. Findings of equal urgency are shown in the order of the rules. No I/O.
 
 mod clients;
 mod groups;
@@ -16,7 +16,7 @@ use crate::figures::first_of;
 /// The name of the rule about background jobs.
 pub(super) const JOB_RULE: &str = "job-failing";
 
-/// Names that a text lists at most.
+/// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
 const RULES: [fn(&Facts) -> Vec<Finding>; 23] = [
@@ -45,14 +45,14 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 23] = [
     nodes::idle_keys,
 ];
 
-/// All findings, the most urgent first.
+/// Returns all findings, most urgent first.
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = RULES.iter().flat_map(|rule| rule(facts)).collect();
     findings.sort_by_key(|finding| finding.urgency);
     findings
 }
 
-/// The first few names, and the number of the others.
+/// Lists the first few names, followed by a count of the rest.
 fn listed(names: impl IntoIterator<Item = impl Display>) -> String {
     first_of(names, NAMES_MAX)
 }

@@ -1,4 +1,4 @@
-//! Asks Kafka Connect for its connectors, and the SQL server for its queries.
+//! Fetches connectors from Kafka Connect and queries from the SQL server.
 
 use futures_util::future::join;
 use ottla_client::{Admin, Error};
@@ -12,7 +12,7 @@ use crate::services::sql::{self, Catalog};
 use crate::services::{Service, ServiceError, ServiceKind, connect};
 use crate::traffic::MINUTE_MS;
 
-/// Age up to which a record that was passed over is named.
+/// Skipped records older than this are not reported.
 const PASSED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
 const CONNECTORS: &str = "connectors";
 
@@ -34,10 +34,10 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
     match catalog {
         Some(Ok(catalog)) => {
             if let Err(error) = add_passed_records(admin, sources, &catalog, facts).await {
-                // These never need a person, so their absence does not either.
+                // Skipped records are only informational, so failing to read them is not a fault.
                 facts.gaps.push(Gap {
                     is_fault: false,
-                    ..Gap::of("records that queries passed over", &error)
+                    ..Gap::of("records that queries skipped", &error)
                 });
             }
             facts.queries = catalog.queries;
@@ -48,17 +48,18 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
     has_workers
 }
 
-/// Leaves a gap if workers run in the cluster and none was asked.
+/// Records a gap if Connect workers are running in the cluster but none was queried.
 pub(super) fn note_unasked_workers(facts: &mut Facts, has_workers: bool) {
     let workers =
         facts.groups.iter().find(|group| group.protocol == "connect" && group.is_active());
     if let Some(workers) = workers.filter(|_| !has_workers) {
-        let reason = format!("workers run in group {}, and none is at a known address", workers.id);
+        let reason = format!("workers are running in group {}, but none is at a known address", workers.id);
         facts.gaps.push(Gap::limit(CONNECTORS, reason));
     }
 }
 
-/// The answer of a server; `None` if none is known, or none runs at a default address.
+/// Awaits a service's response. Returns `None` if the service is not configured, or if nothing is
+/// listening at its default address.
 async fn ask<T>(
     sources: &Sources<'_>,
     part: &str,
@@ -76,10 +77,10 @@ async fn ask<T>(
         }
         Ok(Err(error)) => (error.to_string(), true),
         Err(_) => {
-            (format!("{} does not answer within {} s", service.kind(), PATIENCE.as_secs()), true)
+            (format!("{} did not respond within {} s", service.kind(), PATIENCE.as_secs()), true)
         }
     };
-    // Any program may listen at a default address.
+    // An unrelated program may be listening at a default address.
     Some(Err(Gap {
         is_fault: is_fault && !is_optional,
         ..Gap::fault(format!("{part} at {}", service.urls()), reason)

@@ -1,19 +1,20 @@
-//! Slows down failed logins, by user and by address. Pure.
+//! Throttles failed logins per user and per IP address. No I/O.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// Failures that cost nothing. An address may be that of a proxy, behind which are many users.
+/// Failures allowed before throttling starts. The limit per address is higher, because many users
+/// may share a proxy.
 const FREE_FAILURES_OF_USER: u32 = 5;
 const FREE_FAILURES_OF_ADDRESS: u32 = 30;
-/// The pause doubles with each further failure, from a second up to this.
+/// Maximum backoff. The backoff starts at one second and doubles with each further failure.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// One failure is forgotten in this time, so that occasional typing errors never add up.
+/// The failure count drops by one per interval, so that occasional typos never add up.
 const DECAY_INTERVAL: Duration = Duration::from_mins(1);
-/// Time after the last failure in which any are remembered.
+/// How long an entry is kept after its last failure.
 const MEMORY: Duration = Duration::from_mins(10);
-/// Users and addresses that are remembered. Of a name only the beginning counts.
+/// Maximum number of users and addresses tracked. Long usernames are truncated.
 const SOURCES_MAX: usize = 10_000;
 const NAME_CHARACTERS_MAX: usize = 100;
 
@@ -49,7 +50,7 @@ impl Failures {
         self.previous_at = std::mem::replace(&mut self.last_at, now);
     }
 
-    /// The time until the next attempt is allowed.
+    /// Returns the time until the next attempt is allowed.
     fn pause(&self, free_failures: u32, now: Instant) -> Duration {
         let Some(excess) = self.count.checked_sub(free_failures) else { return Duration::ZERO };
         let pause = Duration::from_secs(1 << excess.min(8)).min(PAUSE_MAX);
@@ -57,18 +58,19 @@ impl Failures {
     }
 }
 
-/// Recent failures.
+/// A login throttle that tracks recent failures.
 #[derive(Debug, Default)]
 pub struct Brake {
     failures: HashMap<Source, Failures>,
 }
 
 impl Brake {
-    /// Returns the time that a user or an address still has to wait, without counting an attempt. A caller that remembers
-    /// correct passwords must ask first, or its answer would tell a correct guess from a wrong one during the pause.
+    /// Checks whether a user or address must still wait, without counting an attempt. A caller that
+    /// caches correct passwords must call this first, or its response would reveal a correct guess
+    /// during the backoff.
     ///
     /// # Errors
-    /// Too many attempts have failed lately.
+    /// Returns the remaining backoff if too many attempts have failed recently.
     pub fn check(&self, user: &str, address: IpAddr, now: Instant) -> Result<(), Duration> {
         let pauses = sources(user, address)
             .into_iter()
@@ -76,11 +78,11 @@ impl Brake {
         pauses.max().filter(|pause| !pause.is_zero()).map_or(Ok(()), Err)
     }
 
-    /// Lets an attempt begin, or returns the time until one may. It counts as failed until [`Brake::forgive`], so that
-    /// attempts at the same time gain nothing.
+    /// Admits a login attempt. The attempt counts as failed until [`Brake::forgive`] is called, so
+    /// that concurrent guesses gain nothing.
     ///
     /// # Errors
-    /// Too many attempts have failed lately.
+    /// Returns the remaining backoff if too many attempts have failed recently.
     pub fn admit(&mut self, user: &str, address: IpAddr, now: Instant) -> Result<(), Duration> {
         self.check(user, address, now)?;
         self.failures.retain(|_, failures| now < failures.last_at + MEMORY);
@@ -96,14 +98,15 @@ impl Brake {
         Ok(())
     }
 
-    /// Takes back an attempt that has succeeded, and the user's earlier ones.
+    /// Removes a successful attempt from the counts and clears the user's earlier failures.
     pub fn forgive(&mut self, user: &str, address: IpAddr) {
         self.withdraw(user, address);
         let [(user, _), _] = sources(user, address);
         self.failures.remove(&user);
     }
 
-    /// Takes back an attempt that has not failed, for example because no broker answered.
+    /// Removes an attempt that did not fail from the counts, for example because no broker
+    /// responded.
     pub fn withdraw(&mut self, user: &str, address: IpAddr) {
         for (source, _) in sources(user, address) {
             if let Some(failures) = self.failures.get_mut(&source) {

@@ -1,8 +1,9 @@
-//! Makes a login wait for the logins in progress before it is rejected.
+//! Makes a throttled login wait for the logins in progress before it is rejected.
 //!
-//! The [`Brake`](super::Brake) counts a login in progress as failed, so that parallel guesses gain nothing. A login that the
-//! brake rejects therefore waits while its user or address has logins in progress, and asks the brake again whenever one
-//! ends. Only the brake admits a login, so waiting allows no more guesses than retrying does.
+//! The [`Brake`](super::Brake) counts a login in progress as failed, so that parallel guesses gain
+//! nothing. A throttled login therefore waits while its user or address has logins in progress, and
+//! checks the throttle again whenever one finishes. Only the throttle admits a login, so waiting
+//! allows no more guesses than retrying does.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -25,7 +26,7 @@ pub struct PendingLogins {
     waiters: Semaphore,
 }
 
-/// A login in progress. Drop it after the brake has been told the outcome.
+/// A login in progress. Drop it after reporting the outcome to the `Brake`.
 #[derive(Debug)]
 pub struct PendingLogin<'a> {
     logins: &'a PendingLogins,
@@ -43,10 +44,11 @@ impl Default for PendingLogins {
 }
 
 impl PendingLogins {
-    /// Begins a login as soon as `ask_brake` allows it, and returns the result of `ask_brake` with it.
+    /// Begins a login as soon as `ask_brake` allows it, and also returns the result of `ask_brake`.
     ///
     /// # Errors
-    /// Returns the brake's pause if no login in progress can lift it, if the wait times out, or if too many logins wait.
+    /// Returns the backoff if no login in progress can lift it, if the wait times out, or if too
+    /// many logins are waiting.
     pub async fn begin<T>(
         &self,
         user: &str,

@@ -1,8 +1,9 @@
-//! The steps of a drain, from one look at the cluster to the next. Pure.
+//! The state machine of a broker drain, driven by polling the cluster. No I/O.
 //!
-//! A drain goes in rounds: it plans for all that the broker has, waits for those moves, and looks again, for topics may
-//! have been created meanwhile. Brokers hear of a move's end after the controller, so nothing is concluded from the first
-//! looks after a round.
+//! A drain runs in rounds. Each round plans reassignments for all of the broker's replicas, waits
+//! for them to finish, and checks again, because topics may have been created in the meantime.
+//! Brokers learn that a reassignment has finished later than the controller does, so the first
+//! polls after a round are treated as inconclusive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,8 @@ use ottla_client::TopicPartition;
 
 use super::{Obstacle, Partition, Placement, Plan, Progress};
 
-/// Looks without a move after which a broker counts as empty, and after which the replicas that it still has are planned.
+/// Number of idle polls before an empty broker is considered drained, and before another round is
+/// planned for its remaining replicas.
 const LOOKS_UNTIL_DONE: u32 = 2;
 const LOOKS_UNTIL_PLANNED: u32 = 6;
 
@@ -18,20 +20,21 @@ const LOOKS_UNTIL_PLANNED: u32 = 6;
 #[derive(Debug)]
 pub struct Drain {
     broker: i32,
-    /// Bytes of each partition that the broker has had, when it was last seen there.
+    /// Last known size in bytes of every partition seen on the broker.
     sizes: BTreeMap<TopicPartition, i64>,
-    /// Partitions on the broker whose moves off it were started or seen.
+    /// Partitions still on the broker whose reassignment away from it was started or observed.
     started: BTreeSet<TopicPartition>,
-    /// Looks in a row at which nothing was leaving the broker; `None` before the first look.
+    /// Consecutive polls in which no replica was leaving the broker. `None` before the first poll.
     calm_looks: Option<u32>,
 }
 
-/// The answer to a look.
+/// The action to take after a poll.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Start this plan and look again. That of a drain which is repeated has no moves: those are under way.
+    /// Start this plan and poll again. The plan of a resumed drain is empty, because its
+    /// reassignments are already in progress.
     Start(Plan),
-    /// Look again.
+    /// Poll again.
     Wait,
     /// The broker holds no replica.
     Done,
@@ -43,10 +46,11 @@ impl Drain {
         Self { broker, sizes: BTreeMap::new(), started: BTreeSet::new(), calm_looks: None }
     }
 
-    /// Takes in a look at the cluster. The first one is answered by [`Step::Start`].
+    /// Processes the result of one poll. The first call returns [`Step::Start`].
     ///
     /// # Errors
-    /// There is no plan, a move was cancelled, or all that is left has no leader.
+    /// Fails if no plan is possible, a reassignment was canceled, or all remaining partitions are
+    /// leaderless.
     pub fn look(&mut self, placement: &Placement) -> Result<Step, Obstacle> {
         let held: BTreeMap<_, _> = placement.on_broker(self.broker).collect();
         self.started.retain(|key| held.contains_key(key));
@@ -71,13 +75,13 @@ impl Drain {
         }
     }
 
-    /// Partitions that the broker has had since the first look.
+    /// Returns every partition seen on the broker since the first poll.
     #[must_use]
     pub fn partitions(&self) -> BTreeSet<TopicPartition> {
         self.sizes.keys().cloned().collect()
     }
 
-    /// Progress over all replicas that the broker has had since the first look.
+    /// Returns the progress across all replicas seen on the broker since the first poll.
     #[must_use]
     pub fn progress(&self, placement: &Placement) -> Progress {
         let of_partition = |(key, size): (&TopicPartition, &i64)| {
@@ -119,7 +123,8 @@ mod tests {
     use super::*;
     use crate::moves::fixture::{begin, broker, cluster, key, partition, place};
 
-    /// Looks until there is more to do than to wait; returns the partitions that are to move, or `None` at the end.
+    /// Polls until the step is not `Wait`. Returns the partitions to move, or `None` when the drain
+    /// is done.
     fn next(drain: &mut Drain, placement: &Placement) -> Result<Option<Vec<i32>>, Obstacle> {
         for _ in 0..LOOKS_UNTIL_PLANNED {
             match drain.look(placement)? {

@@ -1,4 +1,4 @@
-//! Clusters for tests.
+//! Cluster fixtures for tests.
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::LogDirDescription;
@@ -6,11 +6,12 @@ use ottla_client::cluster::Node;
 
 use super::{Broker, BrokerState, Partition, Placement};
 
-/// Bytes of each log, and free bytes of each broker.
+/// Size of each log, and free space on each broker.
 pub(super) const LOG_BYTES: i64 = 100;
 const FREE_BYTES: i64 = 10_000;
 
-/// Live brokers from id 1 on in these racks, and topics with the replicas of their partitions.
+/// Builds a cluster with a live broker for each entry of `racks`, numbered from 1, and topics with
+/// the given replica assignments.
 pub(super) fn cluster(racks: &[&str], topics: &[(&str, &[&[i32]])]) -> Placement {
     let mut placement = Placement::default();
     for (id, rack) in (1..).zip(racks) {
@@ -48,7 +49,7 @@ pub(super) fn place(placement: &mut Placement, key: &TopicPartition, replicas: &
     placement.partitions.insert(key.clone(), partition);
 }
 
-/// Has a move of one replica be under way.
+/// Simulates a reassignment of one replica that is in progress.
 pub(super) fn begin(placement: &mut Placement, key: &TopicPartition, from: i32, to: i32) {
     let partition = partition(placement, key);
     partition.replicas.push(to);
@@ -70,7 +71,7 @@ pub(super) fn partition<'p>(
     placement.partitions.get_mut(key).expect("a partition")
 }
 
-/// A partition of the topic `t`.
+/// Returns a partition of topic `t`.
 pub(super) fn key(index: i32) -> TopicPartition {
     TopicPartition::new("t", index)
 }

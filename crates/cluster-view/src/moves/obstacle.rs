@@ -1,4 +1,4 @@
-//! Reasons why replicas cannot be moved, each with the next step. Pure.
+//! Reasons why replicas cannot be reassigned, each with a hint. No I/O.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -8,10 +8,10 @@ use ottla_client::TopicPartition;
 
 use crate::figures::{bytes, first_of};
 
-/// Names in one message.
+/// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 20;
 
-/// A reason why there is no plan, or why a drain cannot end.
+/// A reason why no plan is possible, or why a drain cannot finish.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Obstacle {
@@ -27,10 +27,10 @@ pub enum Obstacle {
     TooFewBrokers {
         /// Topics with their replication factors.
         topics: BTreeMap<Arc<str>, usize>,
-        /// Brokers that take no replicas, with the reason.
+        /// Brokers that cannot accept replicas, with the reason.
         hindered: Vec<(i32, &'static str)>,
     },
-    #[error("broker {broker} would get {}, and has {} free", bytes(*needed_bytes), bytes(*free_bytes))]
+    #[error("broker {broker} would receive {} but has only {} free", bytes(*needed_bytes), bytes(*free_bytes))]
     NoRoom { broker: i32, needed_bytes: i64, free_bytes: i64 },
     #[error("another move is under way for {}", some_of(.0))]
     Moving(Vec<TopicPartition>),
@@ -43,7 +43,7 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// The next step.
+    /// Returns the suggested next step.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {
@@ -53,18 +53,19 @@ impl Obstacle {
                 "add a broker, or give these topics fewer replicas with `ottla reassign-partitions`"
             }
             Self::NoRoom { .. } => "add a broker or a disk, or cordon that broker",
-            Self::Moving(_) => "wait for its end, or cancel it",
+            Self::Moving(_) => "wait for it to finish, or cancel it",
             Self::Leaderless(_) => {
-                "start a broker that had them in sync, or accept a loss with `ottla leader-election \
-                 --election-type unclean`, or delete their topics; then repeat this"
+                "start a broker that had them in sync, accept data loss with `ottla \
+                 leader-election --election-type unclean`, or delete their topics; then try \
+                 again"
             }
-            Self::Cancelled(_) => "repeat the drain to move them after all",
-            Self::Hidden(_) => "repeat this as a user with Describe on all topics",
+            Self::Cancelled(_) => "run the drain again to move them",
+            Self::Hidden(_) => "try again as a user with Describe on all topics",
         }
     }
 }
 
-/// Names with commas between them; of many, the first ones and the number of the others.
+/// Joins names with commas. A long list is truncated and ends with a count of the rest.
 pub fn some_of(names: impl IntoIterator<Item = impl Display>) -> String {
     first_of(names, NAMES_MAX)
 }

@@ -1,4 +1,4 @@
-//! Brokers, their disks, and the replicas on them, at one moment.
+//! A snapshot of the brokers, their disks and their replicas.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -23,19 +23,19 @@ pub struct Placement {
 pub struct Broker {
     pub node: Node,
     pub state: BrokerState,
-    /// Log directories by path, with the error of one that is offline.
+    /// Log directories by path. An offline directory has an error.
     pub directories: PerItem<String, LogDirDescription>,
-    /// Bytes of each log.
+    /// Size of each log in bytes.
     pub sizes: HashMap<TopicPartition, i64>,
-    /// Reason why a live broker has not described its directories.
+    /// Why a live broker failed to describe its directories.
     pub silence: Option<Error>,
 }
 
-/// State of a broker at the controller.
+/// A broker's state as seen by the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerState {
     Live,
-    /// Stopped, or out of touch with the controller.
+    /// Stopped, or unable to reach the controller.
     Fenced,
     /// Known only from the replicas that are still assigned to it.
     Unregistered,
@@ -45,14 +45,14 @@ pub enum BrokerState {
 #[derive(Clone, Debug, Default)]
 pub struct Partition {
     pub leader: Option<i32>,
-    /// All replicas in order of preference, those that a move adds and removes among them.
+    /// All replicas in preference order, including those that are being added or removed.
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
     pub adding: Vec<i32>,
     pub removing: Vec<i32>,
 }
 
-/// Partitions that a broker leads, and replicas that it has.
+/// A broker's leader and replica counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
     pub leaders: usize,
@@ -60,12 +60,13 @@ pub struct Load {
 }
 
 impl Placement {
-    /// Reads all that a plan needs, which takes Describe on the cluster.
+    /// Reads everything needed for planning. Requires Describe on the cluster.
     ///
     /// # Errors
-    /// No broker or no controller answers, or the user may not ask.
+    /// Fails if no broker or no controller responds, or if the user is not authorized.
     pub async fn read(admin: &Admin) -> Result<Self, Error> {
-        // In the other order, a move that ends in between would look like a partition with more replicas.
+        // List reassignments first. Otherwise, a reassignment that finishes between the two
+        // requests would look like a partition with extra replicas.
         let moves = admin.list_partition_reassignments(None).await?;
         let mut placement = Self::outline(admin).await?;
         placement.add_moves(moves);
@@ -73,16 +74,17 @@ impl Placement {
         Ok(placement)
     }
 
-    /// Reads brokers and partitions, which any broker tells any user: without moves and directories.
+    /// Reads only brokers and partitions, without reassignments or directories. Any broker provides
+    /// these to any user.
     ///
     /// # Errors
-    /// No broker answers.
+    /// Fails if no broker responds.
     pub async fn outline(admin: &Admin) -> Result<Self, Error> {
         let image = admin.cluster().refresh(Topics::All).await?;
         let describe = |include_fenced_brokers| {
             admin.describe_cluster(DescribeClusterOptions { include_fenced_brokers })
         };
-        // Brokers before Kafka 4.0 do not tell a fenced broker from an unregistered one.
+        // Before Kafka 4.0, a fenced broker is indistinguishable from an unregistered broker.
         let (cluster, unlisted) = match describe(true).await {
             Err(Error::UnsupportedVersion { .. }) => (describe(false).await?, BrokerState::Fenced),
             cluster => (cluster?, BrokerState::Unregistered),
@@ -111,7 +113,7 @@ impl Placement {
         Ok(placement)
     }
 
-    /// Takes in the moves that the controller has listed.
+    /// Merges in the reassignments that the controller listed.
     pub fn add_moves(&mut self, moves: Vec<(TopicPartition, PartitionReassignment)>) {
         for (key, PartitionReassignment { replicas, adding, removing }) in moves {
             if let Some(known) = self.partitions.get_mut(&key) {
@@ -126,11 +128,12 @@ impl Placement {
         join_all(live.map(|broker| broker.add_directories(admin))).await;
     }
 
-    /// Topics with a log on a broker that the user may not describe, so that no plan has them. For a broker that tells
-    /// nothing, those of all others.
+    /// Returns the topics that have a log on broker `id` but that the user may not describe, and
+    /// that a plan would therefore miss. If the broker did not describe its logs, checks the logs
+    /// of all other brokers instead.
     ///
     /// # Errors
-    /// No broker answers.
+    /// Fails if no broker responds.
     pub async fn hidden_topics(&self, admin: &Admin, id: i32) -> Result<Vec<Arc<str>>, Error> {
         let has_told = self.brokers.get(&id).is_some_and(Broker::answers);
         let brokers = self.brokers.values().filter(|broker| !has_told || broker.node.id == id);
@@ -147,29 +150,29 @@ impl Placement {
         Ok(names.into_iter().filter(is_hidden).map(Arc::from).collect())
     }
 
-    /// Partitions with a replica on a broker.
+    /// Returns the partitions with a replica on a broker.
     pub fn on_broker(&self, id: i32) -> impl Iterator<Item = (&TopicPartition, &Partition)> {
         self.partitions.iter().filter(move |(_, partition)| partition.replicas.contains(&id))
     }
 
-    /// Partitions with a move under way.
+    /// Returns the partitions that are being reassigned.
     pub fn moving(&self) -> impl Iterator<Item = (&TopicPartition, &Partition)> {
         self.partitions.iter().filter(|(_, partition)| partition.is_moving())
     }
 
-    /// Bytes of a partition's log on a broker, if that has told.
+    /// Returns the size in bytes of a partition's log on a broker, if the broker reported it.
     #[must_use]
     pub fn size_on(&self, id: i32, key: &TopicPartition) -> Option<i64> {
         self.brokers.get(&id)?.sizes.get(key).copied()
     }
 
-    /// Bytes of a partition's log on its leader, which a new replica has to copy.
+    /// Returns the size in bytes of the leader's log, which a new replica has to copy.
     #[must_use]
     pub fn size(&self, key: &TopicPartition) -> Option<i64> {
         self.size_on(self.partitions.get(key)?.leader?, key)
     }
 
-    /// The load of each broker.
+    /// Returns the load of each broker.
     #[must_use]
     pub fn loads(&self) -> BTreeMap<i32, Load> {
         let mut loads: BTreeMap<_, _> =
@@ -184,8 +187,9 @@ impl Placement {
         loads
     }
 
-    /// Percent by which a broker's `count` differs from an even share of `total` among the live brokers. `None` for less
-    /// than a tenth, and where no spread could be closer.
+    /// Returns the percentage by which a broker's `count` differs from an even share of `total`
+    /// among the live brokers. Returns `None` if the difference is below 10% or no distribution
+    /// could be more even.
     #[must_use]
     pub fn skew_percent(&self, count: usize, total: usize) -> Option<i64> {
         let live = self.brokers.values().filter(|broker| broker.state == BrokerState::Live);
@@ -200,19 +204,20 @@ impl Broker {
         Self { node, state, directories: Vec::new(), sizes: HashMap::new(), silence: None }
     }
 
-    /// True for a live broker that has described its directories.
+    /// Returns whether the broker is live and has described its directories.
     #[must_use]
     pub fn answers(&self) -> bool {
         !self.directories.is_empty()
     }
 
-    /// True if it has directories online, and all of them are cordoned.
+    /// Returns whether the broker has online directories and all of them are cordoned.
     #[must_use]
     pub fn is_cordoned(&self) -> bool {
         self.online().next().is_some() && self.online().all(|directory| directory.is_cordoned)
     }
 
-    /// The reason why it gets no new replica, such as `is cordoned`; `None` if it takes them.
+    /// Returns why the broker cannot accept new replicas, such as `is cordoned`, or `None` if it
+    /// can.
     #[must_use]
     pub fn hindrance(&self) -> Option<&'static str> {
         match self.state {
@@ -224,12 +229,12 @@ impl Broker {
         }
     }
 
-    /// Directories that are online.
+    /// Returns the online directories.
     pub fn online(&self) -> impl Iterator<Item = &LogDirDescription> {
         self.directories.iter().filter_map(|(_, directory)| directory.as_ref().ok())
     }
 
-    /// Asks it for its directories. If it does not answer in time, it has its `silence`.
+    /// Fetches the broker's directories. A failure or timeout is stored in `silence`.
     pub async fn add_directories(&mut self, admin: &Admin) {
         let id = [self.node.id];
         let described = within("DescribeLogDirs", async {
@@ -247,19 +252,19 @@ impl Broker {
 }
 
 impl Partition {
-    /// True while a move is under way.
+    /// Returns whether a reassignment is in progress.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Replicas from before the move.
+    /// Returns the replicas before the reassignment.
     #[must_use]
     pub fn origin(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
     }
 
-    /// Replicas once the move has ended.
+    /// Returns the replicas after the reassignment.
     #[must_use]
     pub fn target(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()

@@ -1,8 +1,8 @@
-//! The moves that empty a broker, or spread partitions over chosen brokers. Pure.
+//! Plans the reassignments that drain a broker or spread partitions across chosen brokers. No I/O.
 //!
-//! A new replica takes the place of the old one in its list, so the replication factor stays and a preferred leader has a
-//! successor. Load is counted in replicas, not in bytes: those change all the time, and a plan is to be the same when it
-//! is started as in its preview.
+//! A new replica takes the old replica's position in the replica list, so the replication factor is
+//! unchanged and a preferred leader has a successor. Load is measured in replicas rather than
+//! bytes, because sizes change constantly and the executed plan must match its preview.
 
 #[cfg(test)]
 mod tests;
@@ -14,13 +14,13 @@ use ottla_client::TopicPartition;
 
 use super::{BrokerState, Obstacle, Partition, Placement};
 
-/// Moves, and the partitions that none of them can help.
+/// Planned reassignments, and the partitions that cannot be reassigned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     pub moves: Vec<Move>,
-    /// Partitions on their way to the drained broker, whose moves are taken back.
+    /// Partitions that are moving to the drained broker. Their reassignments will be canceled.
     pub cancelled: Vec<TopicPartition>,
-    /// Partitions that stay on the drained broker until another move of theirs has ended.
+    /// Partitions that stay on the drained broker until their current reassignment finishes.
     pub awaited: Vec<TopicPartition>,
     /// Partitions without a leader, from which nothing can be copied.
     pub leaderless: Vec<TopicPartition>,
@@ -34,16 +34,17 @@ pub struct Move {
     pub to: Vec<i32>,
     /// Bytes that the new replicas have to copy.
     pub bytes: i64,
-    /// True if the replicas are in fewer racks afterwards.
+    /// Whether the replicas will span fewer racks afterward.
     pub loses_rack: bool,
 }
 
 impl Plan {
-    /// Gives each replica of a broker to the other broker that has fewest, in a rack without a replica of the partition if
-    /// there is one. Moves off the broker that are under way are left alone.
+    /// Plans to move each of a broker's replicas to the least loaded other broker, preferring racks
+    /// that have no replica of the partition. Replicas that are already leaving the broker are
+    /// unaffected.
     ///
     /// # Errors
-    /// The broker is unknown, or the others are too few or too full.
+    /// Fails if the broker is unknown, or if the other brokers are too few or lack disk space.
     pub fn drain(placement: &Placement, id: i32) -> Result<Self, Obstacle> {
         if !placement.brokers.contains_key(&id) {
             return Err(Obstacle::UnknownBroker(id));
@@ -66,10 +67,12 @@ impl Plan {
         planner.finish()
     }
 
-    /// Spreads partitions evenly over `brokers`. Replicas on other brokers leave those; the rest stay unless that is uneven.
+    /// Spreads partitions evenly across `brokers`. Replicas on other brokers always move. The rest
+    /// move only to even out the load.
     ///
     /// # Errors
-    /// A broker or a partition is unknown, a partition moves already, or the brokers are too few or too full.
+    /// Fails if a broker or partition is unknown, a partition is already being reassigned, or the
+    /// brokers are too few or lack disk space.
     pub fn spread(
         placement: &Placement,
         partitions: &BTreeSet<TopicPartition>,
@@ -106,33 +109,34 @@ impl Plan {
         planner.finish()
     }
 
-    /// Bytes that all moves copy.
+    /// Returns the total bytes to copy.
     #[must_use]
     pub fn bytes(&self) -> i64 {
         self.moves.iter().map(|one| one.bytes).sum()
     }
 
-    /// True if starting it would change nothing.
+    /// Returns whether starting the plan would change nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.moves.is_empty() && self.cancelled.is_empty()
     }
 }
 
-/// A plan in the making.
+/// Builds a plan.
 struct Planner<'p> {
     placement: &'p Placement,
-    /// Replicas of each broker that takes new ones, after the moves so far.
+    /// Replica count of each eligible broker, including the moves planned so far.
     loads: BTreeMap<i32, usize>,
-    /// Brokers that were to take replicas and cannot, with the reason.
+    /// Candidate brokers that cannot accept replicas, with the reason.
     hindered: Vec<(i32, &'static str)>,
-    /// Topics for which the brokers are too few, with their replication factors.
+    /// Topics for which there are too few brokers, with their replication factors.
     too_wide: BTreeMap<Arc<str>, usize>,
     plan: Plan,
 }
 
 impl<'p> Planner<'p> {
-    /// A planner that puts replicas on `brokers`, whose load is that of the `counted` partitions.
+    /// Creates a planner that places replicas on `brokers`. The initial loads include only the
+    /// `counted` partitions.
     fn new(
         placement: &'p Placement,
         brokers: impl Iterator<Item = i32>,
@@ -152,7 +156,7 @@ impl<'p> Planner<'p> {
         Self { placement, loads, hindered, too_wide: BTreeMap::new(), plan: Plan::default() }
     }
 
-    /// The replicas of a partition, with others in place of those that `leave`.
+    /// Returns a partition's replica list with a replacement for each replica that matches `leave`.
     fn replace(
         &mut self,
         key: &TopicPartition,
@@ -162,7 +166,7 @@ impl<'p> Planner<'p> {
         if !partition.replicas.iter().copied().any(&leave) {
             return partition.replicas.clone();
         }
-        // The controller refuses a list with a broker that it does not know.
+        // The controller rejects a replica list that contains an unregistered broker.
         let is_gone = |id: i32| {
             let state = self.placement.brokers.get(&id).map(|broker| broker.state);
             state == Some(BrokerState::Unregistered) && !partition.in_sync.contains(&id)
@@ -184,9 +188,10 @@ impl<'p> Planner<'p> {
         replicas
     }
 
-    /// Moves replicas to brokers that have at least two fewer, unless that brings racks together.
+    /// Moves replicas to brokers that have at least two fewer replicas, unless that reduces rack
+    /// diversity.
     fn even_out(&mut self, replicas: &mut [i32]) {
-        // The places take turns, or a new broker would get only preferred leaders.
+        // Rotate the starting index, or a new broker would receive only preferred leaders.
         for turn in 0..replicas.len() {
             let place = (self.plan.moves.len() + turn) % replicas.len();
             let present = replicas[place];
@@ -199,7 +204,8 @@ impl<'p> Planner<'p> {
         }
     }
 
-    /// The broker for one more replica beside these: in the rack that has fewest of them, then with the least load.
+    /// Picks the broker for an additional replica: first by the fewest `others` in its rack, then
+    /// by the lowest load.
     fn best_beside(&self, others: &[i32]) -> Option<i32> {
         let rack_mates = |id: i32| {
             let rack = self.rack(id);

@@ -1,4 +1,4 @@
-//! Bytes that moves have copied. Pure.
+//! Reassignment progress in bytes. No I/O.
 
 use std::collections::BTreeSet;
 use std::iter::Sum;
@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 
 use super::{BrokerState, Partition, Placement};
 
-/// Progress of moves that have not ended.
+/// Progress of unfinished reassignments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     pub copied_bytes: i64,
@@ -16,7 +16,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Percent of the bytes, 99 at most: a move ends when the controller says so.
+    /// Returns the percentage copied, capped at 99 because only the controller decides when a
+    /// reassignment is complete.
     #[must_use]
     pub fn percent(self) -> i64 {
         (self.copied_bytes.saturating_mul(100) / self.total_bytes.max(1)).min(99)
@@ -33,7 +34,7 @@ impl Sum for Progress {
 }
 
 impl Placement {
-    /// Progress of a partition's move, over all replicas that it adds.
+    /// Returns the progress of a partition's reassignment across all replicas that are being added.
     #[must_use]
     pub fn progress(&self, key: &TopicPartition, partition: &Partition) -> Progress {
         let total_bytes = self.size(key).unwrap_or_default();
@@ -47,7 +48,8 @@ impl Placement {
         partition.adding.iter().map(of_replica).sum()
     }
 
-    /// Brokers that are to get a replica of these partitions and are down. The moves wait for them.
+    /// Returns the destination brokers of these partitions that are down, which stalls the
+    /// reassignments.
     pub fn absent_destinations<'p>(
         &self,
         partitions: impl IntoIterator<Item = &'p Partition>,

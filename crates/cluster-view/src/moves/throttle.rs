@@ -1,4 +1,5 @@
-//! Limits while replicas move (KIP-73): a rate on each broker, and on each topic the replicas that it applies to.
+//! Replication throttles for reassignments (KIP-73): a rate on each broker, and a list of throttled
+//! replicas on each topic.
 
 mod removal;
 
@@ -17,19 +18,20 @@ use self::removal::{List, Removal};
 use super::{Placement, Plan};
 use crate::patience::within;
 
-/// Keys of a broker's rates as a leader and as a follower, in bytes a second.
+/// Broker settings for the leader and follower throttle rates, in bytes per second.
 pub const RATES: [&str; 2] =
     ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-/// Keys of a topic's replicas that are throttled as leaders and as followers.
+/// Topic settings that list the throttled leader and follower replicas.
 pub const REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
-/// Brokers that send and receive the records of each partition that moves.
+/// The source and destination brokers of each partition that is being reassigned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transfers(BTreeMap<TopicPartition, [BTreeSet<i32>; 2]>);
 
 impl Transfers {
-    /// Transfers of the moves under way, and of partitions that are to go from their `present` replicas to the `proposed`.
+    /// Combines the reassignments in progress with new reassignments from the `present` to the
+    /// `proposed` replicas.
     #[must_use]
     pub fn new(
         under_way: &[(TopicPartition, PartitionReassignment)],
@@ -47,10 +49,10 @@ impl Transfers {
         transfers
     }
 
-    /// Lists the replicas on their topics.
+    /// Returns the topic config changes that list the throttled replicas.
     #[must_use]
     pub fn of_topics(&self) -> Vec<ConfigAlteration> {
-        // Sorted as text, as Kafka's tool has them.
+        // Sorted as strings, to match Kafka's tool.
         let mut by_topic: BTreeMap<&str, [BTreeSet<String>; 2]> = BTreeMap::new();
         for (key, sides) in &self.0 {
             for (list, side) in by_topic.entry(&key.topic).or_default().iter_mut().zip(sides) {
@@ -65,13 +67,13 @@ impl Transfers {
         by_topic.into_iter().map(of_topic).collect()
     }
 
-    /// All brokers that send or receive.
+    /// Returns all source and destination brokers.
     #[must_use]
     pub fn brokers(&self) -> BTreeSet<i32> {
         self.0.values().flatten().flatten().copied().collect()
     }
 
-    /// Adds a move to `target`. The sources of one that is known already stay its sources.
+    /// Adds a move to `target`. A partition that is already listed keeps its sources.
     fn add(&mut self, key: &TopicPartition, sources: impl Iterator<Item = i32>, target: &[i32]) {
         let new = || [sources.collect(), BTreeSet::new()];
         let [sources, destinations] = self.0.entry(key.clone()).or_insert_with(new);
@@ -79,7 +81,8 @@ impl Transfers {
     }
 }
 
-/// Bytes a second, from a text such as `50MB`, `1.5 GB/s` or `1000000`. `None` unless it is at least one.
+/// Parses a rate such as `50MB`, `1.5 GB/s` or `1000000` into bytes per second. Returns `None` if
+/// it is invalid or less than 1.
 #[must_use]
 pub fn rate(text: &str) -> Option<i64> {
     let text = text.trim().to_ascii_uppercase();
@@ -96,7 +99,7 @@ pub fn rate(text: &str) -> Option<i64> {
     (1.0..1e18).contains(&rate).then_some(rate.round() as i64)
 }
 
-/// The same change to several keys of a topic or a broker.
+/// Builds an alteration that applies the same change to several settings of a topic or broker.
 #[must_use]
 pub fn alteration(
     kind: ConfigResourceKind,
@@ -113,7 +116,7 @@ pub fn alteration(
 /// Alters configurations.
 ///
 /// # Errors
-/// The first refusal, or a broker does not answer.
+/// Fails with the first rejection, or if a broker does not respond.
 pub async fn alter(admin: &Admin, alterations: &[ConfigAlteration]) -> Result<(), Error> {
     for (_, outcome) in admin.alter_configs(alterations, false).await? {
         outcome?;
@@ -121,7 +124,8 @@ pub async fn alter(admin: &Admin, alterations: &[ConfigAlteration]) -> Result<()
     Ok(())
 }
 
-/// Throttles the moves of a plan and those under way. Brokers that are down cannot be told, and copy nothing.
+/// Throttles a plan's reassignments and those already in progress. Skips brokers that are down,
+/// because they cannot be configured and copy nothing.
 pub(super) async fn set(
     admin: &Admin,
     placement: &Placement,
@@ -143,7 +147,8 @@ pub(super) async fn set(
         .await
 }
 
-/// The rate of each of these brokers that has one of its own and tells it in time.
+/// Returns the per-broker throttle rate of each of `brokers` that has a rate set and responds in
+/// time.
 pub async fn rates(admin: &Admin, brokers: &[i32]) -> BTreeMap<i32, i64> {
     let of_broker = |id: i32| async move {
         let resource = ConfigResource { kind: Broker, name: id.to_string() };
@@ -155,10 +160,11 @@ pub async fn rates(admin: &Admin, brokers: &[i32]) -> BTreeMap<i32, i64> {
     join_all(brokers.iter().copied().map(of_broker)).await.into_iter().flatten().collect()
 }
 
-/// Removes the throttle of all moves, unless one is under way. Returns false in that case.
+/// Removes all reassignment throttles. Does nothing and returns false if a reassignment is in
+/// progress.
 ///
 /// # Errors
-/// The cluster does not answer, or refuses.
+/// Fails if the cluster does not respond or rejects a request.
 pub async fn remove_if_idle(admin: &Admin) -> Result<bool, Error> {
     if !admin.list_partition_reassignments(None).await?.is_empty() {
         return Ok(false);
@@ -166,15 +172,18 @@ pub async fn remove_if_idle(admin: &Admin) -> Result<bool, Error> {
     remove_ended(admin, &BTreeSet::new()).await
 }
 
-/// Removes the throttle of these partitions if their moves have ended, and of all others if no move is under way. Moves
-/// that go on keep theirs. Returns false if a partition that does not move stays throttled.
+/// Removes the throttle from the `own` partitions that have finished moving, or from all partitions
+/// if no reassignment is in progress. Ongoing reassignments stay throttled. Returns false if a
+/// partition that is not moving is still throttled.
 ///
-/// A throttle of moves lists single replicas. Where no topic does, the rates are an operator's own, and stay.
+/// A reassignment throttle lists individual replicas. If no topic has such a list, the broker rates
+/// were set by an operator and are kept.
 ///
 /// # Errors
-/// The cluster does not answer, or refuses.
+/// Fails if the cluster does not respond or rejects a request.
 pub async fn remove_ended(admin: &Admin, own: &BTreeSet<TopicPartition>) -> Result<bool, Error> {
-    // In the other order, a move that begins while the lists are read would lose its throttle.
+    // Read the lists first. Otherwise, a reassignment that starts while the lists are being read
+    // would lose its throttle.
     let lists = lists(admin).await?;
     let moving: HashMap<_, _> =
         admin.list_partition_reassignments(None).await?.into_iter().collect();
@@ -182,17 +191,18 @@ pub async fn remove_ended(admin: &Admin, own: &BTreeSet<TopicPartition>) -> Resu
     let goes = |key: &TopicPartition| moving.is_empty() || (own.contains(key) && has_ended(key));
     let removal = Removal::of(&lists, goes);
     if !removal.topics.is_empty() {
-        // The user may not see the list of each topic that moves.
+        // The user might not be authorized to see the list of every topic that is moving.
         let is_busy = |id: i32| moving.values().any(|one| one.replicas.contains(&id));
         carry_out(admin, &removal, |id| removal.needs_rate(id) || is_busy(id)).await?;
     }
     Ok(Removal::of(&lists, |key| has_ended(key) && !goes(key)).topics.is_empty())
 }
 
-/// Removes the rates of all brokers and the lists of single replicas, also while moves are under way.
+/// Removes all broker rates and all lists of individual replicas, even while reassignments are in
+/// progress.
 ///
 /// # Errors
-/// The cluster does not answer, or refuses.
+/// Fails if the cluster does not respond or rejects a request.
 pub async fn remove(admin: &Admin) -> Result<(), Error> {
     let removal = Removal::of(&lists(admin).await?, |_| true);
     carry_out(admin, &removal, |_| false).await
@@ -203,7 +213,7 @@ async fn carry_out(
     removal: &Removal,
     keeps_rate: impl Fn(i32) -> bool,
 ) -> Result<(), Error> {
-    // The lists go last: by them a later attempt knows that there is something to remove.
+    // Remove the lists last, because a retry uses them to detect that cleanup is still needed.
     let of_broker = |id: i32| async move {
         let removal = [alteration(Broker, id, &RATES, &AlterConfigOp::Delete)];
         within("IncrementalAlterConfigs", alter(admin, &removal)).await
@@ -211,7 +221,7 @@ async fn carry_out(
     let mut brokers: Vec<i32> = admin.cluster().metadata().nodes.keys().copied().collect();
     brokers.retain(|id| !keeps_rate(*id));
     for outcome in join_all(brokers.into_iter().map(of_broker)).await {
-        // The rate of a broker that does not answer applies to no replica once the lists are gone.
+        // A rate left on an unresponsive broker has no effect once the lists are gone.
         if let Err(refusal @ Error::Api(_)) = outcome {
             return Err(refusal);
         }
@@ -219,7 +229,7 @@ async fn carry_out(
     alter_topics(admin, &removal.topics).await
 }
 
-/// The lists of throttled replicas, of all topics that the user may describe.
+/// Fetches the throttled replica lists of all topics that the user may describe.
 async fn lists(admin: &Admin) -> Result<Vec<List>, Error> {
     let image = admin.cluster().refresh(Topics::All).await?;
     let names = image.topics.keys();
@@ -235,7 +245,8 @@ async fn lists(admin: &Admin) -> Result<Vec<List>, Error> {
     Ok(lists)
 }
 
-/// Values of two keys that are set on the resources themselves, of those that the user may describe.
+/// Fetches the dynamic per-resource overrides of two settings, for the resources that the user may
+/// describe.
 async fn own_values(
     admin: &Admin,
     resources: &[ConfigResource],
@@ -253,7 +264,7 @@ async fn own_values(
     Ok(own.collect())
 }
 
-/// Alters topics, but for those that were deleted meanwhile.
+/// Alters topic configs, ignoring topics that were deleted in the meantime.
 async fn alter_topics(admin: &Admin, alterations: &[ConfigAlteration]) -> Result<(), Error> {
     for alterations in alterations.chunks(super::PARTITIONS_A_REQUEST_MAX) {
         for (_, outcome) in admin.alter_configs(alterations, false).await? {

@@ -1,4 +1,5 @@
-//! Avro as people write it: values of unions stand for themselves, and decimals are numbers. Pure.
+//! Converts between Avro and human-friendly JSON, in which union values are untagged and decimals
+//! are numbers. No I/O.
 
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;
@@ -6,16 +7,17 @@ use ottla_registry::json::Json as AvroJson;
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 use ottla_serializers::avro::{self, Form};
 
-/// Largest scale of a decimal that is taken as a number.
+/// Maximum scale for which a decimal is represented as a number.
 const SCALE_MAX: i32 = 100;
 
-/// Reads binary data. Other bytes than those of decimals are a text with a character for each, as in Avro's JSON.
+/// Decodes binary Avro. Bytes other than decimals become a string with one character per byte, as
+/// in Avro's JSON encoding.
 pub(super) fn read(schema: &AvroSchema, bytes: &[u8]) -> Result<Json, String> {
     let tagged = avro::decode(schema, bytes, Form::Tagged).map_err(|error| error.to_string())?;
     Ok(readable(schema, schema.root(), tagged))
 }
 
-/// Appends the binary data of a value as [`read`] shows it.
+/// Appends the binary encoding of a value in the form that [`read`] returns.
 pub(super) fn write(schema: &AvroSchema, value: Json, out: &mut Vec<u8>) -> Result<(), String> {
     let plain = writable(schema, schema.root(), value)?.to_string();
     let plain = AvroJson::parse(&plain).map_err(|error| error.to_string())?;
@@ -53,7 +55,8 @@ fn readable(schema: &AvroSchema, id: TypeId, value: AvroJson) -> Json {
     }
 }
 
-/// Turns decimals into bytes, and refuses fields that the schema lacks: the encoder would drop them.
+/// Converts decimals to bytes. Rejects fields that are not in the schema, which the encoder would
+/// silently drop.
 fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String> {
     Ok(match (schema.kind(id), value) {
         (Kind::Union(branches), value) => {
@@ -84,7 +87,7 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
         (kind, Json::Number(digits)) => match scale(schema, id) {
             Some(scale) => {
                 let unfit =
-                    || format!("{digits} is no decimal with {scale} digits after the point");
+                    || format!("{digits} is not a valid decimal with scale {scale}");
                 let bytes = decimal_bytes(kind, &digits, scale).ok_or_else(unfit)?;
                 Json::Array(bytes.into_iter().map(|byte| Json::Integer(byte.into())).collect())
             }
@@ -97,7 +100,7 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
     })
 }
 
-/// The name of a union's branch in Avro's JSON.
+/// Returns the name of a union branch in Avro's JSON encoding.
 fn tag(kind: &Kind) -> String {
     kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full())
 }
@@ -106,7 +109,7 @@ fn is_tagged(kind: &Kind, value: &Json) -> bool {
     matches!(value.members(), [(name, _)] if *name == tag(kind))
 }
 
-/// The digits after the point, if the type is a decimal.
+/// Returns the scale if the type is a decimal.
 fn scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
     let attributes = schema.attributes(id);
     let is_bytes = matches!(schema.kind(id), Kind::Primitive(Primitive::Bytes) | Kind::Fixed(..));

@@ -1,7 +1,8 @@
-//! A condition in the language of SQL's `WHERE`, over records without declared columns. Pure.
+//! Evaluates a SQL `WHERE` condition on records that have no declared columns. No I/O.
 //!
-//! Each path is a column whose type is that of its value, so the condition is compiled for each set of types that
-//! records have. A comparison that cannot be made for a record is false, and the first reason is kept for the user.
+//! Each path becomes a column with the type of its value, so the condition is compiled once for
+//! each combination of types that occurs. A comparison that cannot be evaluated for a record is
+//! false, and the first such error is kept for the user.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -18,13 +19,15 @@ use ottla_sql::types::SqlType;
 use super::path::{self, Path};
 use super::record::Record;
 
-/// Sets of types for which the compiled condition is kept.
+/// Maximum number of type combinations in the cache of compiled conditions.
 const COMPILED_MAX: usize = 256;
-/// Brackets and `CASE`s of a condition. Each may nest, and the condition is tested on every record.
+/// Maximum number of brackets and `CASE`s. Each can add a nesting level, and the condition runs on
+/// every record.
 const NESTINGS_MAX: usize = 64;
-/// Times that a condition may name parts of a record. Each may be a copy of the whole value, as in `CONCAT`.
+/// Maximum number of field references. Each can copy the whole value, as in `CONCAT`.
 const MENTIONS_MAX: usize = 64;
-/// Functions that a filter may call. Each reader of a topic may filter, so none of them can make much of little.
+/// Functions that a filter may call. Anyone who can read a topic can run a filter, so this list
+/// excludes functions that can produce a large output from a small input.
 const FUNCTIONS: [&str; 22] = [
     "ABS",
     "ARRAY_CONTAINS",
@@ -54,16 +57,16 @@ const FUNCTIONS: [&str; 22] = [
 pub(super) struct Condition {
     expression: Expr,
     paths: Vec<Path>,
-    /// True for each path that a record had.
+    /// For each path, whether any record contained it.
     found: Vec<bool>,
     functions: Functions,
     compiled: HashMap<Vec<Option<SqlType>>, Option<Typed>>,
-    /// Reason why a comparison could not be made although its fields were there.
+    /// Why a comparison failed even though its fields were present.
     problem: Option<String>,
 }
 
 impl Condition {
-    /// `now_ms` is the result of `UNIX_TIMESTAMP()`.
+    /// Parses a condition. `now_ms` is the value that `UNIX_TIMESTAMP()` returns.
     pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         if text.matches(['(', '[']).count() + text.to_uppercase().matches("CASE").count()
             > NESTINGS_MAX
@@ -76,7 +79,8 @@ impl Condition {
             mentions += 1;
             if mentions > MENTIONS_MAX {
                 return Err(format!(
-                    "it names more than {MENTIONS_MAX} fields; IN (…) compares one with many values"
+                    "it references more than {MENTIONS_MAX} fields; use IN (…) to compare one \
+                     field with many values"
                 ));
             }
             let column = Expr::column(&path.text);
@@ -124,7 +128,7 @@ impl Condition {
         holds
     }
 
-    /// Paths that no record had.
+    /// Returns the paths that no record contained.
     pub(super) fn missing(&self) -> impl Iterator<Item = &str> {
         self.paths
             .iter()
@@ -137,7 +141,8 @@ impl Condition {
         self.problem.as_deref()
     }
 
-    /// Compiles for rows that have each path twice: as it is, and [converted](path::converted).
+    /// Compiles the condition for rows with two columns per path: the original value and the
+    /// [converted](path::converted) value.
     fn compile(&mut self, types: &[Option<SqlType>]) -> Option<Typed> {
         let names = self
             .paths
@@ -180,7 +185,7 @@ impl Condition {
     }
 }
 
-/// A test that is false where it would fail or be null.
+/// Wraps a predicate so that it is false instead of failing or being null.
 fn guarded(compiler: &mut Compiler<'_>, test: Expr) -> Result<Expr, String> {
     let kind = compiler.compile(&test).map_err(|error| error.message.replace('\n', ". "))?.kind;
     if kind != Some(SqlType::Boolean) {
@@ -202,7 +207,8 @@ fn nulls(expression: &Expr) -> usize {
     count
 }
 
-/// Makes one quoted name of each path with steps: SQL's own names have two parts at most, and no reserved words.
+/// Quotes each multi-part path as one identifier, because SQL names have at most two parts and
+/// cannot contain reserved words.
 fn with_quoted_paths(text: &str) -> String {
     let (mut result, mut rest) = (String::new(), text);
     while let Some(first) = rest.chars().next() {
@@ -234,13 +240,14 @@ fn expression(text: &str) -> Result<Expr, String> {
                 limit: None,
                 ..
             } => Ok(filter),
-            _ => Err("only the part behind WHERE belongs here".to_owned()),
+            _ => Err("enter only the part after WHERE".to_owned()),
         },
         _ => Err("it has a semicolon".to_owned()),
     }
 }
 
-/// The parser's message without the statement that the user has not written.
+/// Rewrites a parser error so that it does not mention the generated statement around the
+/// condition.
 fn plain(message: &str) -> String {
     let message = message.split("\nStatement: ").next().unwrap_or_default();
     let reason = message
@@ -252,11 +259,12 @@ fn plain(message: &str) -> String {
         "Syntax error at or near ';'" | "The statement ends too early" => {
             "it ends too early".to_owned()
         }
-        reason => reason.replace("Syntax error", "a mistake").replace("'`", "'").replace("`'", "'"),
+        reason => reason.replace("Syntax error", "syntax error").replace("'`", "'").replace("`'", "'"),
     }
 }
 
-/// The path that a part of the condition is. Refuses parts that no record can make right.
+/// Returns the path if `part` is a field reference. Rejects expressions that cannot be valid for
+/// any record.
 fn checked(part: &Expr) -> Result<Option<Path>, String> {
     let is_null = |part: &Expr| matches!(part, Expr::Literal(Datum::Null));
     match part {
@@ -265,8 +273,8 @@ fn checked(part: &Expr) -> Result<Option<Path>, String> {
             path.map(Some).ok_or_else(|| {
                 let name = source.iter().chain([name]).map(|word| word.to_lowercase()).collect::<Vec<_>>().join(".");
                 format!(
-                    "{name} is unknown: there are value.FIELD, key, headers.NAME, partition, offset and timestamp, \
-                     and texts stand in single quotes"
+                    "{name} is unknown: use value.FIELD, key, headers.NAME, partition, offset \
+                     or timestamp, and put strings in single quotes"
                 )
             })
         }

@@ -1,4 +1,4 @@
-//! Keys and values into text.
+//! Decodes record keys and values for display.
 
 use bytes::Bytes;
 use ottla_client::RecordHeader;
@@ -14,10 +14,10 @@ use super::schemas::Schemas;
 /// A parsed JSON value takes tens of bytes, so a document with more values is shown as text.
 const JSON_VALUES_MAX: usize = 250_000;
 
-/// The way in which bytes are read as text, or text is written as bytes.
+/// The format used to decode bytes to text, or to encode text as bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
-    /// By a schema if there is one, else as JSON, text or bytes.
+    /// Uses the schema if there is one, and otherwise tries JSON, text and raw bytes.
     #[default]
     Auto,
     Text,
@@ -26,22 +26,22 @@ pub enum Format {
 }
 
 impl Format {
-    /// The format of this name; the default for the empty one.
+    /// Parses a format name. An empty name selects the default.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if the name is unknown.
     pub fn parse(name: &str) -> Result<Self, String> {
         match name {
             "" | "auto" => Ok(Self::Auto),
             "text" => Ok(Self::Text),
             "json" => Ok(Self::Json),
             "hex" => Ok(Self::Hex),
-            _ => Err(format!("{name} is no format: there are auto, text, json and hex")),
+            _ => Err(format!("{name} is not a valid format: expected auto, text, json or hex")),
         }
     }
 }
 
-/// Decodes a key or a value. One that does not fit its format stays, with the reason.
+/// Decodes a key or value. If decoding fails, returns the raw content along with the error.
 pub(super) async fn decode(
     bytes: Option<&Bytes>,
     headers: &[RecordHeader],
@@ -66,7 +66,7 @@ pub(super) async fn decode(
     })
 }
 
-/// Splits the id of a schema off the data, if there is one that a registry could have given.
+/// Splits the schema ID from the payload, if there is a plausible ID.
 pub(super) fn framed<'a>(
     field: Field,
     headers: &'a [RecordHeader],
@@ -77,7 +77,7 @@ pub(super) fn framed<'a>(
     (!matches!(framed.id, SchemaId::Id(..=0))).then_some(framed)
 }
 
-/// Reads bytes without a schema: as an object or an array of JSON, as text, or as they are.
+/// Decodes bytes without a schema: as a JSON object or array, as text, or as raw bytes.
 pub(super) fn guess(bytes: &Bytes) -> Part {
     let content = nested_json(bytes).map_or_else(|| Content::text_or_bytes(bytes), Content::Json);
     part(content, bytes)
@@ -90,7 +90,7 @@ async fn by_schema(
 ) -> Result<Part, String> {
     let schema = match schemas.find(framed.id).await {
         Ok(schema) => schema,
-        // Data of a JSON Schema can be read without it.
+        // JSON Schema data is readable without its schema.
         Err(problem) => {
             return Ok(part(Content::Json(nested_json(framed.data()).ok_or(problem)?), bytes));
         }

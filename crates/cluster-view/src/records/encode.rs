@@ -1,4 +1,4 @@
-//! Text into keys and values.
+//! Encodes text as record keys and values.
 
 use bytes::Bytes;
 use ottla_client::ConsumerRecord;
@@ -11,18 +11,18 @@ use ottla_serializers::{
 use super::decode::{self, Format};
 use super::{avro, json_schema, schemas};
 
-/// Failure to find the schema of a topic.
+/// An error from looking up a topic's schema.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EncodeError {
-    /// The topic may have no schema at all.
+    /// The registry is unavailable, so it is unknown whether the topic has a schema.
     #[error("{0}")]
     RegistryAway(String),
     #[error("{0}")]
     Unusable(String),
 }
 
-/// Writes the keys or the values of a topic.
+/// Encodes either the keys or the values of a topic.
 pub struct Encoder {
     format: Format,
     schema: Option<Latest>,
@@ -31,22 +31,24 @@ pub struct Encoder {
 /// The latest version of a subject.
 struct Latest {
     id: i32,
-    /// Subject and version, for people.
+    /// Subject and version, for display.
     name: String,
     parsed: ParsedSchema,
 }
 
 impl Encoder {
-    /// An encoder without a schema.
+    /// Creates an encoder without a schema.
     #[must_use]
     pub fn plain(format: Format) -> Self {
         Self { format, schema: None }
     }
 
-    /// An encoder for the latest schema of the topic's subject; for text if there is no such subject.
+    /// Creates an encoder for the latest schema of the topic's subject, or a text encoder if the
+    /// subject does not exist.
     ///
     /// # Errors
-    /// The registry cannot be asked, or the schema has rules that would have to run.
+    /// Fails if the registry is unavailable, or if the schema has rules that would have to be
+    /// executed.
     pub async fn latest(
         registry: RegistryClientConfig,
         topic: &str,
@@ -80,27 +82,27 @@ impl Encoder {
         }
     }
 
-    /// Subject and version of its schema, within a sentence.
+    /// Returns the schema's subject and version as a phrase for use in a sentence.
     #[must_use]
     pub fn schema(&self) -> Option<&str> {
         self.schema.as_ref().map(|latest| latest.name.as_str())
     }
 
-    /// The bytes of a text, which is JSON where there is a schema.
+    /// Encodes `text`, which is JSON if there is a schema.
     ///
     /// # Errors
-    /// The text does not fit the schema or the format.
+    /// Fails if the text does not match the schema or format.
     pub fn encode(&self, text: &str) -> Result<Bytes, String> {
         let Some(latest) = &self.schema else {
             return match self.format {
                 Format::Hex => from_hex(text)
-                    .ok_or_else(|| "not hex: each byte has two of 0-9 and a-f".to_owned()),
+                    .ok_or_else(|| "not hex: expected two digits (0-9, a-f) per byte".to_owned()),
                 Format::Json => decode::json(text.as_bytes()).map(|_| text.to_owned().into()),
                 Format::Auto | Format::Text => Ok(text.to_owned().into()),
             };
         };
         let mut written = decode::json(text.as_bytes()).and_then(|value| latest.write(value));
-        // Nobody puts quotes around a key whose schema is a string.
+        // Accept unquoted input, which is how users type a key with a string schema.
         if written.is_err() && !text.trim_start().starts_with(['{', '[', '"']) {
             written = latest.write(text.into()).or(written);
         }
@@ -135,7 +137,7 @@ impl Latest {
     }
 }
 
-/// True if a key or a value names a schema.
+/// Returns whether a key or value carries a schema ID.
 #[must_use]
 pub fn has_schema_id(record: &ConsumerRecord, field: Field) -> bool {
     let bytes = if field == Field::Key { &record.key } else { &record.value };

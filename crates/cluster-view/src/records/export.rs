@@ -1,4 +1,4 @@
-//! Records as lines of JSON and of CSV. Pure.
+//! Exports records as JSON Lines or CSV. No I/O.
 
 use ottla_java::json::Json;
 
@@ -6,12 +6,13 @@ use super::record::{Content, Part, Record};
 use crate::figures::moment;
 use crate::text::visible;
 
-/// First line of a file of [`csv_line`]s.
+/// The header row for [`csv_line`].
 pub const CSV_HEAD: &str = "partition,offset,time,key,value,headers\r\n";
 
-/// One line of JSON. Characters that could steer a terminal are escapes.
+/// Formats a record as one line of JSON, escaping characters that could control a terminal.
 ///
-/// Bytes are hex, which `key_format` or `value_format` then says; `key_problem` and `value_problem` tell why.
+/// Binary data is written as hex. In that case `key_format` or `value_format` says so, and
+/// `key_problem` or `value_problem` gives the reason.
 #[must_use]
 pub fn json_line(record: &Record) -> String {
     let mut members = vec![
@@ -33,7 +34,7 @@ pub fn json_line(record: &Record) -> String {
     escaped.collect::<String>() + "\n"
 }
 
-/// One record of CSV as in RFC 4180.
+/// Formats a record as a CSV row (RFC 4180).
 #[must_use]
 pub fn csv_line(record: &Record) -> String {
     let time = moment(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
@@ -54,7 +55,7 @@ fn add_part(name: &str, part: &Part, members: &mut Vec<(String, Json)>) {
         .extend(part.problem.as_deref().map(|problem| (format!("{name}_problem"), problem.into())));
 }
 
-/// A list, for names may repeat.
+/// Returns the headers as an array, because header names can repeat.
 fn headers(record: &Record) -> Json {
     let headers = record.headers.iter();
     let headers = headers.map(|header| {
@@ -71,7 +72,8 @@ fn json(content: &Content) -> Json {
     }
 }
 
-/// A text in quotes. One that a spreadsheet would run as a formula gets an apostrophe.
+/// Quotes a CSV field. Text that a spreadsheet would evaluate as a formula is prefixed with an
+/// apostrophe.
 fn cell(text: &str) -> String {
     let is_formula =
         text.starts_with(['=', '+', '-', '@', '\t', '\r']) && text.parse::<f64>().is_err();

@@ -1,30 +1,31 @@
-//! Filters: words that a record has somewhere, or a condition. Pure.
+//! Record filters: either search terms or a SQL condition. No I/O.
 //!
-//! Text that looks like a condition is one, so that its mistakes are told. In double quotes it is words.
+//! Input that looks like a condition is parsed as a condition, so that syntax errors are reported.
+//! Double quotes force a text search.
 
 use super::condition::Condition;
 use super::path::{self, Path};
 use super::record::{Content, Record};
 use crate::figures::{count, counted};
 
-/// Length of the longest filter.
+/// Maximum length of a filter.
 const BYTES_MAX: usize = 4000;
-/// Signs of which comparisons are made.
+/// Characters that make up comparison operators.
 const SIGNS: [char; 4] = ['=', '<', '>', '!'];
 
-/// A test of records. The default lets all pass.
+/// A record predicate. The default matches all records.
 #[derive(Default)]
 pub struct Filter {
-    /// In lower case.
+    /// Lowercase search terms.
     words: Vec<String>,
     condition: Option<Condition>,
 }
 
 impl Filter {
-    /// Reads words or a condition. `now_ms` is the present time for SQL's functions.
+    /// Parses search terms or a condition. `now_ms` is the current time for SQL functions.
     ///
     /// # Errors
-    /// The text looks like a condition, and has a mistake.
+    /// Fails if the text is too long, or looks like a condition but is invalid.
     pub fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         if text.len() > BYTES_MAX {
             return Err(format!("the filter is longer than {} bytes", count(BYTES_MAX)));
@@ -36,11 +37,11 @@ impl Filter {
         let behind_where = path::word(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
         let condition = Condition::parse(behind_where.map_or(text, |(_, rest)| rest), now_ms);
         let condition =
-            condition.map_err(|reason| format!("the condition is not understood: {reason}"))?;
+            condition.map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
     }
 
-    /// True if all records pass.
+    /// Returns whether the filter matches all records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.words.is_empty() && self.condition.is_none()
@@ -57,22 +58,23 @@ impl Filter {
         }
     }
 
-    /// Sentences on parts of the condition that could not hold for the records so far, of which there were `tested`.
+    /// Returns warnings about parts of the condition that could not be evaluated for the `tested`
+    /// records so far.
     pub(super) fn doubts(&self, tested: u64) -> Vec<String> {
         let Some(condition) = self.condition.as_ref().filter(|_| tested > 0) else {
             return Vec::new();
         };
         let missing = condition
             .missing()
-            .map(|path| format!("{path} is in none of {}.", counted(tested, "record")));
+            .map(|path| format!("{path} was not found in {}.", counted(tested, "record")));
         let problem =
-            condition.problem().map(|problem| format!("A part of the condition fails: {problem}"));
+            condition.problem().map(|problem| format!("Part of the condition failed: {problem}"));
         missing.chain(problem).collect()
     }
 }
 
 fn is_condition(text: &str) -> bool {
-    // Pieces of JSON and of markup are searched for as they are.
+    // JSON and markup fragments are searched for literally.
     if text.starts_with(['"', '{', '[', '<']) {
         return false;
     }
@@ -80,7 +82,7 @@ fn is_condition(text: &str) -> bool {
     starts.any(|rest| begins_with_test_of_path(rest) || begins_with_comparison(rest))
 }
 
-/// True for `value.paid`, `key like …` and `offset>…`, but not for `value of …`.
+/// Returns true for `value.paid`, `key like …` and `offset>…`, but not for `value of …`.
 fn begins_with_test_of_path(text: &str) -> bool {
     let Some(path) = Path::at_start(text) else { return false };
     let rest = text[path.text.len()..].trim_start();
@@ -91,7 +93,7 @@ fn begins_with_test_of_path(text: &str) -> bool {
         || path::word(rest).is_some_and(|(word, _)| is_keyword(word))
 }
 
-/// True for `> 200`, `total>200` and `country='AT'`, but not for `user=bob`.
+/// Returns true for `> 200`, `total>200` and `country='AT'`, but not for `user=bob`.
 fn begins_with_comparison(text: &str) -> bool {
     let rest = text.trim_start_matches(|sign: char| sign.is_alphanumeric() || "_.".contains(sign));
     let behind = rest.trim_start_matches(SIGNS);
@@ -104,7 +106,7 @@ fn begins_with_comparison(text: &str) -> bool {
         || is_order && behind.starts_with(|sign: char| sign.is_ascii_digit())
 }
 
-/// Splits at blanks, except for those between double quotes.
+/// Splits on whitespace, except inside double quotes.
 fn words(text: &str) -> Vec<String> {
     let (mut words, mut rest) = (Vec::new(), text);
     while !rest.is_empty() {
@@ -119,7 +121,8 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Key, value and headers in lower case. Bytes are there as hex and as text.
+/// Returns the key, value and headers as lowercase text. Binary data is included both as hex and as
+/// text.
 fn searched_text(record: &Record) -> String {
     let mut text = String::new();
     let headers = record.headers.iter().map(|header| (Some(&header.name), &header.value));

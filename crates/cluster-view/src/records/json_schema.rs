@@ -1,18 +1,18 @@
-//! Checks a value against a JSON Schema. Pure.
+//! Validates a value against a JSON Schema. No I/O.
 //!
-//! Types, members, items, bounds, lists of values and combinations are checked. Patterns and formats of texts,
-//! conditions and dependencies are not.
+//! Types, properties, items, bounds, enums and combinators are validated. String patterns and
+//! formats, conditionals and dependencies are not.
 
 use ottla_registry::schema::json_schema::{
     ArrayRules, Criterion, JsonSchema, Kind, NodeId, ObjectRules, Rest,
 };
 use serde_json::{Map, Value};
 
-/// Schemas inside each other, and checks of one value: schemas may refer to themselves.
+/// Limits on nesting depth and on total checks per value, because schemas can be recursive.
 const DEPTH_MAX: usize = 100;
 const CHECKS_MAX: usize = 1_000_000;
 
-/// Names the first place at which a value breaks a rule.
+/// Validates `value`. The error names the path of the first violation.
 pub(super) fn check(schema: &JsonSchema, value: &Value) -> Result<(), String> {
     Checker { schema, depth: 0, checks: 0 }.check(schema.root(), value, "")
 }
@@ -36,7 +36,7 @@ impl Checker<'_> {
         if fits? { Ok(()) } else { Err(format!("{place}: {value} is not allowed")) }
     }
 
-    /// An error comes from a member or an item.
+    /// Returns whether `value` matches a schema node, or the error of an invalid property or item.
     fn fits(&mut self, id: NodeId, value: &Value, place: &str) -> Result<bool, String> {
         let schema = self.schema;
         Ok(match (&schema.node(id).1.kind, value) {

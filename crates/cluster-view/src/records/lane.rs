@@ -1,10 +1,13 @@
-//! One partition of a search: its offsets that are left, and a bounded buffer of their records. Pure.
+//! The state of one partition in a search (a `Lane`): its remaining offsets and a bounded record
+//! buffer. No I/O.
 //!
-//! Brokers read forward only. So a search from the newest reads windows of offsets, each before the last one. A window
-//! grows while it fits the buffer, which also takes it over the gaps of compaction and of transactions.
+//! Fetches only go forward, so a newest-first search reads windows of offsets, each preceding the
+//! previous window. The window size grows as long as the records fit in the buffer, which also gets
+//! it across gaps left by compaction and transactions.
 //!
-//! A record that is larger than the buffer is oversized, and a lane has at most one. If the search has no room for it,
-//! the lane defers it: it keeps only the offset and the timestamp, and reads the record again when its turn comes.
+//! A record that is larger than the buffer is oversized, and a lane holds at most one such record.
+//! If the search has no room for it, the lane defers it: the lane keeps only the offset and
+//! timestamp, and fetches the record again when it is needed.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -18,19 +21,20 @@ const FIRST_WINDOW: i64 = 128;
 /// A partition that is being searched.
 pub(super) struct Lane {
     is_backward: bool,
-    /// Offsets that are neither in the buffer nor taken.
+    /// Offsets that have been neither buffered nor returned.
     unread: Range<i64>,
-    /// Offsets that are being read. The buffer is not in order until they are.
+    /// Offsets that are being fetched. No record may be taken from the buffer until the window is
+    /// complete.
     window: Option<Range<i64>>,
     window_length: i64,
-    /// Records by offset.
+    /// Records in offset order.
     buffer: VecDeque<ConsumerRecord>,
     bytes: usize,
-    /// Bound of `bytes`, which one record alone may pass.
+    /// Limit on `bytes`, which may be exceeded by at most one record.
     bytes_max: usize,
     /// The size of the last record in the buffer, if that record is deferred. It still counts in `bytes`.
     deferred_bytes: Option<usize>,
-    /// Whether the window reads a deferred record again.
+    /// Whether the window is refetching a deferred record.
     is_reloading: bool,
 }
 
@@ -66,14 +70,14 @@ impl Lane {
         Some(start)
     }
 
-    /// Takes a record that was read. Of a window that does not fit, the part stays that is needed first.
-    /// An oversized record of more than `room_bytes` is deferred.
+    /// Adds a fetched record. If the window overflows the buffer, keeps the part that is needed
+    /// first. An oversized record larger than `room_bytes` is deferred.
     pub(super) fn add(&mut self, mut record: ConsumerRecord, room_bytes: usize) {
         let Some(window) = self.window.as_mut().filter(|window| window.contains(&record.offset))
         else {
             return;
         };
-        // After a truncation the consumer may go back.
+        // The consumer may rewind after a log truncation.
         if self.buffer.back().is_some_and(|last| last.offset >= record.offset) {
             return;
         }
@@ -87,7 +91,7 @@ impl Lane {
             && self.bytes > self.bytes_max
             && let Some(dropped) = self.buffer.pop_front()
         {
-            // Going backward, a deferred record is alone in the buffer.
+            // In a backward search, a deferred record is the only record in the buffer.
             self.bytes -= self.deferred_bytes.take().unwrap_or_else(|| size(&dropped));
             window.start = dropped.offset + 1;
             self.window_length = window.end - window.start;
@@ -101,12 +105,12 @@ impl Lane {
         self.buffer.push_back(detached(record));
     }
 
-    /// Bytes of the records that are in memory.
+    /// Returns the size of the records held in memory.
     pub(super) fn held_bytes(&self) -> usize {
         self.bytes - self.deferred_bytes.unwrap_or(0)
     }
 
-    /// If the next record is deferred, begins a window for that record alone and returns its offset.
+    /// If the next record is deferred, opens a window for just that record and returns its offset.
     pub(super) fn reload(&mut self) -> Option<i64> {
         if self.deferred_bytes.is_none() || self.buffer.len() > 1 {
             return None;
@@ -121,9 +125,10 @@ impl Lane {
         Some(offset)
     }
 
-    /// Ends the window if all before this offset was read. Returns true if it did.
+    /// Notes that everything before `offset` was fetched. Returns true if that completes the
+    /// window.
     pub(super) fn reach(&mut self, offset: i64) -> bool {
-        // Going forward, the records at hand need not wait for more.
+        // A forward search can return buffered records without waiting for the rest of the window.
         let is_enough =
             !self.is_backward && self.bytes >= self.bytes_max / 2 && !self.buffer.is_empty();
         let Some(window) = self.window.take_if(|window| offset >= window.end || is_enough) else {
@@ -138,7 +143,8 @@ impl Lane {
         true
     }
 
-    /// Timestamp of the next record; `None` while it has to be read, and at the end.
+    /// Returns the next record's timestamp, or `None` if the record is not fetched yet or the lane
+    /// is exhausted.
     pub(super) fn next_timestamp(&self) -> Option<i64> {
         self.next().map(|record| record.timestamp)
     }
@@ -152,7 +158,7 @@ impl Lane {
         Some(record)
     }
 
-    /// Offsets that were not taken yet.
+    /// Returns the offsets that have not been taken yet.
     pub(super) fn left(&self) -> Range<i64> {
         match self.next() {
             Some(next) if self.is_backward => self.unread.start..next.offset + 1,
@@ -161,7 +167,7 @@ impl Lane {
         }
     }
 
-    /// The offset at which a later search goes on.
+    /// Returns the offset at which a later search resumes.
     pub(super) fn cursor(&self) -> i64 {
         if self.is_backward { self.left().end } else { self.left().start }
     }
@@ -184,7 +190,7 @@ fn size(record: &ConsumerRecord) -> usize {
         + headers.sum::<usize>()
 }
 
-/// A record with bytes of its own. As it was read, it keeps the whole response in memory.
+/// Copies a record's bytes, so that it does not keep the whole fetch response in memory.
 fn detached(mut record: ConsumerRecord) -> ConsumerRecord {
     let headers =
         record.headers.iter_mut().flat_map(|header| [Some(&mut header.key), header.value.as_mut()]);

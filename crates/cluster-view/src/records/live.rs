@@ -1,4 +1,4 @@
-//! Records as they come.
+//! Live tailing of a topic.
 
 use std::time::Duration;
 
@@ -9,29 +9,29 @@ use tokio::time::{Instant, sleep, timeout};
 use super::place::Cursor;
 use super::reader::{Reader, Source};
 
-/// Bytes of one partition in a fetch, and the time for which a broker waits for some.
+/// Maximum bytes per partition in a fetch, and how long the broker waits for data.
 const PARTITION_BYTES_MAX: usize = 1 << 20;
 const FETCH_WAIT: Duration = Duration::from_millis(500);
-/// Time between two looks for new partitions and leaders, and the limit of one.
+/// Interval and timeout of the metadata refresh that discovers new partitions and leaders.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 const LOOK_PATIENCE: Duration = Duration::from_secs(1);
 
-/// A reader that follows the ends of a topic's partitions, also through outages.
+/// A reader that tails a topic's partitions and survives outages.
 pub struct Live {
     source: Source,
     reader: Reader,
     cursor: Cursor,
-    /// Number of partitions at the beginning. Later ones are read from their first record.
+    /// Initial partition count. Partitions added later are read from the beginning.
     first_partitions: usize,
     looked_at: Instant,
     is_cut_off: bool,
 }
 
 impl Live {
-    /// Begins at a cursor; partitions that it does not name begin at their end.
+    /// Starts at `cursor`. Partitions that are not in the cursor start at their end offset.
     ///
     /// # Errors
-    /// The settings of the client cannot be used.
+    /// Fails if the client settings are invalid.
     pub async fn open(source: &Source, cursor: Cursor) -> Result<Self, Error> {
         let mut live = Self {
             source: source.clone(),
@@ -46,10 +46,10 @@ impl Live {
         Ok(live)
     }
 
-    /// The next records; none if `patience` has passed.
+    /// Returns the next records, or an empty list once `patience` has elapsed.
     ///
     /// # Errors
-    /// A broker refuses, or the topic was deleted.
+    /// Fails if a broker rejects a request or the topic was deleted.
     pub async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         if self.looked_at.elapsed() > LOOK_INTERVAL {
             self.look().await?;
@@ -63,19 +63,19 @@ impl Live {
         Ok(records)
     }
 
-    /// The place behind the records that were returned.
+    /// Returns the position after the records returned so far.
     #[must_use]
     pub fn cursor(&self) -> &Cursor {
         &self.cursor
     }
 
-    /// Number of offsets that are written and not yet returned.
+    /// Returns the number of offsets that have been written but not yet returned.
     pub fn lag(&mut self) -> i64 {
         let consumer = self.reader.consumer();
         consumer.assignment().iter().filter_map(|key| consumer.lag(key)).sum()
     }
 
-    /// Sentences on records that cannot be read.
+    /// Returns warnings about records that cannot be read.
     #[must_use]
     pub fn gaps(&self) -> Vec<String> {
         let is_read = |partition: &i32| {
@@ -91,7 +91,7 @@ impl Live {
             .map(|one| one.to_string())
             .collect();
         let waiting = match self.is_cut_off {
-            true => Some("Waiting for a broker that answers.".to_owned()),
+            true => Some("Waiting for a broker to respond.".to_owned()),
             false => (!unread.is_empty())
                 .then(|| format!("Waiting for the leaders of partitions: {}.", unread.join(", "))),
         };
@@ -120,10 +120,10 @@ impl Live {
         self.assign().await
     }
 
-    /// Has the consumer read each partition whose place is known, or can be learnt now.
+    /// Assigns the consumer every partition whose position is known or can be looked up now.
     async fn assign(&mut self) -> Result<(), Error> {
         if self.source.partitions().any(|partition| !self.cursor.0.contains_key(&partition)) {
-            // The next look asks again for those whose leader is silent.
+            // Partitions whose leader does not respond are retried on the next refresh.
             for (partition, range) in self.source.ranges().await {
                 let is_new =
                     usize::try_from(partition).is_ok_and(|index| index >= self.first_partitions);
@@ -148,25 +148,26 @@ impl Live {
     }
 }
 
-/// Every item of few, or every second, fourth … of many. Pure.
+/// A bounded sample. It keeps every item at first, then every second item, every fourth, and so on.
+/// No I/O.
 pub struct Sample<T> {
-    /// Items in the order in which they came.
+    /// Sampled items in arrival order.
     pub kept: Vec<T>,
-    /// Number of items that came.
+    /// Total number of items offered.
     pub offered: u64,
-    /// One of so many items is kept.
+    /// One in every `stride` items is kept.
     pub stride: u64,
     count_max: usize,
 }
 
 impl<T> Sample<T> {
-    /// A sample of at most `count_max` items.
+    /// Creates a sample of at most `count_max` items.
     #[must_use]
     pub fn new(count_max: usize) -> Self {
         Self { kept: Vec::new(), offered: 0, stride: 1, count_max }
     }
 
-    /// Counts an item, and makes it if it is kept.
+    /// Counts an item, and calls `item` to construct it only if it is kept.
     pub fn offer(&mut self, item: impl FnOnce() -> T) {
         if self.offered.is_multiple_of(self.stride) {
             self.kept.push(item());

@@ -1,10 +1,11 @@
-//! Fields of values, keys and headers that stay hidden. Pure.
+//! Masks sensitive fields in values, keys and headers. No I/O.
 //!
-//! In doubt more is hidden: names count in any case and without underscores, and so does a text that stands where a
-//! mask expects fields, for it may have them inside. A path matches at any depth, because Kafka Connect and Debezium
-//! wrap a row in envelopes such as `payload` and `after`.
+//! Masking errs on the side of hiding too much. Names match regardless of case and underscores. A
+//! string found where a mask expects an object is hidden entirely, because it may contain the
+//! fields. A path matches at any depth, because Kafka Connect and Debezium wrap a row in envelopes
+//! such as `payload` and `after`.
 //!
-//! Keys and headers without fields stay visible, because most of them are plain identifiers.
+//! Unstructured keys and headers stay visible, because most of them are plain identifiers.
 
 use ottla_java::json::Json;
 
@@ -14,7 +15,7 @@ use super::record::{Content, HIDDEN, Part};
 /// The masks of all topics.
 #[derive(Clone, Debug, Default)]
 pub struct Masks {
-    /// Topic, which may end in `*`, and field.
+    /// Pairs of topic name (optionally ending in `*`) and field path.
     masks: Vec<(String, String)>,
 }
 
@@ -25,10 +26,10 @@ pub struct MaskedFields {
 }
 
 impl Masks {
-    /// Reads `TOPIC:FIELD`, separated by commas.
+    /// Parses a comma-separated list of `TOPIC:FIELD` entries.
     ///
     /// # Errors
-    /// An entry has another form, and so would hide nothing.
+    /// Fails if an entry is malformed, because it would silently hide nothing.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mask = |entry: &str| {
             let (topic, field) =
@@ -48,7 +49,7 @@ impl Masks {
         Ok(Self { masks: masks.collect::<Result<_, _>>()? })
     }
 
-    /// The masks that hold for a topic.
+    /// Returns the masks that apply to a topic.
     #[must_use]
     pub fn of(&self, topic: &str) -> MaskedFields {
         let holds = |name: &str| {
@@ -66,7 +67,7 @@ impl MaskedFields {
         self.paths.is_empty()
     }
 
-    /// Hides the fields of a value, or all of one that has none.
+    /// Hides the masked fields of a value, or the whole value if it is unstructured.
     pub(super) fn apply(&self, value: &mut Part) {
         match &mut value.content {
             _ if self.paths.is_empty() => {}
@@ -79,9 +80,9 @@ impl MaskedFields {
             }
             content => {
                 *content = Content::Hidden;
-                // Reasons quote bytes of the value.
+                // Decoding errors can quote bytes of the value.
                 if let Some(problem) = &mut value.problem {
-                    "it does not fit its schema, or the registry does not tell that"
+                    "it does not fit its schema, or the registry did not return the schema"
                         .clone_into(problem);
                 }
             }
@@ -131,7 +132,8 @@ impl MaskedFields {
         }
     }
 
-    /// The paths without the envelope of a change event, whose key has the column `after.email` as `email`.
+    /// Returns the paths without the change event envelope. For example, `after.email` appears in
+    /// the event's key as `email`.
     fn column_paths(&self) -> impl Iterator<Item = &str> {
         self.paths.iter().map(|path| {
             let path = below(path, "payload").unwrap_or(path);
@@ -168,7 +170,7 @@ fn hide_nested(json: &mut Json, path: &str) {
                 hide_nested(value, path);
             }
         }
-        // Debezium's MongoDB connector and JSON columns have documents as strings.
+        // Debezium's MongoDB connector and JSON columns encode documents as strings.
         Json::String(text) if text.trim_start().starts_with(['{', '[']) => {
             let field = path.rsplit('.').next().unwrap_or(path);
             if loose(text).contains(field) {
@@ -188,14 +190,15 @@ fn hide_member(name: &str, value: &mut Json, path: &str) {
     }
 }
 
-/// The same field in the other row of a change event: `before.email` for `after.email`, and the reverse.
+/// Returns the same field in a change event's other row image: `before.email` for `after.email`,
+/// and vice versa.
 fn other_row_image(path: &str) -> Option<String> {
     let path = below(path, "payload").unwrap_or(path);
     let before = below(path, "after").map(|field| format!("before.{field}"));
     before.or_else(|| below(path, "before").map(|field| format!("after.{field}")))
 }
 
-/// The rest of a path that begins with another.
+/// Strips the leading segments `start` from `path`.
 fn below<'p>(path: &'p str, start: &str) -> Option<&'p str> {
     path.strip_prefix(start)?.strip_prefix('.')
 }

@@ -1,15 +1,23 @@
-//! Records for people: read without a group, decoded, masked and filtered; and written from text.
+//! Record browsing: reads records without a consumer group, then decodes, masks and filters them.
+//! Also encodes text input as records.
 //!
-//! A [`Selector`] is the only way from bytes to a [`Record`]. It masks before it filters, so that
-//! no filter sees a masked field.
+//! A [`Selector`] is the only way to turn bytes into a [`Record`]. It masks before it filters, so
+//! that no filter sees a masked field.
 //!
 //! # Layout
-//! - `search`, `live`: records that are there, and records as they come; `reader`: their consumer
-//! - `lane`: one partition of a search; `place`: where reading begins and goes on; `timeline`: records over time
-//! - `selector`: decodes, masks, filters and counts; `record`: its result; `export`: that as CSV and JSON
-//! - `decode`, `schemas`: bytes into text; `encode`, `json_schema`: text into bytes; `avro`: both ways
-//! - `masks`: fields that stay hidden
-//! - `filter`: words or a condition; `condition`, `path`: SQL's `WHERE` over parts of a record
+//! - `search`, `live`: searching existing records and tailing new records
+//! - `reader`: the underlying consumer
+//! - `lane`: one partition of a search
+//! - `place`: start positions and cursors
+//! - `timeline`: record counts over time
+//! - `selector`, `record`: decoding, masking, filtering and counting, and the resulting record
+//! - `export`: CSV and JSON output
+//! - `decode`, `schemas`: bytes to text
+//! - `encode`, `json_schema`: text to bytes
+//! - `avro`: both directions for Avro
+//! - `masks`: hidden fields
+//! - `filter`: search terms or a condition
+//! - `condition`, `path`: SQL `WHERE` conditions on record fields
 
 mod avro;
 mod condition;

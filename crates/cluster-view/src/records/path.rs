@@ -1,4 +1,4 @@
-//! Parts of a record that a condition names, and their values as SQL has them. Pure.
+//! Field paths in a filter condition, and their SQL values. No I/O.
 
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;
@@ -7,12 +7,13 @@ use ottla_sql::types::SqlType;
 
 use super::record::{Content, Record};
 
-/// Type of all numbers with a point, so that few records differ in their types.
+/// The single type used for all fractional numbers, which keeps the number of type combinations
+/// small.
 const DECIMAL: SqlType = SqlType::Decimal(60, 20);
 /// Length of the longest number that is compared exactly.
 const DIGITS_MAX: usize = 40;
 
-/// A part of every record.
+/// A top-level component of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Root {
     Value,
@@ -26,10 +27,10 @@ pub(super) enum Root {
 /// A part of a record, or a field inside it: `value.items[1].price`.
 #[derive(Clone, Debug)]
 pub(super) struct Path {
-    /// As it was written.
+    /// The path as the user wrote it.
     pub(super) text: String,
     root: Root,
-    /// Names of members, and numbers of items from 1 on.
+    /// Field names and 1-based array indexes.
     steps: Vec<String>,
 }
 
@@ -48,7 +49,7 @@ impl Root {
 }
 
 impl Path {
-    /// The path with which a text begins.
+    /// Parses the path at the start of `text`.
     pub(super) fn at_start(text: &str) -> Option<Self> {
         let (name, mut rest) = word(text)?;
         let (root, mut steps) = (Root::named(name)?, Vec::new());
@@ -63,7 +64,8 @@ impl Path {
         !self.steps.is_empty()
     }
 
-    /// Its value in a record; `None` if the record has no such field. An object is its JSON text.
+    /// Returns the path's value in a record, or `None` if the field is absent. An object is
+    /// returned as a JSON string.
     pub(super) fn find(&self, record: &Record) -> Option<Datum> {
         match (self.root, &self.steps[..]) {
             (Root::Value, steps) => inside(&record.value.content, steps),
@@ -87,7 +89,7 @@ impl Path {
     }
 }
 
-/// The type of a value that [`Path::find`] or [`converted`] has made; `None` for null.
+/// Returns the type of a value from [`Path::find`] or [`converted`], or `None` for null.
 pub(super) fn type_of(value: &Datum) -> Option<SqlType> {
     Some(match value {
         Datum::Null => return None,
@@ -104,7 +106,8 @@ pub(super) fn type_of(value: &Datum) -> Option<SqlType> {
     })
 }
 
-/// A value in its other reading: keys and headers are texts even if they hold numbers, and JSON has ids as either.
+/// Converts a value to its alternative type. Keys and headers are strings even when they hold
+/// numbers, and JSON IDs can be either strings or numbers.
 pub(super) fn converted(value: &Datum) -> Datum {
     match value {
         Datum::String(text) => match &**text {
@@ -117,7 +120,7 @@ pub(super) fn converted(value: &Datum) -> Datum {
     }
 }
 
-/// Splits a name off a text.
+/// Splits off a leading identifier.
 pub(super) fn word(text: &str) -> Option<(&str, &str)> {
     let length = text
         .find(|sign: char| !sign.is_alphanumeric() && !"_@".contains(sign))
@@ -125,13 +128,13 @@ pub(super) fn word(text: &str) -> Option<(&str, &str)> {
     (length > 0).then(|| text.split_at(length))
 }
 
-/// Splits a text in quotes of any kind off a text.
+/// Splits off a leading string in single quotes, double quotes or backticks.
 pub(super) fn quoted(text: &str) -> Option<(&str, &str)> {
     let quote = text.chars().next().filter(|sign| "'\"`".contains(*sign))?;
     text[1..].split_once(quote)
 }
 
-/// Splits `.name`, `->name`, `['name']` or `[1]` off a text.
+/// Splits off a leading `.name`, `->name`, `['name']` or `[1]`.
 fn step(text: &str) -> Option<(&str, &str)> {
     if let Some(inner) = text.strip_prefix('[') {
         let (name, rest) = quoted(inner).or_else(|| word(inner))?;
@@ -159,7 +162,7 @@ fn member<'j>(json: &'j Json, step: &str) -> Option<&'j Json> {
     }
 }
 
-/// The item of exactly this name, or else of this name in another case.
+/// Finds an item by exact name, falling back to a case-insensitive match.
 fn named<'n, T>(items: impl Iterator<Item = (&'n str, T)> + Clone, wanted: &str) -> Option<T> {
     let is_alike = |name: &str| name.to_lowercase() == wanted.to_lowercase();
     let exact = items.clone().find(|(name, _)| *name == wanted);
@@ -185,7 +188,7 @@ fn scalar(json: &Json) -> Datum {
     }
 }
 
-/// An exact number, if the text is one of a usual length.
+/// Parses an exact number, unless it is very long or has an exponent.
 fn number(digits: &str) -> Option<Datum> {
     if digits.len() > DIGITS_MAX || digits.contains(['e', 'E']) {
         return None;

@@ -1,4 +1,4 @@
-//! Places in a topic at which reading begins and goes on. Pure.
+//! Positions in a topic where reading starts or resumes. No I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,23 +7,25 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-/// The first record of a search. From the newest it goes back in time, from all others forward.
+/// Where a search starts. `Newest` searches backward in time, and all other variants search
+/// forward.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Start {
     #[default]
     Newest,
     Oldest,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     Time(i64),
     /// The same offset in each partition.
     Offset(i64),
 }
 
 impl Start {
-    /// Reads `newest` or nothing, `oldest`, an age such as `10m`, a time, or an offset. Times without a zone are UTC.
+    /// Parses `newest` (or an empty string), `oldest`, an age such as `10m`, a time, or an offset.
+    /// Times without a zone are UTC.
     ///
     /// # Errors
-    /// The text is none of these.
+    /// Fails if the text matches none of these forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         let text = text.trim();
         let offset =
@@ -32,7 +34,7 @@ impl Start {
         match text.to_lowercase().as_str() {
             "" | "newest" => Ok(Self::Newest),
             "oldest" => Ok(Self::Oldest),
-            // Brokers take negative times for other questions.
+            // Negative timestamps have special meanings in ListOffsets.
             _ => offset().or_else(|| time().map(|time| Self::Time(time.max(0)))).ok_or_else(|| {
                 format!("{text} is not newest, oldest, an age (10m), a time (2026-03-01 14:00) or an offset")
             }),
@@ -57,14 +59,14 @@ pub(crate) fn epoch_ms(text: &str) -> Option<i64> {
     text.parse::<Timestamp>().ok().or_else(in_utc).map(Timestamp::as_millisecond)
 }
 
-/// For each partition the offset that divides the records that were read from the others.
+/// For each partition, the offset that separates read from unread records.
 ///
-/// Its text has the offsets in the order of the partitions, between dots.
+/// The string form lists the offsets in partition order, separated by dots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cursor(pub BTreeMap<i32, i64>);
 
 impl Cursor {
-    /// Reads its text; `None` if it is not one.
+    /// Parses the string form. Returns `None` if it is invalid.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let known = (0..).zip(text.split('.')).filter(|(_, offset)| !offset.is_empty());

@@ -16,31 +16,31 @@ use tokio::runtime::Handle;
 
 use crate::patience::list_offsets;
 
-/// Bytes that one broker is asked for at once.
+/// Maximum bytes per fetch request.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
 /// The largest record of a compressed batch that is shown. A page holds several copies of a record.
 const RECORD_BYTES_MAX: usize = 16 << 20;
-/// Time for the last answers and the farewell of a consumer.
+/// Timeout for draining in-flight responses and closing the consumer.
 const CLOSING: Duration = Duration::from_secs(1);
 
-/// Partitions of a topic, and the user who reads them.
+/// The partitions to read, and the client of the user who reads them.
 #[derive(Clone)]
 pub struct Source {
     pub admin: Admin,
     pub topic: TopicMetadata,
-    /// `None` for all of them.
+    /// `None` selects all partitions.
     pub partition: Option<i32>,
     pub isolation: IsolationLevel,
 }
 
 impl Source {
-    /// Its partitions, with and without a leader.
+    /// Returns the selected partitions, including leaderless partitions.
     pub fn partitions(&self) -> impl Iterator<Item = i32> {
         let all = self.topic.partitions.iter().map(|known| known.partition);
         all.filter(|partition| self.partition.is_none_or(|wanted| wanted == *partition))
     }
 
-    /// Log start offset up to the end of the readable records, for each partition whose leader answers.
+    /// Returns the readable offset range of each partition whose leader responds.
     pub async fn ranges(&self) -> BTreeMap<i32, Range<i64>> {
         let (starts, ends) =
             join(self.offsets(OffsetSpec::Earliest), self.offsets(OffsetSpec::Latest)).await;
@@ -50,7 +50,7 @@ impl Source {
         starts.into_iter().filter_map(range).collect()
     }
 
-    /// An offset of each partition whose leader answers.
+    /// Looks up an offset in each partition whose leader responds.
     pub(super) async fn offsets(&self, spec: OffsetSpec) -> BTreeMap<i32, ResolvedOffset> {
         let queries = self.partitions().map(|partition| (self.key(partition), spec)).collect();
         let found = list_offsets(&self.admin, queries, self.isolation).await;
@@ -62,18 +62,20 @@ impl Source {
     }
 }
 
-/// A consumer with connections of its own: its fetches would hold up the user's other requests.
+/// A consumer with dedicated connections, so that its fetches do not block the user's other
+/// requests.
 pub(crate) struct Reader {
     /// `None` once it is dropped.
     consumer: Option<Consumer>,
-    /// Place of the last batch that could not be read, with the reason.
+    /// A message with the location and error of the last unreadable batch.
     pub(super) unreadable: Option<String>,
     /// The first [`Error::Unreadable`] that was skipped.
     pub(super) first_skipped: Option<Error>,
 }
 
 impl Reader {
-    /// A reader without partitions. Brokers wait up to `fetch_wait_max` for records.
+    /// Creates a reader with no assigned partitions. Brokers wait up to `fetch_wait_max` for
+    /// records.
     pub(super) fn new(
         source: &Source,
         partition_bytes_max: usize,
@@ -104,21 +106,22 @@ impl Reader {
         self.consumer.as_mut().expect("it is not dropped")
     }
 
-    /// The next records. A damaged batch is skipped offset by offset. A record above [`RECORD_BYTES_MAX`] is
-    /// skipped in one step, because the error has its offset.
+    /// Returns the next records. A corrupt batch is skipped one offset at a time. A record larger
+    /// than [`RECORD_BYTES_MAX`] is skipped in one step, because the error includes its offset.
     pub(super) async fn poll(&mut self, patience: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let polled = self.consumer().poll(patience).await;
         let Err(error @ Error::Unreadable { partition, offset, .. }) = &polled else {
             return polled;
         };
-        self.unreadable = Some(format!("Records are left out: {error}."));
+        self.unreadable = Some(format!("Some records were skipped: {error}."));
         self.first_skipped.get_or_insert_with(|| error.clone());
         self.consumer().seek(partition, offset + 1)?;
         Ok(Vec::new())
     }
 }
 
-/// Ends the fetch sessions, of which brokers have a limited number for all consumers.
+/// Closes the fetch sessions, because a broker's session cache is limited and shared by all
+/// consumers.
 impl Drop for Reader {
     fn drop(&mut self) {
         let (Some(mut consumer), Ok(runtime)) = (self.consumer.take(), Handle::try_current())
@@ -126,7 +129,8 @@ impl Drop for Reader {
             return;
         };
         runtime.spawn(async move {
-            // A session with a fetch under way is not closed. Brokers evict those that stay because of a failure here.
+            // A session with a fetch in flight is not closed, so drain fetches first. If this
+            // fails, the broker eventually evicts the session.
             let _ = consumer.pause(&consumer.assignment());
             let _ = consumer.poll(CLOSING).await;
             let _ = consumer.close(CLOSING).await;

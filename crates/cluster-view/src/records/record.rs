@@ -1,4 +1,4 @@
-//! A record as it is shown. Pure.
+//! A record in display form. No I/O.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -7,9 +7,9 @@ use bytes::Bytes;
 use ottla_java::json::Json;
 use ottla_serializers::SchemaType;
 
-/// Stands for text that a mask hides.
+/// Placeholder for masked content.
 pub(super) const HIDDEN: &str = "•••";
-/// Deepest indentation of JSON. Values below it stand on one line.
+/// Maximum JSON indentation depth. Deeper values are printed on one line.
 const INDENTS_MAX: usize = 16;
 
 /// A record, decoded and masked.
@@ -34,28 +34,29 @@ pub struct Header {
 #[derive(Clone, Debug)]
 pub struct Part {
     pub content: Content,
-    /// Number of its bytes in the record.
+    /// Serialized size in bytes.
     pub size: usize,
-    /// Format and id of the schema that it was read with.
+    /// Type and ID of the schema used to decode it.
     pub schema: Option<(SchemaType, i32)>,
     /// Reason why it could not be decoded.
     pub problem: Option<String>,
 }
 
-/// Data in the form in which it is shown.
+/// Data in display form.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Content {
     Null,
     Text(String),
-    /// Numbers keep their digits.
+    /// JSON in which numbers keep their exact digits.
     Json(Json),
     Bytes(Bytes),
-    /// Data of a topic with masks that cannot be masked field by field.
+    /// Data that is hidden entirely, because the topic's masks cannot be applied to it field by
+    /// field.
     Hidden,
 }
 
 impl Record {
-    /// Number of bytes of key, value and headers.
+    /// Returns the total size in bytes of the key, value and headers.
     #[must_use]
     pub fn size(&self) -> usize {
         let headers =
@@ -63,7 +64,7 @@ impl Record {
         self.key.size + self.value.size + headers.sum::<usize>()
     }
 
-    /// Reason why its value or its key could not be decoded.
+    /// Returns the decoding error of the value or key, if any.
     #[must_use]
     pub fn problem(&self) -> Option<&str> {
         self.value.problem.as_deref().or(self.key.problem.as_deref())
@@ -71,7 +72,7 @@ impl Record {
 }
 
 impl Part {
-    /// Name of the format in which it is shown.
+    /// Returns the name of the display format.
     #[must_use]
     pub fn format(&self) -> &'static str {
         match (self.schema, &self.content) {
@@ -88,9 +89,9 @@ impl Part {
 }
 
 impl Content {
-    /// Text if the bytes read as such, else the bytes.
+    /// Returns text if the bytes look like text, and raw bytes otherwise.
     pub(super) fn text_or_bytes(bytes: &Bytes) -> Self {
-        // Small binary numbers are valid UTF-8, and have the first control characters.
+        // Small binary integers are valid UTF-8, but they contain the lowest control characters.
         match std::str::from_utf8(bytes) {
             Ok(text) if !text.contains(|character: char| character < '\u{7}') => {
                 Self::Text(text.to_owned())
@@ -99,7 +100,8 @@ impl Content {
         }
     }
 
-    /// Its text: JSON without blanks, bytes in hex, nothing for null. It may have control characters.
+    /// Returns the content as text: compact JSON, hex for bytes, and an empty string for null. The
+    /// result may contain control characters.
     #[must_use]
     pub fn text(&self) -> Cow<'_, str> {
         match self {
@@ -111,7 +113,7 @@ impl Content {
         }
     }
 
-    /// As [`Content::text`], with a line for each member of JSON and for 16 bytes.
+    /// Like [`Content::text`], but pretty-prints JSON and wraps hex after every 16 bytes.
     #[must_use]
     pub fn lines(&self) -> Cow<'_, str> {
         match self {
@@ -158,7 +160,7 @@ fn indent(json: &Json, depth: usize, text: &mut String) {
 
 #[cfg(test)]
 impl Record {
-    /// A record at offset 7 of partition 2, with the header `source: web`.
+    /// Returns a record at offset 7 of partition 2, with the header `source: web`.
     pub(super) fn sample(key: &str, value: &[u8]) -> Self {
         let part = |bytes: &[u8]| super::decode::guess(&Bytes::copy_from_slice(bytes));
         let header = Header { name: "source".to_owned(), value: Content::Text("web".to_owned()) };

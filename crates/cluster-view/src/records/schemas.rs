@@ -1,6 +1,7 @@
-//! Schemas of a topic's keys or values, asked for once.
+//! A cache of the schemas of a topic's keys or values.
 //!
-//! A registry that is away, and binary data that only looks like ids, must not cost a request for each record.
+//! Failures are cached too, so that an unavailable registry, or binary data that only looks like
+//! schema IDs, does not cause a request per record.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,16 +13,16 @@ use ottla_serializers::{
 };
 use tokio::time::Instant;
 
-/// Limit of a request to the registry.
+/// Timeout for a registry request.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Time for which a failure is remembered.
+/// How long a failure is cached.
 const FAILURE_MEMORY: Duration = Duration::from_secs(30);
-/// Ids that are asked for in vain within that time.
+/// Maximum number of failed lookups within that time.
 const MISSES_MAX: usize = 100;
-/// Schemas that are kept.
+/// Maximum number of cached schemas.
 const SCHEMAS_MAX: usize = 1000;
 
-/// A schema of the registry.
+/// A schema from the registry.
 pub(super) struct Schema {
     pub(super) id: Option<i32>,
     pub(super) parsed: ParsedSchema,
@@ -34,7 +35,7 @@ pub(super) struct Schemas {
     subject: String,
     known: HashMap<SchemaId, Arc<Schema>>,
     missed: HashMap<SchemaId, String>,
-    /// Reason why the registry is not asked at all.
+    /// The cached outage. No requests are sent while it is set.
     outage: Option<String>,
     failed_at: Instant,
 }
@@ -43,7 +44,7 @@ impl Schemas {
     pub(super) fn new(registry: Option<RegistryClientConfig>, topic: &str, field: Field) -> Self {
         Self {
             registry: registry
-                .ok_or_else(|| "no schema registry is known".to_owned())
+                .ok_or_else(|| "no schema registry is configured".to_owned())
                 .and_then(client),
             field,
             subject: field.subject(topic),
@@ -58,7 +59,7 @@ impl Schemas {
         self.field
     }
 
-    /// The schema of an id, or the reason why there is none.
+    /// Returns the schema with this ID, or the reason why it is unavailable.
     pub(super) async fn find(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
         if let Some(schema) = self.known.get(&id) {
             return Ok(Arc::clone(schema));
@@ -76,7 +77,7 @@ impl Schemas {
             return Err(reason.clone());
         }
         if self.missed.len() == MISSES_MAX {
-            return Err(format!("the registry was asked for {MISSES_MAX} others in vain"));
+            return Err(format!("lookups are paused because {MISSES_MAX} other lookups failed"));
         }
         match fetch(registry, id, &self.subject).await {
             Ok(schema) => {
@@ -94,30 +95,31 @@ impl Schemas {
                 None => self
                     .missed
                     .entry(id)
-                    .or_insert(format!("the registry answers: {error}"))
+                    .or_insert(format!("the registry returned: {error}"))
                     .clone(),
             }),
         }
     }
 }
 
-/// A client for which a person can wait.
+/// Creates a registry client with a timeout that is short enough for interactive use.
 pub(super) fn client(config: RegistryClientConfig) -> Result<RegistryClient, String> {
     let config = RegistryClientConfig { timeout: PATIENCE, ..config };
     RegistryClient::new(config).map_err(|error| error.to_string())
 }
 
-/// The status of HTTP with which the registry has refused. Its codes have that, or two digits more.
+/// Returns the HTTP status of a registry error. A registry error code is the status, optionally
+/// followed by two more digits.
 pub(super) fn status(error: &Error) -> Option<u32> {
     let Error::Registry(ClientError::Refused { code, .. }) = error else { return None };
     Some(if *code < 1000 { *code } else { code / 100 })
 }
 
-/// The reason, if the registry would fail for any other schema as well.
+/// Returns a message if the error would affect every other schema as well.
 pub(super) fn outage(error: &Error) -> Option<String> {
     match status(error) {
-        Some(401) => Some("the schema registry asks for a login".to_owned()),
-        Some(403) => Some("the schema registry refuses this user".to_owned()),
+        Some(401) => Some("the schema registry requires a login".to_owned()),
+        Some(403) => Some("the schema registry denies access to this user".to_owned()),
         _ => error.is_outage().then(|| format!("the schema registry does not answer: {error}")),
     }
 }

@@ -1,4 +1,5 @@
-//! The records that a topic has, merged by time over its partitions. Those of one partition keep their order.
+//! Searches a topic's existing records, merging partitions by timestamp while preserving the order
+//! within each partition.
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::ops::Range;
@@ -15,39 +16,42 @@ use super::reader::{Reader, Source};
 use super::record::Record;
 use super::selector::Selector;
 
-/// Bytes in the buffers of all partitions together, and bounds of each one's share.
+/// Total buffer size across all partitions, and the bounds on each partition's share.
 const BUFFER_BYTES_MAX: usize = 16 << 20;
 const LANE_BYTES: Range<usize> = 4 << 10..1 << 20;
-/// Bytes of the records that one step returns, beside its last.
+/// Maximum bytes that one step returns, not counting its last record.
 const STEP_BYTES_MAX: usize = 4 << 20;
-/// Length of a poll. It does not end for markers and aborted records, although they may end a window.
+/// Poll timeout. It is short because transaction markers and aborted records can complete a window
+/// without making the poll return.
 const POLL: Duration = Duration::from_millis(5);
-/// Time of polling without progress after which the awaited partitions are left out.
+/// How long to poll without progress before skipping the stalled partitions.
 const STALL_MAX: Duration = Duration::from_secs(15);
 
-/// A search up to the ends that the partitions had at its beginning.
+/// A search that is bounded by the end offsets at the time it was opened.
 pub struct Search {
     source: Source,
     reader: Reader,
     is_backward: bool,
     lanes: BTreeMap<i32, Lane>,
-    /// Rank and partition of each lane that has its next record.
+    /// Priority and partition of each lane whose next record is buffered.
     ready: BinaryHeap<(i64, i32)>,
-    /// Position of each lane whose window is being read. No record is taken meanwhile.
+    /// Position of each lane that is fetching a window. No record is returned until this map is
+    /// empty.
     awaited: BTreeMap<i32, i64>,
     stalled_for: Duration,
     left_out: BTreeSet<i32>,
-    /// Cursor that the search goes on from. It stays as it is for partitions that do not answer.
+    /// The cursor that the search resumed from. Its offsets carry over for unavailable partitions.
     begun_at: Cursor,
     ends: Cursor,
     reached_ms: Option<i64>,
 }
 
 impl Search {
-    /// Begins at `start`, or at the `cursor` of an earlier search with that start.
+    /// Opens a search at `start`, or resumes from the `cursor` of an earlier search with the same
+    /// `start`.
     ///
     /// # Errors
-    /// The settings of the client cannot be used.
+    /// Fails if the client settings are invalid.
     pub async fn open(source: &Source, start: Start, cursor: &Cursor) -> Result<Self, Error> {
         let mut ranges = source.ranges().await;
         let times = match start {
@@ -91,7 +95,7 @@ impl Search {
                 cursor.0.get(&partition).copied().unwrap_or(first).clamp(all.start, all.end);
             let unread = if is_backward { all.start..first } else { first..all.end };
             search.lanes.insert(partition, Lane::new(unread, is_backward, bytes_max));
-            // With a position the consumer looks none up.
+            // An explicit seek keeps the consumer from looking up a position.
             search.reader.consumer().seek(&source.key(partition), first)?;
             search.reader.consumer().pause(&[source.key(partition)])?;
             search.attend(partition)?;
@@ -99,18 +103,18 @@ impl Search {
         Ok(search)
     }
 
-    /// The first record from a start on, as it was read.
+    /// Returns the first raw record from `start`.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Fails if the record cannot be read.
     pub async fn first(source: &Source, start: Start) -> Result<Option<ConsumerRecord>, Error> {
         Self::open(source, start, &Cursor::default()).await?.next_record().await
     }
 
-    /// The record at `offset` in a source of one partition, as it was read.
+    /// Returns the raw record at `offset`. `source` must select a single partition.
     ///
     /// # Errors
-    /// [`Error::Unreadable`] if the record is too large or damaged, or the error of a broker.
+    /// Returns [`Error::Unreadable`] if the record is too large or corrupt, or a broker's error.
     pub async fn at(source: &Source, offset: i64) -> Result<Option<ConsumerRecord>, Error> {
         let mut search = Self::open(source, Start::Offset(offset), &Cursor::default()).await?;
         let first = search.next_record().await?;
@@ -122,10 +126,10 @@ impl Search {
         }
     }
 
-    /// Reads on until it has `count_max` records that pass, or for about `patience`.
+    /// Reads until `count_max` records have matched or roughly `patience` has elapsed.
     ///
     /// # Errors
-    /// A broker refuses.
+    /// Fails if a broker rejects a request.
     pub async fn step(
         &mut self,
         selector: &mut Selector,
@@ -148,10 +152,11 @@ impl Search {
         Ok(records)
     }
 
-    /// The next record as it was read; `None` at the end, and after a short wait for brokers.
+    /// Returns the next raw record. Returns `None` at the end, and also after briefly polling the
+    /// brokers.
     ///
     /// # Errors
-    /// A broker refuses.
+    /// Fails if a broker rejects a request.
     pub async fn take(&mut self) -> Result<Option<ConsumerRecord>, Error> {
         if !self.awaited.is_empty() {
             self.read().await?;
@@ -173,7 +178,7 @@ impl Search {
         self.ready.is_empty() && self.awaited.is_empty()
     }
 
-    /// The place at which another search goes on.
+    /// Returns the position from which a later search can resume.
     #[must_use]
     pub fn cursor(&self) -> Cursor {
         let known = self.source.partitions().filter_map(|partition| {
@@ -183,31 +188,32 @@ impl Search {
         Cursor(known.collect())
     }
 
-    /// The place behind the records that this search may find.
+    /// Returns the end offsets that bound this search.
     #[must_use]
     pub fn ends(&self) -> &Cursor {
         &self.ends
     }
 
-    /// Number of offsets that are left. Compaction and transactions make it more than that of records.
+    /// Returns the number of remaining offsets. With compaction or transactions, this exceeds the
+    /// number of records.
     #[must_use]
     pub fn offsets_left(&self) -> i64 {
         self.lanes.values().map(|lane| lane.left().end - lane.left().start).sum()
     }
 
-    /// Timestamp of the last record that was read.
+    /// Returns the timestamp of the last record read.
     #[must_use]
     pub fn reached_ms(&self) -> Option<i64> {
         self.reached_ms
     }
 
-    /// Sentences on records that could not be read.
+    /// Returns warnings about records that could not be read.
     #[must_use]
     pub fn gaps(&self) -> Vec<String> {
         let partitions: Vec<_> = self.left_out.iter().map(i32::to_string).collect();
         let left_out = (!partitions.is_empty()).then(|| {
             format!(
-                "Partitions whose leader does not answer are left out: {}.",
+                "Skipped partitions whose leader did not respond: {}.",
                 partitions.join(", ")
             )
         });
@@ -226,7 +232,7 @@ impl Search {
         }
     }
 
-    /// Puts a lane among the ready or the awaited ones, unless it is at its end.
+    /// Adds a lane to `ready` or `awaited`, unless it is exhausted.
     fn attend(&mut self, partition: i32) -> Result<(), Error> {
         let Some(lane) = self.lanes.get_mut(&partition) else { return Ok(()) };
         if let Some(offset) = lane.open_window() {
@@ -237,7 +243,7 @@ impl Search {
         Ok(())
     }
 
-    /// Starts to read the window of a lane.
+    /// Starts fetching a lane's window.
     fn read_from(&mut self, partition: i32, offset: i64) -> Result<(), Error> {
         let key = self.source.key(partition);
         self.reader.consumer().seek(&key, offset)?;
@@ -260,7 +266,7 @@ impl Search {
         self.stalled_for += begun.elapsed();
         for (partition, before) in self.awaited.clone() {
             let key = self.source.key(partition);
-            // There is none while the consumer looks for the start of a log that was cut.
+            // There is no position while the consumer looks up the new start of a truncated log.
             let position = self.reader.consumer().position(&key).now_or_never().transpose()?;
             let Some(position) = position.filter(|position| *position != before) else { continue };
             self.stalled_for = Duration::ZERO;

@@ -10,7 +10,7 @@ use super::record::{Content, Header, Record};
 use super::schemas::Schemas;
 use crate::figures::counted;
 
-/// Numbers of records.
+/// Record counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     pub read: u64,
@@ -18,9 +18,9 @@ pub struct Tally {
     pub undecoded: u64,
 }
 
-/// The way from consumed records to shown ones.
+/// Converts consumed records to display records.
 pub struct Selector {
-    /// Counts so far. A search that goes on sets those of its first part.
+    /// Counts so far. A resumed search initializes them with its earlier counts.
     pub tally: Tally,
     filter: Filter,
     /// Records that this filter has seen.
@@ -29,12 +29,13 @@ pub struct Selector {
     masked: MaskedFields,
     key_schemas: Schemas,
     value_schemas: Schemas,
-    /// Reason for the last record that could not be decoded.
+    /// The most recent decoding error.
     problem: Option<String>,
 }
 
 impl Selector {
-    /// `format` is that of values; keys are guessed. So are values with masks: other formats have no fields.
+    /// Creates a selector. `format` applies to values; the key format is always detected. The value
+    /// format is also detected if the topic has masks, because masking needs structured data.
     #[must_use]
     pub fn new(
         topic: &str,
@@ -55,9 +56,9 @@ impl Selector {
         }
     }
 
-    /// The record as it is shown, if it passes the filter.
+    /// Returns the record in display form if it matches the filter.
     pub async fn select(&mut self, consumed: &ConsumerRecord) -> Option<Record> {
-        // Decoding is work without a wait, and other tasks share the thread.
+        // Decoding is CPU-bound, so yield to the other tasks on this thread.
         tokio::task::coop::consume_budget().await;
         let ConsumerRecord { partition, offset, timestamp, key, value, headers, .. } = consumed;
         let mut key = decode(key.as_ref(), headers, Format::Auto, &mut self.key_schemas).await;
@@ -89,18 +90,18 @@ impl Selector {
         matches.then_some(record)
     }
 
-    /// True unless all records pass.
+    /// Returns whether a filter is set.
     #[must_use]
     pub fn filters(&self) -> bool {
         !self.filter.is_empty()
     }
 
-    /// Sentences on why records may be missing from the result.
+    /// Returns warnings about why records may be missing from the result.
     #[must_use]
     pub fn doubts(&self) -> Vec<String> {
         let mut doubts = self.filter.doubts(self.tested);
         if self.tally.undecoded > 0 {
-            let reason = self.problem.as_ref().map(|problem| format!(" (the last: {problem})"));
+            let reason = self.problem.as_ref().map(|problem| format!(" (last error: {problem})"));
             let records = counted(self.tally.undecoded, "record");
             doubts.push(format!("{records} could not be decoded{}.", reason.unwrap_or_default()));
         }

@@ -1,30 +1,33 @@
-//! Numbers of records over time, from the offsets that leaders have for times. No record is fetched.
+//! A histogram of records over time, built from offset-by-timestamp lookups without fetching any
+//! records.
 
 use futures_util::future::join_all;
 use ottla_client::admin::OffsetSpec;
 
 use super::reader::Source;
 
-/// Most steps of a timeline, and the fewest that are worth showing.
+/// Maximum number of steps in a timeline, and the minimum that is worth showing.
 const STEPS_MAX: usize = 60;
 const STEPS_MIN: usize = 10;
-/// Offsets that are looked up for one timeline: one for each partition and step.
+/// Maximum offset lookups per timeline. Each step needs one lookup per partition.
 const LOOKUPS_MAX: usize = 2000;
-/// Lengths of a step in minutes. Beyond them it is a number of days.
+/// Possible step lengths in minutes. Longer steps are a whole number of days.
 const MINUTES: [i64; 10] = [1, 2, 5, 10, 15, 30, 60, 180, 360, 720];
 const MINUTE_MS: i64 = 60_000;
 const DAY_MS: i64 = 86_400_000;
 
-/// Records of a topic in equal steps of time, up to now.
+/// A topic's record counts in equal time intervals, up to the present.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timeline {
     pub start_ms: i64,
     pub step_ms: i64,
-    /// Offsets in each step. Compaction and transactions make them more than the records.
+    /// Number of offsets in each step. With compaction or transactions, this exceeds the number of
+    /// records.
     pub counts: Vec<i64>,
 }
 
-/// The timeline from the oldest record on; `None` without records, and for too many partitions.
+/// Returns the timeline since the oldest record, or `None` if the topic is empty or has too many
+/// partitions.
 pub async fn timeline(source: &Source, now_ms: i64) -> Option<Timeline> {
     let steps = STEPS_MAX.min(LOOKUPS_MAX / source.partitions().count().max(1));
     if steps < STEPS_MIN {
@@ -41,7 +44,7 @@ pub async fn timeline(source: &Source, now_ms: i64) -> Option<Timeline> {
     let borders = join_all(lookups).await;
     let mut counts = vec![0; steps];
     for (partition, end) in &borders[steps] {
-        // No record is as late as a border without an offset.
+        // A negative offset means that there is no record at or after the boundary.
         let offset = |step: usize| {
             borders[step]
                 .get(partition)
@@ -54,7 +57,8 @@ pub async fn timeline(source: &Source, now_ms: i64) -> Option<Timeline> {
     Some(Timeline { start_ms, step_ms, counts })
 }
 
-/// Start and length of the shortest round steps that reach from the oldest record to now.
+/// Returns the start time and the shortest round step length that cover the span from the oldest
+/// record to now.
 fn scale(oldest_ms: i64, now_ms: i64, steps: i64) -> (i64, i64) {
     let least_ms = (now_ms - oldest_ms).max(0) / (steps - 1) + 1;
     let round =

@@ -1,4 +1,4 @@
-//! Parts of answers in JSON. A member that a server leaves out counts as empty.
+//! Helpers for reading JSON responses. A missing field is treated as empty.
 
 use ottla_http_client::StatusCode;
 use serde_json::Value;
@@ -13,7 +13,7 @@ pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// An answer, or `None` for 404.
+/// Maps a 404 response to `None`.
 pub(super) fn found<T>(answer: Result<T, ServiceError>) -> Result<Option<T>, ServiceError> {
     match answer {
         Err(ServiceError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),

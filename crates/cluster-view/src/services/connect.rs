@@ -1,8 +1,9 @@
-//! Connectors and their tasks, by the REST interface of Kafka Connect.
+//! Manages connectors and their tasks through the Kafka Connect REST API.
 //!
 //! # Layout
-//! - `trace`: the cause of a failure, and its records
-//! - [`configuration`]: checks and changes of a connector's settings; [`secrets`]: values that are not shown
+//! - `trace`: extracts the cause and affected records from a stack trace
+//! - [`configuration`]: validates and updates a connector's settings
+//! - [`secrets`]: redacts sensitive values
 
 pub mod configuration;
 pub mod secrets;
@@ -17,7 +18,7 @@ use serde_json::Value;
 pub use self::trace::{FailedRecords, Failure};
 use super::{Service, ServiceError, elements, text};
 
-/// Connect's words for states.
+/// Kafka Connect's state names.
 pub const RUNNING: &str = "RUNNING";
 pub const FAILED: &str = "FAILED";
 pub const PAUSED: &str = "PAUSED";
@@ -31,14 +32,14 @@ pub struct Connector {
     /// `source`, `sink` or `unknown`.
     pub kind: String,
     pub class: String,
-    /// Status of the connector itself, which runs even if all its tasks have failed.
+    /// Status of the connector instance, which can be running even if all its tasks have failed.
     pub status: Status,
     pub tasks: Vec<Task>,
     /// Consumer group of a sink.
     pub group: Option<String>,
-    /// Topics that a sink names in its configuration. For others see [`used_topics`].
+    /// Topics listed in a sink's configuration. For other topics, see [`used_topics`].
     pub topics: Vec<String>,
-    /// Topic for the records that a sink passes over.
+    /// A sink's dead-letter queue topic.
     pub dead_letters: Option<String>,
 }
 
@@ -51,16 +52,16 @@ pub struct Task {
 /// Status of a connector or a task.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
-    /// Connect's word, such as [`RUNNING`].
+    /// Connect's state name, such as [`RUNNING`].
     pub state: String,
     pub worker: String,
     pub failure: Option<Failure>,
 }
 
-/// An order to a connector.
+/// An action on a connector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Restarts it with all its tasks.
+    /// Restarts the connector and all its tasks.
     Restart,
     Pause,
     Resume,
@@ -71,7 +72,8 @@ pub enum Order {
 }
 
 impl Connector {
-    /// One word for connector and tasks: [`FAILED`] if any has failed, else that of the first which does not run.
+    /// Returns the combined state of the connector and its tasks: [`FAILED`] if any has failed,
+    /// otherwise the state of the first that is not running.
     #[must_use]
     pub fn state(&self) -> &str {
         let states = || self.statuses().map(|(_, status)| status.state.as_str());
@@ -79,12 +81,13 @@ impl Connector {
         failed.or_else(|| states().find(|state| *state != RUNNING)).unwrap_or(RUNNING)
     }
 
-    /// Failures, each with the id of its task; that of the connector itself has none.
+    /// Returns all failures with their task IDs. The ID is `None` for the connector itself.
     pub fn failures(&self) -> impl Iterator<Item = (Option<i64>, &Failure)> {
         self.statuses().filter_map(|(task, status)| Some((task, status.failure.as_ref()?)))
     }
 
-    /// Topics that a sink reads, with those that it has `used`. One that it has failed on at once is not tracked yet.
+    /// Returns a sink's input topics: configured topics, `used` topics, and topics named in
+    /// failures. The worker does not track a topic on which the sink failed immediately.
     #[must_use]
     pub fn read_topics(&self, used: &[String]) -> Vec<String> {
         let failed = self.failures().flat_map(|(_, failure)| &failure.records);
@@ -135,7 +138,7 @@ impl Status {
 }
 
 impl Order {
-    /// Method and path of the request.
+    /// Returns the HTTP method and path for this action.
     #[must_use]
     pub fn request(self, connector: &str) -> (Method, String) {
         let (method, step) = match self {
@@ -150,10 +153,10 @@ impl Order {
     }
 }
 
-/// All connectors by name, from one request.
+/// Fetches all connectors in one request, sorted by name.
 ///
 /// # Errors
-/// The worker does not answer, or refuses.
+/// Fails if the worker does not respond or rejects the request.
 pub async fn connectors(service: &Service) -> Result<Vec<Connector>, ServiceError> {
     let answer = service.get("/connectors?expand=status&expand=info").await?;
     let named = answer.as_object().ok_or_else(|| service.unreadable("it has no connectors"))?;
@@ -165,19 +168,19 @@ pub async fn connectors(service: &Service) -> Result<Vec<Connector>, ServiceErro
     Ok(connectors)
 }
 
-/// One connector.
+/// Fetches one connector.
 ///
 /// # Errors
-/// As [`connectors`], or there is no such connector.
+/// Same as [`connectors`]. Also fails if the connector does not exist.
 pub async fn connector(service: &Service, name: &str) -> Result<Connector, ServiceError> {
-    // A connector has its status a moment after it was created.
+    // A newly created connector briefly has no status.
     let status = async { super::found(service.get(&path(name, "/status")).await) };
     let (info, status) = try_join(service.get(&path(name, "")), status).await?;
     Ok(Connector::read(name, &status.unwrap_or_default(), &info))
 }
 
-/// Topics that a connector has read or written so far, unless its configuration names them. None where the worker does
-/// not track them.
+/// Returns the topics that a connector has read or written so far. The list is empty if the
+/// configuration already lists the topics, or if the worker does not track topics.
 pub async fn used_topics(service: &Service, connector: &Connector) -> Vec<String> {
     if !connector.topics.is_empty() {
         return Vec::new();
@@ -186,10 +189,10 @@ pub async fn used_topics(service: &Service, connector: &Connector) -> Vec<String
     elements(&answer[&connector.name]["topics"]).map(text).collect()
 }
 
-/// Partitions of a connector with their offsets, both as JSON.
+/// Returns a connector's partitions and offsets, both as JSON.
 ///
 /// # Errors
-/// As [`connector`].
+/// Same as [`connector`].
 pub async fn offsets(service: &Service, name: &str) -> Result<Vec<(String, String)>, ServiceError> {
     let answer = service.get(&path(name, "/offsets")).await?;
     let pair = |pair: &Value| (pair["partition"].to_string(), pair["offset"].to_string());
@@ -198,16 +201,16 @@ pub async fn offsets(service: &Service, name: &str) -> Result<Vec<(String, Strin
     Ok(offsets)
 }
 
-/// Gives an order. Workers carry most of them out after they have answered.
+/// Requests an action. Workers perform most actions asynchronously, after responding.
 ///
 /// # Errors
-/// As [`connector`].
+/// Same as [`connector`].
 pub async fn order(service: &Service, name: &str, order: Order) -> Result<(), ServiceError> {
     let (method, path) = order.request(name);
     service.send(method, &path, None).await.map(drop)
 }
 
-/// Path of a connector, and of a `step` below it.
+/// Returns a connector's URL path, with `step` appended.
 #[must_use]
 pub fn path(name: &str, step: &str) -> String {
     format!("/connectors/{}{step}", escaped(name))

@@ -1,4 +1,4 @@
-//! Kafka Connect, the schema registry and SQL, asked over their HTTP interfaces.
+//! HTTP clients for Kafka Connect, the schema registry and the SQL server.
 
 mod answers;
 pub mod connect;

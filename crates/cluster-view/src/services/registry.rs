@@ -1,8 +1,8 @@
-//! Subjects and their versions, by the REST interface of the schema registry.
+//! Manages subjects and their versions through the schema registry's REST API.
 //!
 //! # Layout
-//! - [`difference`]: lines in which two versions differ
-//! - [`naming`]: subjects and topics that belong together
+//! - [`difference`]: line diff between two versions
+//! - [`naming`]: mapping between subjects and topics
 
 pub mod difference;
 pub mod naming;
@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use super::{Service, ServiceError, elements, found, text};
 use crate::records::Content;
 
-/// Types of schemas; the first is the registry's default.
+/// Schema types. The first is the registry's default.
 pub const TYPES: [&str; 3] = ["AVRO", "PROTOBUF", "JSON"];
-/// Levels of compatibility.
+/// Compatibility levels.
 pub const LEVELS: [&str; 7] = [
     "BACKWARD",
     "BACKWARD_TRANSITIVE",
@@ -44,16 +44,16 @@ pub struct Schema {
     pub references: Vec<Value>,
 }
 
-/// The level of compatibility that holds for a subject.
+/// A subject's effective compatibility level.
 #[derive(Clone, Debug)]
 pub struct Level {
     pub name: String,
-    /// False if it is that of the registry or the context.
+    /// False if the level is inherited from the registry or the context.
     pub is_own: bool,
 }
 
 impl Schema {
-    /// The text for reading: the registry keeps JSON on one line.
+    /// Returns the schema pretty-printed. The registry stores JSON on one line.
     #[must_use]
     pub fn lines(&self) -> String {
         let json = Json::parse_exact(&self.text).map(Content::Json);
@@ -65,29 +65,29 @@ impl Schema {
     }
 }
 
-/// All subjects, sorted.
+/// Lists all subjects, sorted.
 ///
 /// # Errors
-/// The registry does not answer, or refuses.
+/// Fails if the registry does not respond or rejects the request.
 pub async fn subjects(service: &Service) -> Result<Vec<String>, ServiceError> {
     let mut subjects: Vec<_> = elements(&service.get("/subjects").await?).map(text).collect();
     subjects.sort();
     Ok(subjects)
 }
 
-/// Numbers of a subject's versions, the oldest first.
+/// Lists a subject's version numbers, oldest first.
 ///
 /// # Errors
-/// As [`subjects`], or there is no such subject.
+/// Same as [`subjects`]. Also fails if the subject does not exist.
 pub async fn versions(service: &Service, subject: &str) -> Result<Vec<i64>, ServiceError> {
     let answer = service.get(&versions_path(subject)).await?;
     Ok(elements(&answer).filter_map(Value::as_i64).collect())
 }
 
-/// A version; the latest without a number.
+/// Fetches a version, or the latest version if `number` is `None`.
 ///
 /// # Errors
-/// As [`versions`], or there is no such version.
+/// Same as [`versions`]. Also fails if the version does not exist.
 pub async fn version(
     service: &Service,
     subject: &str,
@@ -104,10 +104,10 @@ pub async fn version(
     Ok(Version { number, id, schema })
 }
 
-/// The level of a subject.
+/// Fetches a subject's compatibility level.
 ///
 /// # Errors
-/// As [`subjects`].
+/// Same as [`subjects`].
 pub async fn level(service: &Service, subject: &str) -> Result<Level, ServiceError> {
     const LEVEL: &str = "compatibilityLevel";
     let path = level_path(subject);
@@ -119,19 +119,20 @@ pub async fn level(service: &Service, subject: &str) -> Result<Level, ServiceErr
     Ok(Level { name: text(&inherited[LEVEL]), is_own: false })
 }
 
-/// Sets the level of a subject, and leaves its other settings.
+/// Sets a subject's compatibility level without changing its other settings.
 ///
 /// # Errors
-/// As [`subjects`].
+/// Same as [`subjects`].
 pub async fn set_level(service: &Service, subject: &str, level: &str) -> Result<(), ServiceError> {
     let body = json!({ "compatibility": level });
     service.send(Method::PUT, &level_path(subject), Some(&body)).await.map(drop)
 }
 
-/// The registry's reasons against a schema as the next version of a subject; none if it fits.
+/// Checks a schema as the subject's next version. Returns the incompatibilities, or an empty list
+/// if the schema is compatible.
 ///
 /// # Errors
-/// As [`subjects`], or the text is no schema.
+/// Same as [`subjects`]. Also fails if the schema is invalid.
 pub async fn check(
     service: &Service,
     subject: &str,
@@ -139,7 +140,7 @@ pub async fn check(
 ) -> Result<Vec<String>, ServiceError> {
     let path = format!("/compatibility{}?verbose=true", versions_path(subject));
     let answer = found(service.send(Method::POST, &path, Some(&schema.body())).await)?;
-    // Older registries do not know a subject before its first version.
+    // Older registries return 404 for a subject that has no versions yet.
     let Some(answer) = answer.filter(|answer| answer["is_compatible"] != true) else {
         return Ok(Vec::new());
     };
@@ -151,8 +152,8 @@ pub async fn check(
     Ok(reasons)
 }
 
-/// A message such as `{errorType:'A', description:'b', additionalInfo:'c'}` as a sentence. Those that repeat the old
-/// schema or the subject's settings are none.
+/// Converts a message such as `{errorType:'A', description:'b', additionalInfo:'c'}` to a sentence.
+/// Returns `None` for messages that only repeat the old schema or the subject's settings.
 fn reason(message: &str) -> Option<String> {
     if ["{oldSchema:", "{validateFields:", "{compatibility:"]
         .iter()
@@ -174,10 +175,11 @@ fn reason(message: &str) -> Option<String> {
     Some(format!("{description} ({kind})"))
 }
 
-/// Registers a schema. Returns its version, which is an old one if the subject has it already.
+/// Registers a schema and returns its version, which is an existing version if the schema was
+/// already registered.
 ///
 /// # Errors
-/// As [`check`], or it is not compatible.
+/// Same as [`check`]. Also fails if the schema is incompatible.
 pub async fn register(
     service: &Service,
     subject: &str,
@@ -191,10 +193,10 @@ pub async fn register(
     answer["version"].as_i64().ok_or_else(|| service.unreadable("it has no version"))
 }
 
-/// Deletes a version or a whole subject softly: records that name their ids can still be read.
+/// Soft-deletes a version or a whole subject. Records that use the schema IDs remain readable.
 ///
 /// # Errors
-/// As [`version`], or another schema refers to it.
+/// Same as [`version`]. Also fails if another schema references it.
 pub async fn delete(
     service: &Service,
     subject: &str,
@@ -203,7 +205,7 @@ pub async fn delete(
     service.send(Method::DELETE, &path(subject, number), None).await.map(drop)
 }
 
-/// Path of a subject, or of one of its versions.
+/// Returns the URL path of a subject or of one of its versions.
 #[must_use]
 pub fn path(subject: &str, number: Option<i64>) -> String {
     let version = number.map(|number| format!("/versions/{number}")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Requests in JSON to one of the servers in front of a cluster.
+//! A JSON-over-HTTP client for Kafka Connect, the schema registry or the SQL server.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use ottla_registry_client::RegistryClientConfig;
 use ottla_tls::ClientTls;
 use serde_json::Value;
 
-/// Limit for an answer that is read as a whole, and for the head of another.
+/// Timeout for a complete response, or for the headers of a streamed response.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Limit for the answer to a request that changes nothing. A page waits for it.
+/// Timeout for a read-only request. It is shorter because a page load is waiting.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Kinds of servers in front of a cluster.
+/// The kinds of HTTP services that accompany a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServiceKind {
     Connect,
@@ -27,7 +27,7 @@ pub enum ServiceKind {
 impl ServiceKind {
     pub const ALL: [Self; 3] = [Self::Connect, Self::Registry, Self::Sql];
 
-    /// Its name in keys, options and addresses.
+    /// Returns the name used in settings, options and URLs.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -38,7 +38,7 @@ impl ServiceKind {
     }
 }
 
-/// Its name within a sentence.
+/// Formats the name for use in a sentence.
 impl fmt::Display for ServiceKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
@@ -49,7 +49,7 @@ impl fmt::Display for ServiceKind {
     }
 }
 
-/// The servers that are known.
+/// The configured services.
 #[derive(Clone, Default)]
 pub struct Services {
     known: Vec<Service>,
@@ -68,26 +68,26 @@ impl FromIterator<Service> for Services {
     }
 }
 
-/// Failure of a request to a server.
+/// An error from a request to a service.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServiceError {
     #[error("{kind} does not answer: {source}")]
     Away { kind: ServiceKind, source: HttpError },
-    #[error("{kind} asks for a login")]
+    #[error("{kind} requires a login")]
     LoginNeeded { kind: ServiceKind },
-    /// `message` is the server's own.
+    /// The server rejected the request. `message` comes from the server.
     #[error("{message}")]
     Refused { kind: ServiceKind, status: StatusCode, message: String },
-    #[error("the answer of {kind} cannot be read: {detail}")]
+    #[error("cannot read the response from {kind}: {detail}")]
     Unreadable { kind: ServiceKind, detail: String },
 }
 
-/// A server, with the login that its requests carry. Clones share connections.
+/// A client for one service, with the credentials to send. Clones share connections.
 #[derive(Clone)]
 pub struct Service {
     kind: ServiceKind,
-    /// Addresses of its instances, without a slash at the end; at least one.
+    /// URLs of the service's instances, without a trailing slash. Never empty.
     urls: Vec<String>,
     tls: Option<ClientTls>,
     http: HttpClient,
@@ -96,10 +96,11 @@ pub struct Service {
 }
 
 impl Service {
-    /// A server at these addresses, separated by commas. Without `tls` the system's certificates count.
+    /// Creates a client for a comma-separated list of URLs. If `tls` is `None`, the system's CA
+    /// certificates are trusted.
     ///
     /// # Errors
-    /// An address is no URL of HTTP, or has a login in it.
+    /// Fails if a URL is not an HTTP or HTTPS URL, or if it contains credentials.
     pub fn new(kind: ServiceKind, urls: &str, tls: Option<ClientTls>) -> Result<Self, String> {
         let checked = |url: &str| {
             let url = url.trim().trim_end_matches('/');
@@ -107,16 +108,16 @@ impl Service {
             let request = Request::get(&url).body(()).ok();
             let uri = request.as_ref().map(Request::uri);
             match uri.and_then(|uri| uri.scheme_str().zip(uri.authority())) {
-                _ if url.contains('@') => Err(format!("an address of {kind} has a login in it")),
+                _ if url.contains('@') => Err(format!("a URL for {kind} must not contain credentials")),
                 Some(("http" | "https", _)) => Ok(url),
-                _ => Err(format!("{url} is no address of {kind}, such as http://localhost:8081")),
+                _ => Err(format!("{url} is not a valid URL for {kind}, such as http://localhost:8081")),
             }
         };
         let urls = urls.split(',').map(checked).collect::<Result<_, _>>()?;
         Ok(Self { kind, urls, http: HttpClient::new(tls.clone()), tls, user_info: None })
     }
 
-    /// The same server, asked with `user:password` or without a login.
+    /// Returns a copy that sends `user_info` (`user:password`), or no credentials if it is `None`.
     #[must_use]
     pub fn with_login(&self, user_info: Option<String>) -> Self {
         Self { user_info, ..self.clone() }
@@ -127,23 +128,24 @@ impl Service {
         self.kind
     }
 
-    /// Its addresses, separated by commas.
+    /// Returns the comma-separated URLs.
     #[must_use]
     pub fn urls(&self) -> String {
         self.urls.join(",")
     }
 
-    /// Settings for a client of this server, which is a schema registry.
+    /// Returns the client settings for this service, which must be a schema registry.
     #[must_use]
     pub fn registry_config(&self) -> RegistryClientConfig {
         let (user_info, tls) = (self.user_info.clone(), self.tls.clone());
         RegistryClientConfig { user_info, tls, ..RegistryClientConfig::new(&self.urls()) }
     }
 
-    /// Asks for something that needs a login where there are logins.
+    /// Verifies the credentials with a request that is protected whenever authentication is
+    /// enabled.
     ///
     /// # Errors
-    /// As [`Service::send`].
+    /// Same as [`Service::send`].
     pub async fn check_login(&self) -> Result<(), ServiceError> {
         let answer = match self.kind {
             ServiceKind::Connect => self.get("/connectors").await,
@@ -156,19 +158,19 @@ impl Service {
         answer.map(drop)
     }
 
-    /// Sends `GET`.
+    /// Sends a `GET` request.
     ///
     /// # Errors
-    /// As [`Service::send`].
+    /// Same as [`Service::send`].
     pub async fn get(&self, path: &str) -> Result<Value, ServiceError> {
         self.exchange(Method::GET, path, None, QUESTION_TIMEOUT).await
     }
 
-    /// Sends a request to the first instance that can be reached. Names in `path` have to be escaped. An empty answer is
-    /// `null`.
+    /// Sends a request to the first reachable instance. Names in `path` must already be escaped. An
+    /// empty response body is returned as `null`.
     ///
     /// # Errors
-    /// No instance answers, or the answer is no success.
+    /// Fails if no instance responds or the status is not 2xx.
     pub async fn send(
         &self,
         method: Method,
@@ -194,10 +196,10 @@ impl Service {
         }
     }
 
-    /// Sends `POST`, whose answer is read as it comes.
+    /// Sends a `POST` request and returns the response body as a stream.
     ///
     /// # Errors
-    /// As [`Service::send`].
+    /// Same as [`Service::send`].
     pub async fn open(&self, path: &str, body: &Value) -> Result<OpenBody, ServiceError> {
         let open = |request| self.http.open(request, TIMEOUT);
         let response = self.first_answer(&Method::POST, path, Some(body), open).await?;
@@ -210,7 +212,7 @@ impl Service {
         Err(self.refusal(status, &reason))
     }
 
-    /// The error for an answer that has another shape than the interface promises.
+    /// Returns the error for a response with an unexpected structure.
     pub fn unreadable(&self, detail: impl fmt::Display) -> ServiceError {
         ServiceError::Unreadable { kind: self.kind, detail: detail.to_string() }
     }
@@ -233,7 +235,7 @@ impl Service {
             }
             let request = request.body(body.clone()).map_err(|error| self.unreadable(error))?;
             match send(request).await {
-                // Only a request that has reached no instance may go to the next.
+                // Trying the next instance is safe only if the request was never sent.
                 Err(HttpError::Connect { .. }) if urls.len() > 0 => {}
                 Err(source) => return Err(ServiceError::Away { kind: self.kind, source }),
                 Ok(response) => return Ok(response),
@@ -247,7 +249,7 @@ impl Service {
         }
         let told: Value = serde_json::from_slice(body).unwrap_or_default();
         let message = told["message"].as_str().map(str::to_owned);
-        let message = message.unwrap_or_else(|| format!("{} answers {status}", self.kind));
+        let message = message.unwrap_or_else(|| format!("{} returned {status}", self.kind));
         ServiceError::Refused { kind: self.kind, status, message }
     }
 }

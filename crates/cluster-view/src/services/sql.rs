@@ -1,8 +1,9 @@
-//! Queries, streams and tables, by the REST interface of ksqlDB.
+//! Manages queries, streams and tables through the ksqlDB REST API.
 //!
 //! # Layout
-//! - `processing_log`: records that queries have passed over
-//! - [`statements`]: runs what a user has typed; `results`: answers as tables
+//! - `processing_log`: records that queries skipped
+//! - [`statements`]: runs a user's statements
+//! - `results`: converts responses to tables
 
 mod processing_log;
 mod results;
@@ -17,21 +18,21 @@ pub use self::processing_log::{ENTRIES_MAX, PassedOver, passed_over};
 pub use self::results::{Outcome, Table};
 use super::{Service, ServiceError, elements, text};
 
-/// States in ksqlDB's words.
+/// ksqlDB's state names.
 pub const RUNNING: &str = "RUNNING";
 pub const PAUSED: &str = "PAUSED";
 pub const ERROR: &str = "ERROR";
 
 const LOG_TOPIC: &str = "ksql.logging.processing.topic.name";
 
-/// Contents of a server.
+/// The queries, streams and tables of a SQL server.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     /// Persistent queries, by id.
     pub queries: Vec<Query>,
     /// Streams and tables, by name.
     pub sources: Vec<Source>,
-    /// Name that the topic of the processing log has, if it is written.
+    /// Name of the processing log topic, which exists only if the log is enabled.
     pub processing_log: String,
 }
 
@@ -40,11 +41,11 @@ pub struct Catalog {
 pub struct Query {
     pub id: String,
     pub statement: String,
-    /// ksqlDB's word, such as [`RUNNING`].
+    /// ksqlDB's state name, such as [`RUNNING`].
     pub state: String,
-    /// Reason for which it has failed or waits now.
+    /// Why the query is currently failed or waiting.
     pub cause: Option<String>,
-    /// Failures that the server remembers, with their times; the latest first.
+    /// Recent errors with their timestamps, newest first.
     pub errors: Vec<(i64, String)>,
     pub sources: Vec<Source>,
     pub sinks: Vec<Source>,
@@ -63,7 +64,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// A statement that shows some of its rows.
+    /// Returns a statement that previews a few rows.
     #[must_use]
     pub fn first_rows(&self) -> String {
         format!("SELECT * FROM {} EMIT CHANGES LIMIT 20;", quoted(&self.name))
@@ -76,7 +77,7 @@ impl Query {
         self.state == ERROR
     }
 
-    /// Topics that it reads.
+    /// Returns the query's input topics.
     #[must_use]
     pub fn topics(&self) -> Vec<String> {
         let mut topics: Vec<_> = self.sources.iter().map(|source| source.topic.clone()).collect();
@@ -96,7 +97,7 @@ impl Query {
         };
         let mut errors: Vec<_> = elements(&described["queryErrors"]).map(error).collect();
         errors.sort_by_key(|(time_ms, _)| std::cmp::Reverse(*time_ms));
-        // Each server of a service tells a state of its own.
+        // Each server in the SQL cluster reports its own state.
         let hosts = described["ksqlHostQueryStatus"].as_object().into_iter().flatten();
         let states: Vec<_> = hosts.filter_map(|(_, state)| state.as_str()).collect();
         let worst = states.iter().find(|state| **state == ERROR);
@@ -143,10 +144,10 @@ impl Catalog {
     }
 }
 
-/// Queries, streams and tables.
+/// Fetches all queries, streams and tables.
 ///
 /// # Errors
-/// The server does not answer, or refuses.
+/// Fails if the server does not respond or rejects the request.
 pub async fn catalog(service: &Service) -> Result<Catalog, ServiceError> {
     let questions =
         "SHOW QUERIES; SHOW QUERIES EXTENDED; SHOW STREAMS; SHOW TABLES; SHOW PROPERTIES;";
@@ -154,16 +155,16 @@ pub async fn catalog(service: &Service) -> Result<Catalog, ServiceError> {
     Ok(Catalog::read(&entities, &text(&info["KsqlServerInfo"]["ksqlServiceId"])))
 }
 
-/// The statement that does something to a query: `verb` is `PAUSE`, `RESUME` or `TERMINATE`.
+/// Builds a statement that controls a query. `verb` is `PAUSE`, `RESUME` or `TERMINATE`.
 #[must_use]
 pub fn order(verb: &str, id: &str) -> String {
     format!("{verb} {};", quoted(id))
 }
 
-/// Sends statements that are no `SELECT`, and returns their answers.
+/// Sends statements other than `SELECT` and returns their results.
 ///
 /// # Errors
-/// As [`catalog`].
+/// Same as [`catalog`].
 pub async fn send(service: &Service, statements: &str) -> Result<Value, ServiceError> {
     service.send(Method::POST, "/ksql", Some(&json!({ "ksql": statements }))).await
 }

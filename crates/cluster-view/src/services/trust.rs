@@ -1,4 +1,4 @@
-//! Servers that are trusted as the brokers are.
+//! Service clients that use the same trust store as the Kafka client.
 
 use ottla_tls::ClientTls;
 
@@ -6,10 +6,11 @@ use super::{Service, ServiceKind};
 use crate::Properties;
 
 impl Service {
-    /// A server whose certificate is checked against the trust store of a client's settings. It is shown none.
+    /// Creates a client that verifies the server's certificate against the trust store in `client`.
+    /// No client certificate is sent.
     ///
     /// # Errors
-    /// As [`Service::new`], or the trust store cannot be read.
+    /// Same as [`Service::new`]. Also fails if the trust store cannot be read.
     pub fn trusted_by(client: &Properties, kind: ServiceKind, urls: &str) -> Result<Self, String> {
         let setting = |key: &str| {
             let value = client.get(key).filter(|_| key.starts_with("ssl.truststore."))?;

@@ -1,4 +1,4 @@
-//! Transactions as the leaders of partitions know them.
+//! Open transactions as seen by partition leaders.
 
 use ottla_client::admin::{ActiveProducer, TransactionToAbort};
 use ottla_client::{Admin, ApiError, Error, TopicPartition};
@@ -8,24 +8,25 @@ use ottla_client::{Admin, ApiError, Error, TopicPartition};
 pub struct Part {
     pub partition: TopicPartition,
     pub producer: ActiveProducer,
-    /// Offset of its first record, at which readers of committed records wait.
+    /// Offset of the first record, where `read_committed` consumers are blocked.
     pub start_offset: i64,
 }
 
 impl Part {
-    /// True if it belongs to the transaction that a coordinator has open for this producer in these partitions.
+    /// Returns whether this part belongs to a coordinator's open transaction with this producer ID
+    /// and these partitions.
     #[must_use]
     pub fn is_of(&self, producer_id: i64, partitions: &[TopicPartition]) -> bool {
         self.producer.producer_id == producer_id && partitions.contains(&self.partition)
     }
 
-    /// Milliseconds since the timestamp of its last record, which its producer has chosen.
+    /// Returns the milliseconds since the last record's timestamp, which is set by the producer.
     #[must_use]
     pub fn quiet_ms(&self, now_ms: i64) -> i64 {
         now_ms.saturating_sub(self.producer.last_timestamp)
     }
 
-    /// The marker that aborts it past its coordinator.
+    /// Returns the marker that aborts this part directly, bypassing the coordinator.
     #[must_use]
     pub fn to_abort(&self) -> TransactionToAbort {
         TransactionToAbort {
@@ -37,11 +38,11 @@ impl Part {
     }
 }
 
-/// Transactions that are open in partitions, according to `broker` or to each leader, and the first refusal of a
-/// partition. It takes Read on the topics.
+/// Returns the open transactions in `partitions`, and the first per-partition error. Queries
+/// `broker` if given, otherwise each leader. Requires Read on the topics.
 ///
 /// # Errors
-/// The cluster does not answer.
+/// Fails if the cluster does not respond.
 pub async fn parts(
     admin: &Admin,
     partitions: &[TopicPartition],

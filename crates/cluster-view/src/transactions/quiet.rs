@@ -1,7 +1,13 @@
-//! Finds open transactions that may be stuck. A cluster without open ones is asked for offsets alone.
+//! Finds open transactions that may be stuck or hanging.
 //!
-//! The abort of a part whose coordinator commits the rest breaks a transaction in two. So none is called hanging
-//! unless all coordinators have answered, to a user from whom they hide no transactional id.
+//! The search first compares each partition's last stable offset with its high watermark, so a
+//! cluster without open transactions receives only ListOffsets requests. For the partitions that
+//! are blocked, it matches idle producers against the coordinators' open transactions.
+//!
+//! Aborting a transaction in one partition while its coordinator commits the others would break
+//! atomicity. A transaction is therefore reported as hanging only if all coordinators responded,
+//! the user may describe the wildcard transactional ID, and a second DescribeProducers request
+//! shows that it is still open.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,20 +20,21 @@ use super::{OpenTransaction, Part, open, parts};
 use crate::patience::{list_offsets, within};
 use crate::traffic::MINUTE_MS;
 
-/// Time without a write after which a transaction is asked about.
+/// Idle time after which a transaction is investigated.
 const QUIET_MS: i64 = 30_000;
 /// The default of `transaction.max.timeout.ms`.
 const TRANSACTION_MS_MAX: i64 = 15 * MINUTE_MS;
-/// The name of all transactional ids in an ACL.
+/// The ACL wildcard for all transactional IDs.
 pub(crate) const ALL_IDS: &str = "*";
 
-/// A transaction in one partition, whose producer has been quiet for a while.
+/// A transaction in one partition whose producer has been idle for a while.
 #[derive(Clone, Debug)]
 pub struct QuietTransaction {
     pub part: Part,
     /// High watermark of the partition.
     pub end_offset: i64,
-    /// The whole transaction. `None` if it hangs: it is older than any may be, and no coordinator has it open.
+    /// The coordinator's view. `None` if the transaction is hanging: it has been idle longer than
+    /// the maximum transaction timeout, and no coordinator has it open.
     pub coordinated: Option<Arc<OpenTransaction>>,
 }
 
@@ -36,14 +43,15 @@ pub struct QuietTransaction {
 pub struct Quiet {
     /// Sorted by partition and offset.
     pub transactions: Vec<QuietTransaction>,
-    /// The reason why some may be missing.
+    /// The reason why the list may be incomplete.
     pub gap: Option<Error>,
 }
 
-/// Searches partitions of the client's metadata. Those whose leaders do not answer in time are left out.
+/// Searches `partitions` using the client's cached metadata. Skips partitions whose leaders do not
+/// respond in time.
 ///
 /// # Errors
-/// The cluster does not answer.
+/// Fails if the cluster does not respond.
 pub async fn quiet(admin: &Admin, partitions: Vec<TopicPartition>) -> Result<Quiet, Error> {
     let ends = held_back(admin, partitions).await;
     if ends.is_empty() {
@@ -82,10 +90,11 @@ pub async fn quiet(admin: &Admin, partitions: Vec<TopicPartition>) -> Result<Qui
     Ok(quiet)
 }
 
-/// High watermarks of the partitions in which readers of committed records wait.
+/// Returns the high watermarks of the partitions in which `read_committed` consumers are blocked.
 async fn held_back(admin: &Admin, partitions: Vec<TopicPartition>) -> HashMap<TopicPartition, i64> {
     let queries = partitions.into_iter().map(|key| (key, OffsetSpec::Latest)).collect();
-    // In this order, records that come between the two do not look like a transaction.
+    // Fetch the high watermark first, so that records appended between the two requests do not look
+    // like an open transaction.
     let ends = list_offsets(admin, queries, IsolationLevel::ReadUncommitted).await;
     let queries = ends.keys().map(|key| (key.clone(), OffsetSpec::Latest)).collect();
     let stable = list_offsets(admin, queries, IsolationLevel::ReadCommitted).await;
@@ -93,15 +102,16 @@ async fn held_back(admin: &Admin, partitions: Vec<TopicPartition>) -> HashMap<To
     ends.filter(|(key, end)| stable.get(key).is_some_and(|stable| stable.offset < *end)).collect()
 }
 
-/// The parts that are still open, for one that has ended meanwhile is unknown to its coordinator too. Fails if a
-/// coordinator may know more than it has told.
+/// Returns the parts that are still open. This second check is needed because a transaction that
+/// just ended is also missing from its coordinator's list. Fails if the coordinators' lists may be
+/// incomplete.
 async fn confirmed(admin: &Admin, held: &[TopicPartition]) -> Result<Vec<Part>, Error> {
     let image = admin.cluster().metadata();
     let state = image.topic("__transaction_state");
     if state.is_some_and(|topic| topic.partitions.iter().any(|one| one.leader.is_none())) {
         return Err(ErrorCode::CoordinatorNotAvailable.into());
     }
-    // ListTransactions leaves out the ids that the user may not describe, and does not say so.
+    // ListTransactions silently omits IDs that the user may not describe.
     let request = DescribeTransactionsRequest {
         transactional_ids: vec![ALL_IDS.to_owned()],
         ..DescribeTransactionsRequest::default()

@@ -1,4 +1,4 @@
-//! `/activity`: changes, refusals and refused logins of all brokers, the latest first.
+//! `/activity`: changes, denied requests and failed logins on all brokers, newest first.
 
 use maud::{Markup, html};
 use ottla_client::ErrorCode;
@@ -16,12 +16,12 @@ use crate::parts::table::{LIST, table};
 use crate::parts::values::time;
 use crate::visit::{Answer, Visit};
 
-/// Names of the tabs, the values of their parameter, and the events that they show.
+/// Each tab's label, parameter value and event kind.
 const KINDS: [(&str, &str, Option<EventKind>); 4] = [
     ("All", "", None),
     ("Changes", "changes", Some(EventKind::Change)),
-    ("Refusals", "refusals", Some(EventKind::Refusal)),
-    ("Refused logins", "logins", Some(EventKind::RefusedLogin)),
+    ("Denied requests", "refusals", Some(EventKind::Refusal)),
+    ("Failed logins", "logins", Some(EventKind::RefusedLogin)),
 ];
 
 pub(super) async fn show(visit: &Visit) -> Answer {
@@ -62,22 +62,23 @@ fn list(visit: &Visit, told: &Activity, kind: Option<EventKind>) -> Markup {
         html! { @for (broker, event) in shown.iter().copied() { (row(visit, *broker, event)) } };
     html! {
         (untold(told))
-        @if shown.is_empty() { p.empty { "Nothing of this kind has happened." } }
+        @if shown.is_empty() { p.empty { "No matching events." } }
         @else { (table("Activity", head, rows)) (pager) }
         p.soft {
-            "Complete since " (time(complete_since_ms)) ". Each broker keeps its latest events in memory, "
+            "Complete since " (time(complete_since_ms)) ". Each broker keeps its latest events in memory "
             "until it stops."
         }
     }
 }
 
-/// A line for each broker that told nothing, or one for all of them.
+/// Renders a warning for each broker that returned no events, or a single message that covers all
+/// brokers.
 fn untold(told: &Activity) -> Markup {
     let have = |wanted: &Untold| told.untold.iter().any(|(_, untold)| untold == wanted);
     html! {
-        @if have(&Untold::Forbidden) { p.empty { "Activity is for users with Describe on the cluster." } }
+        @if have(&Untold::Forbidden) { p.empty { "Viewing activity requires Describe on the cluster." } }
         @else if told.complete_since_ms.is_none() && have(&Untold::Unable) {
-            p.empty { "This broker cannot tell: only Ottla's brokers keep their activity." }
+            p.empty { "Not available: only Ottla brokers record activity." }
         } @else {
             @for (broker, untold) in &told.untold {
                 p.warn { "The events of broker " (broker) " are missing: " (visible(&untold.to_string())) "." }
@@ -104,7 +105,7 @@ fn row(visit: &Visit, broker: i32, event: &Event) -> Markup {
                     details {
                         summary { "ACL that would allow it" }
                         code { (visible(&command)) }
-                        p.soft { "An ACL that denies it goes before this one." }
+                        p.soft { "A deny ACL takes precedence over this ACL." }
                     }
                 }
             }
@@ -122,21 +123,21 @@ fn resource(event: &Event) -> String {
     }
 }
 
-/// The event, without its resource.
+/// Describes an event, omitting its resource.
 fn words(event: &Event) -> String {
     let Event { request, detail, .. } = event;
     let tried = if detail.is_empty() { request } else { detail };
     match (event.kind, missing_permission(event)) {
-        // A client that asks for the metadata of an unknown topic may have it created.
-        (EventKind::Change, _) if request == "Metadata" => format!("{detail}, at its first use"),
+        // A Metadata request for an unknown topic can auto-create the topic.
+        (EventKind::Change, _) if request == "Metadata" => format!("{detail}, on first use"),
         (EventKind::Change, _) => detail.clone(),
         (EventKind::Refusal, Some((operation, _))) => {
-            format!("refused, lacks {operation:?}: {tried}")
+            format!("denied, lacks {operation:?}: {tried}")
         }
         (EventKind::Refusal, None) => {
             format!("failed with {}: {tried}", ErrorCode::from_code(event.error_code).name())
         }
-        (EventKind::RefusedLogin, _) if request.is_empty() => format!("login refused: {detail}"),
-        (EventKind::RefusedLogin, _) => format!("login by {request} refused: {detail}"),
+        (EventKind::RefusedLogin, _) if request.is_empty() => format!("login failed: {detail}"),
+        (EventKind::RefusedLogin, _) => format!("{request} login failed: {detail}"),
     }
 }

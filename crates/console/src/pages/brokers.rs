@@ -1,9 +1,12 @@
-//! `/brokers`: the brokers, the quorum and the moves under way. `?id=` is one broker, `?topic=` moves a topic's partitions.
+//! `/brokers`: brokers, the controller quorum and reassignments in progress. `?id=` shows one
+//! broker, and `?topic=` reassigns a topic's partitions.
 //!
 //! # Layout
-//! - `list`: all brokers; `quorum`: the replicas of the metadata log
+//! - `list`: all brokers
+//! - `quorum`: the replicas of the metadata log
 //! - `broker`: one broker's disks, replicas, configuration and log levels
-//! - `plans`: a drain, and a move of chosen partitions, each with its preview; `under_way`: progress, cancel, throttle
+//! - `plans`: previews and starts drains and reassignments
+//! - `under_way`: progress, cancellation and throttles
 
 mod broker;
 mod list;
@@ -41,7 +44,7 @@ pub(super) async fn change(visit: &Visit) -> Answer {
     }
 }
 
-/// The state of a broker in a word or two.
+/// Renders a broker's state as a short label.
 fn state(broker: &Broker) -> Markup {
     let is_silent = broker.silence.as_ref().is_some_and(|error| error.code().is_none());
     html! {
@@ -58,7 +61,7 @@ fn state(broker: &Broker) -> Markup {
     }
 }
 
-/// Ids of brokers in their order: `1, 3`.
+/// Joins broker IDs in the given order: `1, 3`.
 fn ids(brokers: &[i32]) -> String {
     brokers.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -1,8 +1,8 @@
-//! `/connectors`: all connectors from one answer of a worker, and the orders to each.
+//! `/connectors`: the connector list, fetched in one request, and connector actions.
 //!
 //! # Layout
-//! - `connector`: state, failures, tasks, lag and offsets of one
-//! - `configuration`: its settings, and the form for a new one
+//! - `connector`: one connector's state, failures, tasks, lag and offsets
+//! - `configuration`: a connector's settings, and the form for creating a connector
 
 mod configuration;
 mod connector;
@@ -22,7 +22,7 @@ use crate::parts::values::{link, or_dash};
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Actions of forms.
+/// Form actions.
 const RESTART: &str = "restart";
 const PAUSE: &str = "pause";
 const RESUME: &str = "resume";
@@ -30,9 +30,9 @@ const STOP: &str = "stop";
 const RESET: &str = "reset";
 const DELETE: &str = "delete";
 
-/// Parameter of a page that looks every second until its connector runs.
+/// Query parameter that makes the page refresh every second until the connector is running.
 const WATCH: &str = "watch";
-/// Seconds between two looks otherwise.
+/// The normal refresh interval.
 const REFRESH_SECONDS: u8 = 5;
 
 pub(super) async fn show(visit: &Visit) -> Answer {
@@ -92,7 +92,7 @@ pub(super) async fn change(visit: &Visit) -> Answer {
     visit.done(&next, format!("{result} {name}."), Some(curl(service, &method, &path, None)))
 }
 
-/// True if a connector has this state; without one, if it is gone.
+/// Returns whether the connector is in `state` or, if `state` is `None`, whether it is gone.
 async fn has_state(service: &Service, name: &str, state: Option<&str>) -> bool {
     connect::connector(service, name).await.ok().as_ref().map(Connector::state) == state
 }
@@ -129,7 +129,7 @@ async fn list(visit: &Visit, all: &[Connector]) -> Markup {
     html! {
         div id=(LIST) data-late[lags.is_none()] data-refresh=(REFRESH_SECONDS) {
             @if all.is_empty() { p.empty { "No connectors yet." } }
-            @else if shown.is_empty() { p.empty { "None of " (counted(all.len(), "connector")) " has such a name." } }
+            @else if shown.is_empty() { p.empty { "None of " (counted(all.len(), "connector")) " matches the filter." } }
             @else { (table("Connectors", head, rows)) (pager) }
         }
     }

@@ -1,4 +1,4 @@
-//! `/groups`: all groups with their lag; `/groups?id=`: one of them.
+//! `/groups`: all groups with their lag. `/groups?id=` shows one group.
 
 mod changes;
 mod group;
@@ -17,7 +17,7 @@ use crate::parts::values::{link, or_dash};
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Seconds between two looks, while a page is seen.
+/// Refresh interval while the page is visible.
 const REFRESH_SECONDS: u32 = 10;
 
 pub(super) async fn show(visit: &Visit) -> Answer {
@@ -37,7 +37,7 @@ async fn find(visit: &Visit, id: &str) -> Result<Group, Refusal> {
     groups::one(visit.admin(), id).await?.ok_or_else(unknown)
 }
 
-/// All groups, or those that read a topic with their lag in it.
+/// Renders all groups, or only the groups that consume `topic`, with their lag in that topic.
 pub(super) async fn list(visit: &Visit, topic: Option<&str>) -> Markup {
     let part = async {
         let found = match topic {
@@ -72,11 +72,11 @@ fn listed(visit: &Visit, found: &Groups, topic: Option<&str>) -> Markup {
             (Refusal::from(error.clone()).hint(format!("The groups of broker {broker} are missing here.")))
         }
         @if !shown.is_empty() { (table("Groups", head, rows)) (pager) }
-        @else if !found.groups.is_empty() { p.empty { "No group has such a name." } }
+        @else if !found.groups.is_empty() { p.empty { "No group matches the filter." } }
         @else if found.silent.is_empty() {
             p.empty {
                 @if topic.is_some() { "No group reads this topic." } @else { "No groups yet." }
-                " A consumer with a group.id makes one: "
+                " Start a consumer with a group.id to create one: "
                 code { (visit.command("console-consumer", &["--topic", topic.unwrap_or("TOPIC"), "--group", "mine"])) }
             }
         }
@@ -97,13 +97,13 @@ fn row(visit: &Visit, group: &Group) -> Markup {
     }
 }
 
-/// The lag of a group, which says so if it is that of a part.
+/// Renders a group's lag, marked as a lower bound if some partitions are unknown.
 fn lag(group: &Group) -> Markup {
     let unknown = group.unknown_lags();
     html! {
         @match group.lag() {
             Some(lag) if unknown > 0 => {
-                span title={ "Without " (counted(unknown, "partition")) } { "at least " (count(lag)) }
+                span title={ "Excluding " (counted(unknown, "partition")) } { "at least " (count(lag)) }
             }
             lag => { (or_dash(lag.map(count))) }
         }
@@ -113,16 +113,16 @@ fn lag(group: &Group) -> Markup {
 fn trend(trend: Option<Trend>) -> Markup {
     html! {
         @match trend {
-            Some(Trend::FallsBack(growth)) => { span.warn { "falls back by " (rate(growth)) "/s" } }
-            Some(Trend::CatchesUp(gain)) => { "catches up by " (rate(gain)) "/s" }
-            Some(Trend::KeepsUp) => { "keeps up" }
-            Some(Trend::Stands) => { "stands still" }
+            Some(Trend::FallsBack(growth)) => { span.warn { "falling behind by " (rate(growth)) "/s" } }
+            Some(Trend::CatchesUp(gain)) => { "catching up by " (rate(gain)) "/s" }
+            Some(Trend::KeepsUp) => { "keeping up" }
+            Some(Trend::Stands) => { "stalled" }
             None => { (or_dash(None)) }
         }
     }
 }
 
-/// The type of a group, with its protocol where that is not the usual one.
+/// Returns a group's type, plus its protocol if that is unusual.
 fn kind(group: &Group) -> String {
     match group.protocol.as_str() {
         "" | "consumer" | "share" | "streams" => group.kind.name().to_owned(),

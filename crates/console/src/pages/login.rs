@@ -1,4 +1,4 @@
-//! `/login`: logins to the cluster, and to servers that have users of their own.
+//! `/login`: logging in to the cluster, and to services that have separate user accounts.
 
 pub(crate) mod openid;
 
@@ -21,16 +21,17 @@ use crate::sessions::bearer::{self, Renewal};
 use crate::sessions::{self, Credentials, Session};
 use crate::visit::{Answer, Asked, Visit, WHOLE};
 
-/// Action of a login to Kafka Connect, the schema registry or SQL, on any page.
+/// Form action for logging in to Kafka Connect, the schema registry or SQL. Valid on any page.
 pub(crate) const SERVICE: &str = "log-in-to-service";
-/// Action of a login by a pasted token, and its field.
+/// Form action and field name for logging in with a pasted token.
 const BEARER: &str = "bearer";
 /// The principal of a bearer token that the cluster has not accepted.
 const UNKNOWN_BEARER: &str = "BearerToken:unknown";
 /// The console's name in the audit log.
 pub(crate) const CONSOLE: &str = "the console";
 
-/// Answers a browser that has not logged in, whatever it asks for. `origin` is that of the console, as browsers see it.
+/// Handles every request from a browser that is not logged in. `origin` is the console's origin as
+/// seen by browsers.
 pub(crate) async fn answer(console: &Arc<Console>, asked: &Asked, origin: &str) -> Response {
     let (to, config, next) = (&console.addresses, &console.config, asked.text("next"));
     if let Some(provider) = &config.provider {
@@ -57,7 +58,7 @@ pub(crate) async fn answer(console: &Arc<Console>, asked: &Asked, origin: &str) 
     }
 }
 
-/// The page with each way to log in that the cluster has.
+/// Renders the login page with every configured login method.
 fn page(console: &Console, asked: &Asked, next: &str, refusal: Option<Refusal>) -> Response {
     let (to, config) = (&console.addresses, &console.config);
     let step = |steps: &[&str]| match next {
@@ -71,7 +72,7 @@ fn page(console: &Console, asked: &Asked, next: &str, refusal: Option<Refusal>) 
         @if config.mechanisms.iter().any(|mechanism| *mechanism != Mechanism::Plain) {
             label.choice {
                 input type="checkbox" name="delegation" checked[!asked.text("delegation").is_empty()];
-                "These are id and HMAC of a delegation token"
+                "These are the ID and HMAC of a delegation token"
             }
         }
         button.primary[config.provider.is_none()] { "Log in" }
@@ -81,7 +82,7 @@ fn page(console: &Console, asked: &Asked, next: &str, refusal: Option<Refusal>) 
         button.primary[!has_passwords] { "Use the token" }
     };
     let content = html! {
-        p.soft { "Your user of the Kafka cluster. Its permissions hold here." }
+        p.soft { "Use your Kafka credentials. Your Kafka permissions apply here." }
         @if let Some(refusal) = refusal { (refusal) }
         @if let Some(provider) = &config.provider {
             p { a.button.primary href=(step(&openid::BEGIN)) { "Log in at " (provider.issuer.host) } }
@@ -92,14 +93,14 @@ fn page(console: &Console, asked: &Asked, next: &str, refusal: Option<Refusal>) 
     layout::plain(to, StatusCode::OK, "Log in", content)
 }
 
-/// Stores the session of a login, and sends its browser on.
+/// Stores a new session and redirects the browser.
 fn welcome(
     console: &Arc<Console>,
     session: Session,
     renewal: Option<Renewal>,
     next: &str,
 ) -> Response {
-    // A new id, for the old one was known before the login.
+    // Issue a new ID to prevent session fixation.
     let id = sessions::random_id();
     let session = console.sessions.store(&id, session);
     let mut response = onward(&console.addresses, next);
@@ -110,10 +111,10 @@ fn welcome(
     response
 }
 
-/// Sends the browser to the page that it wanted before the login, if that is one of this console.
+/// Redirects to the page requested before the login, provided that it belongs to this console.
 pub(crate) fn onward(to: &Addresses, next: &str) -> Response {
     let home = to.page(&[]).to_string();
-    // Browsers read `//` and `/\` as the beginning of another host.
+    // Browsers interpret a leading `//` or `/\` as a URL on another host.
     let is_own = next.strip_prefix(&home).is_some_and(|rest| {
         !rest.starts_with('/') && rest.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
     });
@@ -129,7 +130,8 @@ pub(crate) fn out(visit: &Visit) -> Response {
     Redirect::to(&visit.to().page(&["login"]).to_string()).into_response()
 }
 
-/// Asks for the login of a server with users of its own. The cluster's password never goes there.
+/// Renders the login form for a service with separate user accounts. The cluster password is never
+/// sent to such a service.
 pub(crate) fn service_form(visit: &Visit, kind: ServiceKind) -> Markup {
     let fields = html! {
         input type="hidden" name="service" value=(kind.name());
@@ -137,12 +139,12 @@ pub(crate) fn service_form(visit: &Visit, kind: ServiceKind) -> Markup {
         button.primary { "Log in" }
     };
     html! {
-        p { "Log in to " (kind) ", which has users of its own." }
+        p { "Log in to " (kind) ", which has its own user accounts." }
         (visit.form(&visit.here(), SERVICE, fields))
     }
 }
 
-/// Tries a login to such a server, and keeps it for the session.
+/// Verifies credentials against a service and stores them in the session.
 pub(crate) async fn to_service(visit: &Visit) -> Answer {
     let kind = ServiceKind::ALL.into_iter().find(|kind| kind.name() == visit.text("service"));
     let kind = kind.ok_or_else(Refusal::no_action)?;
@@ -186,7 +188,7 @@ async fn by_password(console: &Console, asked: &Asked) -> Result<Session, Refusa
 }
 
 async fn by_token(console: &Console, asked: &Asked) -> Result<Session, Refusal> {
-    // A token names its user only once it is taken, so the brake counts by browser and by address.
+    // A token's user is known only once the token is accepted, so throttle by browser and address.
     let _pending = admit(console, &asked.browser_id, UNKNOWN_BEARER, asked).await?;
     let token = asked.text(BEARER).trim();
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
@@ -196,7 +198,7 @@ async fn by_token(console: &Console, asked: &Asked) -> Result<Session, Refusal> 
     settle(console, asked, session).ok_or_else(wrong_token)
 }
 
-/// Tells the audit log and the brake how a login by a bearer token has ended.
+/// Reports the outcome of a bearer token login to the audit log and the login throttle.
 fn settle(console: &Console, asked: &Asked, session: Option<Session>) -> Option<Session> {
     match session.as_ref().and_then(|session| session.user.as_deref()) {
         Some(user) => audit::login(&format!("User:{user}"), Login::Allowed, CONSOLE, asked),
@@ -205,7 +207,8 @@ fn settle(console: &Console, asked: &Asked, session: Option<Session>) -> Option<
     session.inspect(|_| console.brake.lock().forgive(&asked.browser_id, asked.peer))
 }
 
-/// Counts an attempt of `source`, unless it is throttled. Keep the result until the brake has been told the outcome.
+/// Counts a login attempt by `source`, unless it is throttled. Hold the returned guard until the
+/// outcome has been reported to the throttle.
 async fn admit<'c>(
     console: &'c Console,
     source: &str,

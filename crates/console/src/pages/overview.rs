@@ -1,4 +1,4 @@
-//! `/`: the faults that need a person, then traffic and brokers.
+//! `/`: problems that need attention, followed by traffic and brokers.
 
 mod findings;
 mod traffic;
@@ -13,9 +13,9 @@ use crate::parts::layout::later;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// The default of `ottla.console.connect.url`, at which no worker need run.
+/// The default of `ottla.console.connect.url`. It is not an error if no worker is running there.
 const USUAL_WORKER: &str = "http://localhost:8083";
-/// Seconds between two looks, while the page is seen.
+/// Refresh interval while the page is visible.
 const REFRESH_SECONDS: u32 = 15;
 
 pub(super) async fn show(visit: &Visit) -> Answer {
@@ -51,7 +51,7 @@ async fn look(visit: &Visit) -> Result<Health, Refusal> {
         if known(kind).is_some() && services.get(kind).is_none() && !optional.contains(&kind) {
             health.facts.gaps.push(Gap::limit(
                 part,
-                format_args!("{kind} is away, or is not open to this user"),
+                format_args!("{kind} is unavailable or not accessible to this user"),
             ));
         }
     }

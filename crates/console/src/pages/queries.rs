@@ -1,8 +1,8 @@
-//! `/queries`: the editor, persistent queries, streams and tables.
+//! `/queries`: the SQL editor, persistent queries, streams and tables.
 //!
 //! # Layout
 //! - `editor`: runs statements and shows their results
-//! - `query`: one query with its lag, its failures and the records that it has passed over
+//! - `query`: one query with its lag, failures and skipped records
 
 mod editor;
 mod query;
@@ -19,7 +19,7 @@ use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
 use crate::visit::{Answer, Visit};
 
-/// Characters of a statement in the list.
+/// Statements in the list are truncated to this length.
 const STATEMENT_CHARACTERS_MAX: usize = 200;
 
 pub(super) async fn show(visit: &Visit) -> Answer {
@@ -27,7 +27,7 @@ pub(super) async fn show(visit: &Visit) -> Answer {
     let catalog = sql::catalog(&service).await;
     match visit.given("id") {
         Some(id) => query::show(visit, &catalog?, id).await,
-        // A statement that was refused stays in the editor, whatever else fails.
+        // Keep a rejected statement in the editor, even if the catalog cannot be loaded.
         None if visit.action() == editor::RUN => {
             page(visit, &catalog.unwrap_or_default(), html! {}).await
         }
@@ -55,7 +55,7 @@ async fn page(visit: &Visit, catalog: &Catalog, results: Markup) -> Answer {
             @if !is_empty { (queries) (sources(visit, &catalog.sources)) }
             @else if !visit.asked.is_change {
                 p.empty {
-                    "No streams or tables yet. Make one over a topic: "
+                    "No streams or tables yet. Create one on a topic: "
                     code { "CREATE STREAM orders (id BIGINT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');" }
                 }
             }
@@ -63,7 +63,7 @@ async fn page(visit: &Visit, catalog: &Catalog, results: Markup) -> Answer {
     })
 }
 
-/// The list, and true if its figures are late.
+/// Returns whether the statistics are still loading, and the rendered list.
 async fn queries(visit: &Visit, catalog: &Catalog) -> (bool, Markup) {
     let mut queries: Vec<_> =
         catalog.queries.iter().filter(|query| visit.passes_filter(&query.id)).collect();
@@ -81,7 +81,7 @@ async fn queries(visit: &Visit, catalog: &Catalog) -> (bool, Markup) {
     let (lags, passed) =
         figures.map(|(lags, passed)| (lags, passed.ok().flatten())).unwrap_or_default();
     let head = html! {
-        th { "Query" } th { "State" } th.number { "Lag" } th.number { "Passed over" } th.wide { "Text" }
+        th { "Query" } th { "State" } th.number { "Lag" } th.number { "Skipped" } th.wide { "Text" }
     };
     let rows = html! {
         @for query in shown {
@@ -129,7 +129,7 @@ fn sources(visit: &Visit, all: &[Source]) -> Markup {
             "Streams and tables "
             span.soft { (counted(all.len() - tables, "stream")) ", " (counted(tables, "table")) }
         }
-        @if shown.is_empty() { p.soft { "None has such a name." } }
+        @if shown.is_empty() { p.soft { "No stream or table matches the filter." } }
         @else { (table("Streams and tables", head, rows)) (pager) }
     }
 }

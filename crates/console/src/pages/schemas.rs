@@ -1,7 +1,7 @@
-//! `/schemas`: the subjects of the registry.
+//! `/schemas`: the subjects in the schema registry.
 //!
 //! # Layout
-//! - `subject`: versions of one, their difference, its level and its deletion
+//! - `subject`: one subject's versions, diffs, compatibility level and deletion
 //! - `registration`: checks and registers a schema
 
 mod registration;
@@ -19,9 +19,9 @@ use crate::parts::values::{link, or_dash};
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Parameter of a subject's page.
+/// Query parameter that selects a subject.
 const SUBJECT: &str = "subject";
-/// Requests to the registry that are under way at a time.
+/// Maximum number of concurrent requests to the registry.
 const REQUESTS_MAX: usize = 8;
 
 pub(super) async fn show(visit: &Visit) -> Answer {
@@ -38,7 +38,7 @@ pub(super) async fn change(visit: &Visit) -> Answer {
     }
 }
 
-/// The list or a subject, under the `result` of a check.
+/// Renders the list or one subject, below the `result` of a compatibility check.
 async fn page(visit: &Visit, service: &Service, result: Markup) -> Answer {
     if let Some(subject) = visit.given(SUBJECT) {
         return subject::show(visit, service, subject, result).await;
@@ -79,14 +79,14 @@ async fn list(visit: &Visit, service: &Service, all: &[String]) -> Markup {
     };
     html! {
         div id=(LIST) data-late[latest.is_none()] {
-            @if all.is_empty() { p.empty { "No schemas yet. Producers register theirs, or register one above." } }
-            @else if shown.is_empty() { p.empty { "No subject has such a name." } }
+            @if all.is_empty() { p.empty { "No schemas yet. Producers register their own schemas, or you can register one above." } }
+            @else if shown.is_empty() { p.empty { "No subject matches the filter." } }
             @else { (table("Subjects", head, rows)) (pager) }
         }
     }
 }
 
-/// Type, number and id of a subject's latest version.
+/// Returns the type, version number and ID of a subject's latest version.
 async fn latest(service: &Service, subject: &str) -> Option<[String; 3]> {
     let version = registry::version(service, subject, None).await.ok()?;
     Some([version.schema.kind, version.number.to_string(), version.id.to_string()])

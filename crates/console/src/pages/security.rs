@@ -1,8 +1,10 @@
-//! `/security`: users, ACLs and quotas under one filter, and the question whether a user may do something.
+//! `/security`: users, ACLs and quotas with a shared filter, and a permission checker.
 //!
 //! # Layout
-//! - `users`: credentials of SCRAM; `quotas`: limits of users, clients and addresses
-//! - `acls`: entries, which a topic's page has too; `question`: "may Bob write there?"
+//! - `users`: SCRAM credentials
+//! - `quotas`: quotas for users, client IDs and IP addresses
+//! - `acls`: ACL entries, also shown on a topic's page
+//! - `question`: the permission checker
 
 pub(super) mod acls;
 pub(super) mod question;
@@ -19,7 +21,8 @@ use crate::parts::layout::later;
 use crate::parts::table::LIST;
 use crate::visit::{Answer, Visit};
 
-/// Users and quotas on the page. Its pages are those of the ACLs; the filter finds the others.
+/// Maximum number of users and of quotas shown. Only ACLs are paginated, so the remaining rows are
+/// reached through the filter.
 const ROWS_MAX: usize = 100;
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
@@ -33,8 +36,9 @@ pub(super) async fn show(visit: &Visit) -> Answer {
             "Security",
             html! {
                 p.empty {
-                    "Users and ACLs need Describe on the cluster, quotas DescribeConfigs. "
-                    "A topic's Permissions tell what you may do there."
+                    "Users and ACLs need Describe on the cluster, and quotas need \
+                     DescribeConfigs. "
+                    "A topic's Permissions tab shows what you may do with that topic."
                 }
             },
         );
@@ -78,21 +82,21 @@ pub(super) async fn change(visit: &Visit) -> Answer {
     }
 }
 
-/// The steps that a cluster without logins or without an authorizer still has before it.
+/// Renders the remaining steps to secure a cluster that lacks authentication or an authorizer.
 fn openness(visit: &Visit, lacks_authorizer: bool) -> Markup {
     let protocol = visit.client().get("security.protocol").map_or("PLAINTEXT", String::as_str);
     let lacks_logins = protocol.eq_ignore_ascii_case("PLAINTEXT");
     html! {
         @if lacks_logins || lacks_authorizer {
-            section.open-cluster aria-label="The way to a secured cluster" {
+            section.open-cluster aria-label="How to secure this cluster" {
                 p { b {
-                    @if !lacks_logins { "This cluster checks no permissions: each user may do everything." }
-                    @else if lacks_authorizer { "This cluster is open: each client that reaches it may do everything." }
-                    @else { "This listener asks for no login: its clients are User:ANONYMOUS." }
+                    @if !lacks_logins { "This cluster checks no permissions: every user can do anything." }
+                    @else if lacks_authorizer { "This cluster is open: any client that can reach it can do anything." }
+                    @else { "This listener requires no authentication: its clients are User:ANONYMOUS." }
                 } }
                 ol {
                     @if lacks_logins {
-                        li { "Add a user " code { "admin" } " below, while no login is needed for that." }
+                        li { "Add a user " code { "admin" } " below, while that is still possible without logging in." }
                         li {
                             "Give each node a certificate and a " code { "SASL_SSL" } " listener with "
                             code { "sasl.enabled.mechanisms=SCRAM-SHA-512" } "."
@@ -101,7 +105,7 @@ fn openness(visit: &Visit, lacks_authorizer: bool) -> Markup {
                     @if lacks_authorizer {
                         li {
                             "Set " code { "authorizer.class.name=" (AUTHORIZER) }
-                            ", name the administrator and the nodes' own principal in " code { "super.users" }
+                            ", list the administrator and the nodes' own principal in " code { "super.users" }
                             ", and restart the nodes one by one."
                         }
                     }
@@ -114,12 +118,12 @@ fn openness(visit: &Visit, lacks_authorizer: bool) -> Markup {
     }
 }
 
-/// The first rows of a list, and a line that counts the others.
+/// Returns the first rows of a list, and a note that counts the rest.
 fn first_rows<T>(rows: &[T]) -> (&[T], Markup) {
     let (shown, others) = rows.split_at(rows.len().min(ROWS_MAX));
     let more = count(others.len());
     (
         shown,
-        html! { @if !others.is_empty() { p.soft { "The filter finds the other " (more) "." } } },
+        html! { @if !others.is_empty() { p.soft { "Use the filter to find the other " (more) "." } } },
     )
 }

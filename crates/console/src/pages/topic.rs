@@ -1,4 +1,4 @@
-//! `/topics/NAME/…`: the frame of a topic's pages, and the way to each.
+//! `/topics/NAME/…`: the shared layout and router of a topic's pages.
 
 mod configuration;
 mod flow;
@@ -25,7 +25,7 @@ use crate::parts::layout::tabs;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Names of the tabs, and the last steps of their addresses.
+/// Each tab's label and the last segment of its URL.
 const TABS: [(&str, &str); 7] = [
     ("Messages", ""),
     ("Partitions", "partitions"),
@@ -36,7 +36,7 @@ const TABS: [(&str, &str); 7] = [
     ("Flow", "flow"),
 ];
 
-/// Time for the number of records, which no page waits for longer.
+/// Maximum time that a page waits for the record count.
 const COUNT_PATIENCE: Duration = Duration::from_millis(150);
 
 /// A topic that exists, and that the user may describe.
@@ -44,7 +44,7 @@ pub(super) struct Topic {
     pub(super) name: Arc<str>,
     pub(super) metadata: TopicMetadata,
     pub(super) rights: Rights,
-    /// Offsets between start and end of all partitions; `None` if the leaders were slow to tell.
+    /// Total number of offsets in all partitions, or `None` if the leaders did not respond in time.
     records: Option<i64>,
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn show(visit: &Visit, name: &str, page: &str) -> Answer {
         "flow" => flow::show(visit, topic).boxed(),
         page => messages::show(visit, topic, page).boxed(),
     };
-    // The other tabs stay within reach of a user who may not see this one.
+    // Render the error inside the topic layout, so that the other tabs remain reachable.
     shown.await.or_else(|refusal| {
         if refusal.login.is_some() {
             return Err(refusal);
@@ -103,7 +103,7 @@ impl Topic {
         Ok(Self { name: name.into(), metadata, rights, records })
     }
 
-    /// A page of this topic, under its facts and tabs.
+    /// Renders `content` below the topic's summary and tabs.
     pub(super) fn page(&self, visit: &Visit, content: Markup) -> Answer {
         let step = visit.asked.path.get(2).map_or("", String::as_str);
         let (current, _) = TABS.into_iter().find(|(_, known)| *known == step).unwrap_or(TABS[0]);
@@ -126,14 +126,14 @@ impl Topic {
     }
 }
 
-/// True if the broker that answers knows the topic.
+/// Returns whether the responding broker knows the topic.
 pub(super) async fn exists(visit: &Visit, name: &str) -> bool {
     let image =
         visit.admin().cluster().refresh(Topics::Named { names: &[name], create: false }).await;
     image.is_ok_and(|image| image.topic(name).is_some())
 }
 
-/// The number of replicas, and the worst that is to be said of them.
+/// Renders the replication factor and the worst replica status.
 pub(super) fn replication(topic: &TopicMetadata) -> Markup {
     let having = |fault: fn(&PartitionMetadata) -> bool| {
         topic.partitions.iter().filter(|one| fault(one)).count()

@@ -1,4 +1,4 @@
-//! `/topics`: all topics from one answer of Metadata, with figures for the rows that are shown.
+//! `/topics`: all topics from one Metadata response, with statistics for the visible rows.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -26,7 +26,7 @@ use crate::visit::{Answer, Visit};
 
 const CREATE: &str = "create";
 
-/// Figures by topic. A user may see a topic and lack the permission for some of them.
+/// Statistics per topic. A user who can see a topic may lack permission for some statistics.
 #[derive(Default)]
 struct Figures {
     records: HashMap<Arc<str>, i64>,
@@ -107,9 +107,9 @@ fn new_topic(visit: &Visit) -> Markup {
         (visit.field("Name", "name", ""))
         (visit.field("Partitions", "partitions", ""))
         (visit.field("Replicas", "replicas", ""))
-        (visit.text_area("Settings, a key=value on each line", "settings", "", 2))
+        (visit.text_area("Settings, one key=value per line", "settings", "", 2))
         button.primary { "Create" }
-        span.soft { "Empty fields take the brokers' defaults." }
+        span.soft { "Empty fields use the broker defaults." }
     }
 }
 
@@ -136,7 +136,7 @@ async fn list(visit: &Visit, image: &MetadataImage, mut topics: Vec<&TopicMetada
         (visit.sorting_head("Partitions", "partitions", "number wide"))
         th.number { "Records" }
         (visit.sorting_head("Size", "bytes", "number"))
-        th.number.wide { "Records/s" } th.wide { "Kept" } th.wide { "Replicas" }
+        th.number.wide { "Records/s" } th.wide { "Retention" } th.wide { "Replicas" }
     };
     let rows = html! {
         @for topic in shown {
@@ -153,7 +153,7 @@ async fn list(visit: &Visit, image: &MetadataImage, mut topics: Vec<&TopicMetada
     };
     html! {
         div id=(LIST) data-late[is_late] {
-            @if shown.is_empty() { p.empty { "No topic has such a name." } }
+            @if shown.is_empty() { p.empty { "No topic matches the filter." } }
             @else { (table("Topics", head, rows)) (pager) }
         }
     }
@@ -178,7 +178,7 @@ async fn figures(admin: &Admin, image: &MetadataImage, shown: &[&TopicMetadata])
     }
 }
 
-/// The limits of each topic's records, in words.
+/// Describes each topic's retention policy.
 async fn retention(
     admin: &Admin,
     topics: &[&TopicMetadata],
@@ -201,9 +201,9 @@ async fn retention(
         let limit =
             |text: &str| text.parse().ok().filter(|limit| *limit >= 0 && policy.contains("delete"));
         let limits = [
-            policy.contains("compact").then(|| "last of each key".to_owned()),
+            policy.contains("compact").then(|| "compacted".to_owned()),
             limit(ms).map(duration),
-            limit(size).map(|size| format!("{} a partition", bytes(size))),
+            limit(size).map(|size| format!("{} per partition", bytes(size))),
         ];
         let limits: Vec<_> = limits.into_iter().flatten().collect();
         kept.insert(

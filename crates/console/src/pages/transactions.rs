@@ -1,4 +1,5 @@
-//! `/transactions`: those that are open, the oldest first. `?id=` is one of them, and the preview of its abort.
+//! `/transactions`: open transactions, oldest first. `?id=` shows one transaction and previews
+//! aborting it.
 
 mod hanging;
 
@@ -15,7 +16,7 @@ use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
 const ABORT: &str = "abort";
-/// Field with the start of the transaction that the preview has shown.
+/// Form field with the start time of the previewed transaction.
 const STARTED: &str = "started";
 
 pub(super) async fn show(visit: &Visit) -> Answer {
@@ -33,11 +34,12 @@ pub(super) async fn show(visit: &Visit) -> Answer {
     let open = async { Ok(list(visit, &transactions::open(visit.admin()).await?)) };
     let (open, hanging) = join(visit.in_time(open), visit.in_time(hanging::list(visit))).await;
     visit.page("Transactions", html! {
-        p.soft { "Readers of committed records wait in each partition at its oldest open transaction." }
+        p.soft { "In each partition, read_committed consumers wait at the oldest open transaction." }
         div.bar { (visit.filter_box("Filter transactions", &[])) }
         (later(visit, LIST, "the coordinators", open))
         h2 { "Hanging transactions" }
-        p.soft { "These are open in a partition, quiet for 15 minutes, and unknown to all coordinators." }
+        p.soft { "These transactions are open in a partition, idle for 15 minutes, and unknown to all \
+             coordinators." }
         (later(visit, "hanging", "the leaders of all partitions", hanging))
     })
 }
@@ -54,7 +56,8 @@ async fn abort(visit: &Visit) -> Answer {
     let (id, started) = (visit.text("id"), visit.number::<i64>(STARTED, "Start")?);
     for (_, described) in visit.admin().describe_transactions(&[id.to_owned()]).await? {
         let described = described?;
-        // An abort fences the producer whatever it is doing, so it must not hit one that has gone on.
+        // An abort fences the producer unconditionally, so make sure that it is still in the
+        // previewed transaction.
         if described.state != transactions::ONGOING || described.start_time_ms != started {
             return Err(Refusal::mistake(
                 "Nothing was aborted: the transaction that you saw has ended.",
@@ -96,8 +99,8 @@ fn list(visit: &Visit, open: &OpenTransactions) -> Markup {
     };
     html! {
         (silent(open))
-        @if all.is_empty() { p.empty { "No transaction is open, of those that you may describe." } }
-        @else if shown.is_empty() { p.empty { "No open transaction has such an id." } }
+        @if all.is_empty() { p.empty { "No transaction is open among those that you may describe." } }
+        @else if shown.is_empty() { p.empty { "No open transaction matches the filter." } }
         @else {
             p.facts {
                 span { (counted(all.len(), "open transaction")) }
@@ -122,8 +125,9 @@ fn one(visit: &Visit, open: &OpenTransactions, id: &str) -> Markup {
     let abort = html! {
         p.full {
             "This discards what the transaction has written to " (counted(one.partitions.len(), "partition"))
-            ", and lets their readers go on. Its producer is fenced: it fails at its next request, and has to be "
-            "started again. It needs Write on the transactional id."
+            " and unblocks their consumers. The producer is fenced: its next request fails, \
+             and it must be "
+            "restarted. This requires Write on the transactional ID."
         }
         input type="hidden" name=(STARTED) value=(one.start_ms);
         button.danger { "Abort the transaction" }
@@ -131,14 +135,15 @@ fn one(visit: &Visit, open: &OpenTransactions, id: &str) -> Markup {
     html! {
         dl.spaced {
             dt { "State" } dd { (visible(&one.state)) }
-            dt { "Begun" } dd { (time(one.start_ms)) }
+            dt { "Started" } dd { (time(one.start_ms)) }
             dt { "Open for" } dd { (age(one, visit.now_ms())) }
             dt { "Timeout" } dd { (duration(one.timeout_ms.into())) }
             dt { "Producer id" } dd { (one.producer_id) }
             dt { "Coordinator" } dd { a href=(visit.to().broker(one.coordinator)) { "Broker " (one.coordinator) } }
         }
         @if one.is_ongoing() { (visit.folded_form("Abort", ABORT, abort)) }
-        @else { p { "Its end is decided. The coordinator writes that to each partition as soon as it has a leader." } }
+        @else { p { "The outcome is decided. The coordinator writes the marker to each partition as soon \
+             as the partition has a leader." } }
         h2 { "Partitions" }
         (table("Partitions", html! { th { "Topic" } th.number { "Partition" } }, rows))
         (pager)

@@ -1,6 +1,7 @@
-//! Addresses of pages. No page writes one by hand, so all of them work behind a proxy. Pure.
+//! Builds page URLs. Pages never hard-code a URL, so all links work behind a reverse proxy. No I/O.
 //!
-//! Topics have safe names. Ids of groups, subjects, connectors and users are any text, so they stand in the query.
+//! Topic names are safe in a path. The names of groups, subjects, connectors and users can be
+//! arbitrary strings, so they go in the query string.
 
 use std::fmt::{self, Display};
 
@@ -9,10 +10,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::visit::Asked;
 
-/// Signs that are encoded in a step of a path, in a parameter and in a form.
+/// Characters that are percent-encoded in path segments, parameters and forms.
 pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
-/// The addresses of one console.
+/// The URL builder of one console.
 #[derive(Clone, Debug)]
 pub(crate) struct Addresses {
     prefix: String,
@@ -30,12 +31,12 @@ impl Addresses {
         Self { prefix }
     }
 
-    /// The path below which all pages are, for the cookie.
+    /// Returns the base path of all pages, which is the cookie path.
     pub(crate) fn root(&self) -> &str {
         if self.prefix.is_empty() { "/" } else { &self.prefix }
     }
 
-    /// The page at these steps; none for the overview.
+    /// Returns the URL with these path segments. No segments means the overview.
     pub(crate) fn page(&self, steps: &[&str]) -> Address {
         let steps: Vec<_> =
             steps.iter().map(|step| utf8_percent_encode(step, RESERVED).to_string()).collect();
@@ -70,13 +71,13 @@ impl Addresses {
         self.page(&["brokers"]).with("id", id)
     }
 
-    /// The address that was asked for.
+    /// Returns the URL of the current request.
     pub(crate) fn of_request(&self, asked: &Asked) -> Address {
         let steps: Vec<&str> = asked.path.iter().map(String::as_str).collect();
         Address { parameters: asked.query.clone(), ..self.page(&steps) }
     }
 
-    /// A path as the console's own: some proxies take the prefix off, others leave it.
+    /// Strips the path prefix if present. Some proxies remove it and others do not.
     pub(crate) fn without_prefix<'p>(&self, path: &'p str) -> &'p str {
         let rest = path.strip_prefix(&self.prefix);
         rest.filter(|rest| rest.is_empty() || rest.starts_with('/')).unwrap_or(path)
@@ -84,7 +85,7 @@ impl Addresses {
 }
 
 impl Address {
-    /// Sets a parameter, in place of those of its name.
+    /// Sets a parameter, replacing any existing values.
     pub(crate) fn with(self, name: &str, value: impl Display) -> Self {
         let mut address = self.without(name);
         address.parameters.push((name.to_owned(), value.to_string()));

@@ -1,28 +1,29 @@
-//! Charts, as SVG from the server. Pure.
+//! Server-rendered SVG charts. No I/O.
 //!
-//! A series has values at even distances, the oldest first; `None` is a gap. Text stands beside the drawing, which is
-//! stretched to the room that it has.
+//! A series has evenly spaced values, oldest first, with `None` for a gap. Labels are outside the
+//! SVG, because the SVG is stretched to fill the available space.
 
 use maud::{Markup, html};
 
-/// Size of a drawing in its own units.
+/// Size of the SVG view box.
 const WIDTH: f64 = 480.0;
 const HEIGHT: f64 = 60.0;
 
-/// A series up to now.
+/// A time series that ends now.
 pub(crate) struct Chart<'a> {
     /// Such as `Records in`.
     pub(crate) title: &'a str,
     /// Time of the first value, such as `2 h ago`.
     pub(crate) since: &'a str,
     pub(crate) values: &'a [Option<f64>],
-    /// The same times a day earlier; may be empty.
+    /// Values for the same times one day earlier. May be empty.
     pub(crate) yesterday: &'a [Option<f64>],
-    /// Writes a value with its unit.
+    /// Formats a value with its unit.
     pub(crate) text: fn(f64) -> String,
 }
 
-/// A chart with its title, its latest value and its axes. Several stand side by side in a `div.charts`.
+/// Renders a chart with its title, latest value and axes. Charts in a `div.charts` are laid out
+/// side by side.
 pub(crate) fn chart(chart: &Chart<'_>) -> Markup {
     let top = highest(chart.values).max(highest(chart.yesterday));
     let latest = chart.values.iter().flatten().next_back();
@@ -50,7 +51,7 @@ pub(crate) fn chart(chart: &Chart<'_>) -> Markup {
     }
 }
 
-/// The chart in words, for screen readers.
+/// Describes the chart for screen readers.
 fn sentence(chart: &Chart<'_>) -> String {
     let range = |values: &[Option<f64>]| {
         let lowest = values.iter().flatten().copied().reduce(f64::min)?;
@@ -65,7 +66,7 @@ fn highest(values: &[Option<f64>]) -> f64 {
     values.iter().flatten().copied().filter(|value| value.is_finite()).fold(0.0, f64::max)
 }
 
-/// The path of a series, with zero at the bottom and `top` at the top.
+/// Returns the SVG path of a series, scaled from zero to `top`.
 fn line(values: &[Option<f64>], top: f64) -> String {
     let step = WIDTH / (values.len().max(2) - 1) as f64;
     let mut path = String::new();
@@ -75,7 +76,7 @@ fn line(values: &[Option<f64>], top: f64) -> String {
         if let Some(value) = value {
             let share = if top > 0.0 { (value / top).clamp(0.0, 1.0) } else { 0.0 };
             let place = format!("{:.1},{:.1}", index as f64 * step, HEIGHT * (1.0 - share));
-            // A stretch of no length shows a value between two gaps as a dot.
+            // The zero-length segment makes an isolated value appear as a dot.
             path += &if is_drawing { format!("L{place}") } else { format!("M{place}h0") };
         }
         is_drawing = value.is_some();

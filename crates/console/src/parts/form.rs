@@ -1,4 +1,5 @@
-//! Forms. Those that change something go to the page on which they stand, so that a refusal finds what was typed.
+//! Form helpers. A form that makes a change posts to its own page, so that the input is preserved
+//! after an error.
 
 use std::time::Duration;
 
@@ -10,27 +11,27 @@ use super::address::Address;
 use crate::refusal::Refusal;
 use crate::visit::Visit;
 
-/// Field that names the change which a form asks for.
+/// Field that identifies the form's action.
 const ACTION: &str = "action";
-/// Field in which the name of a thing is typed to delete it.
+/// Field in which the user types a name to confirm a deletion.
 const CONFIRMATION: &str = "confirmation";
 
-/// Longest wait for a change to show, and the time between two looks.
+/// Timeout and poll interval when waiting for a change to become visible.
 const SETTLING_MAX: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Visit {
-    /// The change that is asked for; empty in a request for a page.
+    /// Returns the submitted form action, or an empty string for a page view.
     pub(crate) fn action(&self) -> &str {
         if self.asked.is_change { self.text(ACTION) } else { "" }
     }
 
-    /// A form that asks the page at `to` for a change.
+    /// Renders a form that posts `action` to the page at `to`.
     pub(crate) fn form(&self, to: &Address, action: &str, fields: Markup) -> Markup {
         post(to, &self.console.sessions.token(&self.asked.browser_id), action, fields)
     }
 
-    /// A form of this page that is folded away under `summary`, unless its change was just refused.
+    /// Renders a form that is collapsed under `summary`, unless its submission just failed.
     pub(crate) fn folded_form(&self, summary: &str, action: &str, fields: Markup) -> Markup {
         html! {
             details.action open[self.action() == action] {
@@ -40,13 +41,13 @@ impl Visit {
         }
     }
 
-    /// A field for a line of text, with what was typed into it or else `value`.
+    /// Renders a text input with the submitted value, or `value` by default.
     pub(crate) fn field(&self, label: &str, name: &str, value: &str) -> Markup {
         let value = self.given(name).unwrap_or(value);
         html! { label.field { span { (label) } input name=(name) value=(value) autocomplete="off" spellcheck="false"; } }
     }
 
-    /// A field for several lines. Browsers send their ends as CR LF.
+    /// Renders a multi-line input. Browsers submit its line breaks as CRLF.
     pub(crate) fn text_area(&self, label: &str, name: &str, value: &str, rows: u8) -> Markup {
         let (id, value) = (format!("field-{name}"), self.given(name).unwrap_or(value));
         html! {
@@ -58,7 +59,7 @@ impl Visit {
         }
     }
 
-    /// A choice among values with their labels; the first is the default.
+    /// Renders a drop-down from value and label pairs. The first option is the default.
     pub(crate) fn select(
         &self,
         label: &str,
@@ -78,7 +79,7 @@ impl Visit {
         }
     }
 
-    /// The fields that end a form which deletes the thing of this name.
+    /// Renders the type-to-confirm field and the submit button of a deletion form.
     pub(crate) fn confirmation(&self, name: &str, button: &str) -> Markup {
         html! {
             (self.field(&format!("Type {} to confirm", visible(name)), CONFIRMATION, ""))
@@ -86,7 +87,7 @@ impl Visit {
         }
     }
 
-    /// Refuses a deletion whose name was not typed.
+    /// Rejects a deletion unless the user typed `name` to confirm it.
     pub(crate) fn confirmed(&self, name: &str) -> Result<(), Refusal> {
         let typed = self.text(CONFIRMATION);
         match typed == name || typed.trim() == visible(name) {
@@ -96,7 +97,7 @@ impl Visit {
     }
 }
 
-/// A form with the token of a browser.
+/// Renders a POST form with the browser's CSRF token.
 pub(crate) fn post(to: &Address, token: &str, action: &str, fields: Markup) -> Markup {
     html! {
         form method="post" action=(to) {
@@ -107,14 +108,14 @@ pub(crate) fn post(to: &Address, token: &str, action: &str, fields: Markup) -> M
     }
 }
 
-/// Waits a moment until a change `shows`: brokers hear of it after the controller has answered, and the next page should
-/// have it.
+/// Waits briefly until `shows` reports that a change is visible. Brokers learn of a change after
+/// the controller has responded, and the next page should reflect it.
 pub(crate) async fn settle<F: Future<Output = bool>>(shows: impl Fn() -> F) {
     let looking = async {
         while !shows().await {
             sleep(LOOK_INTERVAL).await;
         }
     };
-    // The change is made even if it does not show yet.
+    // A timeout is harmless, because the change has been made either way.
     let _ = timeout(SETTLING_MAX, looking).await;
 }

@@ -1,4 +1,4 @@
-//! The frame of every page: head, navigation, title, and the result of the last change.
+//! The layout of every page: head, navigation, title, and the result of the last change.
 
 use axum::http::StatusCode;
 use axum::http::header::REFRESH;
@@ -11,7 +11,7 @@ use crate::refusal::Refusal;
 use crate::streams::ALERTS;
 use crate::visit::{Answer, Visit, WHOLE};
 
-/// Links of the navigation: name, path, and the key that follows `g`.
+/// Navigation links: label, path, and the shortcut key that follows `g`.
 const SECTIONS: [(&str, &str, &str); 10] = [
     ("Overview", "", "o"),
     ("Topics", "topics", "t"),
@@ -28,18 +28,18 @@ const SECTIONS: [(&str, &str, &str); 10] = [
 /// Result of a change.
 pub(crate) struct Notice {
     pub(crate) result: String,
-    /// Command line that does the same.
+    /// The equivalent command line.
     pub(crate) command: Option<String>,
 }
 
 impl Visit {
-    /// A whole page, whose only `h1` is `title`.
+    /// Renders a complete page with `title` as its only `h1`.
     pub(crate) fn page(&self, title: &str, content: Markup) -> Answer {
         Ok(self.framed(title, content))
     }
 
     pub(crate) fn framed(&self, title: &str, content: Markup) -> Response {
-        // The script's requests for parts show no notice.
+        // The script's background requests must not consume the notice.
         let notice =
             self.given(WHOLE).is_none().then(|| self.session.notice.lock().take()).flatten();
         let body = html! {
@@ -83,30 +83,31 @@ impl Visit {
     }
 }
 
-/// The name of the section that a path begins with.
+/// Returns the name of the section that a path belongs to.
 pub(crate) fn section(path: &[String]) -> Option<&'static str> {
     let first = path.first().map_or("", String::as_str);
     SECTIONS.iter().find(|(_, path, _)| *path == first).map(|(name, ..)| *name)
 }
 
-/// A page without navigation.
+/// Renders a page without navigation.
 pub(crate) fn plain(to: &Addresses, status: StatusCode, title: &str, content: Markup) -> Response {
     let body = html! { main.alone #main { b.brand { "ottla" } h1 { (title) } (content) } };
     (status, document(to, title, body)).into_response()
 }
 
-/// A page that only leads to another one. A browser that comes from another site holds back its cookie, and sends it then.
+/// Renders a page that only redirects. A browser withholds its cookie on a cross-site navigation,
+/// but sends it with this follow-up request.
 pub(crate) fn leading_on(to: &Addresses, title: &str, next: &Address) -> Response {
     let page = plain(to, StatusCode::OK, title, html! { p { a href=(next) { "Continue" } } });
     ([(REFRESH, format!("0; url={next}"))], page).into_response()
 }
 
-/// The page for a request that reaches no session.
+/// Renders the error page for a request that is rejected before it has a session.
 pub(crate) fn refused(to: &Addresses, refusal: &Refusal) -> Response {
     plain(to, refusal.status, "Refused", html! { (refusal) })
 }
 
-/// Links to the pages of one thing.
+/// Renders a tab bar.
 pub(crate) fn tabs(label: &str, tabs: &[(&str, Address)], current: &str) -> Markup {
     html! {
         nav.tabs aria-label=(label) {
@@ -117,8 +118,9 @@ pub(crate) fn tabs(label: &str, tabs: &[(&str, Address)], current: &str) -> Mark
     }
 }
 
-/// A part of a page as [`Visit::in_time`] returns it. In place of a late one stands a line that names the `awaited`
-/// thing; the script then asks for the whole page and takes the element of this `id` from it.
+/// Renders a page fragment returned by [`Visit::in_time`]. If the fragment is late, renders a
+/// placeholder that names what is `awaited`. The script then requests the complete page and swaps
+/// in the element with this `id`.
 pub(crate) fn later(
     visit: &Visit,
     id: &str,

@@ -1,4 +1,4 @@
-//! Parts of the pages about connectors, queries and schemas.
+//! Components of the connector, query and schema pages.
 
 use std::collections::HashMap;
 
@@ -15,10 +15,10 @@ use super::values::{link, or_dash};
 use crate::refusal::Refusal;
 use crate::visit::Visit;
 
-/// Topics that are named in one place at most.
+/// Maximum number of topics in one list of links.
 const TOPICS_MAX: usize = 10;
 
-/// A state in the word of its server.
+/// Renders a state name as reported by its server.
 pub(crate) fn state(word: &str) -> Markup {
     let class = match word {
         "RUNNING" | "Stable" => "good",
@@ -29,7 +29,8 @@ pub(crate) fn state(word: &str) -> Markup {
     html! { b class=(class) { (visible(word)) } }
 }
 
-/// Links to topics, separated by commas. `step` is the page of each; empty for its messages.
+/// Renders comma-separated topic links. `step` selects the subpage, or the Messages tab if it is
+/// empty.
 pub(crate) fn topic_links(visit: &Visit, topics: &[String], step: &str) -> Markup {
     let address = |topic: &str| match step {
         "" => visit.to().topic(topic),
@@ -44,9 +45,9 @@ pub(crate) fn topic_links(visit: &Visit, topics: &[String], step: &str) -> Marku
     }
 }
 
-/// The command that sends a request to a server. `data` is a body, or `@` and the name of a file with it.
+/// Returns the equivalent `curl` command. `data` is the body, or `@` followed by a file name.
 pub(crate) fn curl(service: &Service, method: &Method, path: &str, data: Option<&str>) -> String {
-    // Requests escape more than a reader needs.
+    // Undo unnecessary escapes for readability.
     let (urls, path) = (service.urls(), path.replace("%2D", "-").replace("%5F", "_"));
     let url = format!("{}{path}", urls.split(',').next().unwrap_or_default());
     let data = data
@@ -54,13 +55,14 @@ pub(crate) fn curl(service: &Service, method: &Method, path: &str, data: Option<
     format!("curl -X {method} {}{}", shell_word(&url), data.unwrap_or_default())
 }
 
-/// The lag of each group that has one.
+/// Returns the lag of each group whose lag is known.
 pub(crate) async fn lags(admin: &Admin) -> HashMap<String, i64> {
     let all = groups::all(admin).await.unwrap_or_default();
     all.groups.into_iter().filter_map(|group| group.lag().map(|lag| (group.id, lag))).collect()
 }
 
-/// The lag of a sink or a query by partition, with a link to the first record that waits. `None` while it is late.
+/// Renders the per-partition lag of a sink or query, with a link to the first unread record.
+/// `positions` is `None` while it is still loading.
 pub(crate) fn backlog(
     visit: &Visit,
     group: &str,
@@ -96,7 +98,7 @@ pub(crate) fn backlog(
     html! {
         h2 { "Lag" @if let Some(total) = total { ": " (count(total)) } }
         @if positions.iter().any(|position| position.committed.is_some()) {
-            p.soft { "By the last commit of the group " a href=(visit.to().group(group)) { (visible(group)) } "." }
+            p.soft { "Based on the last commit of the group " a href=(visit.to().group(group)) { (visible(group)) } "." }
         } @else {
             p.soft { "Its group " (visible(group)) " has committed no offset that you may see." }
         }

@@ -1,4 +1,5 @@
-//! Configuration of a topic or a broker: values, their sources, and a form that sends only what was changed.
+//! Topic and broker configuration: values, their sources, and a form that applies only the changed
+//! settings.
 
 use maud::{Markup, html};
 use ottla_client::admin::{
@@ -15,11 +16,12 @@ use crate::visit::{Answer, Visit};
 
 /// The action of the form.
 pub(crate) const SAVE: &str = "save";
-/// Beginnings of the names of fields: the value that was typed, and the one that the form was opened with.
+/// Field name prefixes for the submitted value and for the value that the form originally showed.
 const TYPED: &str = "value.";
 const SHOWN: &str = "shown.";
 
-/// The keys of a resource, its own values first. Where `is_editable`, each key that can be changed has a field.
+/// Renders a resource's settings, overrides first. If `is_editable`, each writable setting gets an
+/// input.
 pub(crate) async fn show(
     visit: &Visit,
     resource: &ConfigResource,
@@ -29,7 +31,7 @@ pub(crate) async fn show(
     entries.sort_by_key(|entry| {
         (!is_own(entry.source), entry.source == ConfigSource::Default, entry.name.clone())
     });
-    let head = html! { th { "Key" } th { "Value" } th.wide { "Source" } th.wide { "Replaces" } };
+    let head = html! { th { "Setting" } th { "Value" } th.wide { "Source" } th.wide { "Overrides" } };
     let rows = html! { @for entry in &entries { (row(visit, entry, is_editable)) } };
     let entries = html! { div.settings { (table("Configuration", head, rows)) } };
     if !is_editable {
@@ -38,14 +40,14 @@ pub(crate) async fn show(
     let fields = html! {
         div.bar.sticky {
             button.primary { "Save" }
-            span.soft { "Only values that you change are sent. An empty field takes the default." }
+            span.soft { "Only values that you change are sent. Clear a field to restore the default." }
         }
         (entries)
     };
     Ok(html! { div.block-form { (visit.form(&visit.here(), SAVE, fields)) } })
 }
 
-/// Applies the fields that were changed, and tells the values that the cluster then has.
+/// Applies the changed fields and reports the new values.
 pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
     let changes = changes(&visit.asked.form);
     if changes.is_empty() {
@@ -71,7 +73,7 @@ pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
                 format!("{key}={value}")
             });
         } else {
-            told.push(format!("{key} has its default{was}"));
+            told.push(format!("{key} is reset to its default{was}"));
             deleted.push(key.clone());
         }
     }
@@ -98,7 +100,8 @@ async fn describe(visit: &Visit, resource: &ConfigResource) -> Result<Vec<Config
     Ok(described.into_iter().next().map(|(_, entries)| entries).transpose()?.unwrap_or_default())
 }
 
-/// Fields that differ from what the form was opened with. Another user's change to other keys stays.
+/// Returns the fields that differ from what the form originally showed. This preserves concurrent
+/// changes to other settings.
 fn changes(form: &[(String, String)]) -> Vec<(String, AlterConfigOp)> {
     let shown = |key: &str| {
         let field = form.iter().find(|(name, _)| name.strip_prefix(SHOWN) == Some(key));
@@ -117,7 +120,7 @@ fn changes(form: &[(String, String)]) -> Vec<(String, AlterConfigOp)> {
 fn row(visit: &Visit, entry: &ConfigEntry, is_editable: bool) -> Markup {
     let (key, value) = (&entry.name, entry.value.as_deref().unwrap_or_default());
     let (typed, shown) = (format!("{TYPED}{key}"), format!("{SHOWN}{key}"));
-    // A field of one line would drop line ends, and look changed.
+    // A single-line input would drop the line breaks, making the value look edited.
     let has_field = is_editable && !entry.is_read_only && !value.contains(['\n', '\r']);
     let fallback = entry.synonyms.iter().find(|synonym| !is_own(synonym.source));
     let fallback =
@@ -144,7 +147,7 @@ fn row(visit: &Visit, entry: &ConfigEntry, is_editable: bool) -> Markup {
     }
 }
 
-/// True for a value that was set on the resource itself.
+/// Returns whether a value was set on the resource itself.
 fn is_own(source: ConfigSource) -> bool {
     use ConfigSource::{DynamicBroker, DynamicTopic};
     matches!(source, DynamicTopic | DynamicBroker)
@@ -155,13 +158,13 @@ fn source(source: ConfigSource) -> &'static str {
         ConfigSource::DynamicTopic => "this topic",
         ConfigSource::DynamicBroker | ConfigSource::DynamicBrokerLogger => "the broker",
         ConfigSource::DynamicDefaultBroker => "all brokers",
-        ConfigSource::StaticBroker => "the broker's file",
+        ConfigSource::StaticBroker => "the broker's config file",
         ConfigSource::Default => "default",
         ConfigSource::ClientMetrics | ConfigSource::Group | ConfigSource::Unknown => "",
     }
 }
 
-/// A long number of milliseconds or bytes in larger units.
+/// Formats a large millisecond or byte value in readable units.
 fn meaning(key: &str, value: &str) -> Option<String> {
     match (value.parse::<i64>().ok()?, key.rsplit('.').next()?) {
         (i64::MAX, _) => Some("no limit".to_owned()),

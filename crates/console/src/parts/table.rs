@@ -1,16 +1,17 @@
-//! Tables, and long lists that are filtered and cut into pages on the server.
+//! Tables, with server-side filtering and pagination.
 
 use maud::{Markup, html};
 use ottla_cluster_view::figures::count;
 
 use crate::visit::Visit;
 
-/// Rows of a page.
+/// Maximum rows per page.
 const ROWS_MAX: usize = 100;
 /// Id of the element that the script replaces while a filter is typed.
 pub(crate) const LIST: &str = "list";
 
-/// A table that scrolls sideways by itself where it is too wide. `head` has `th` elements, `rows` has `tr` elements.
+/// Renders a table that scrolls horizontally if it is too wide. `head` holds `th` elements, and
+/// `rows` holds `tr` elements.
 pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
     html! {
         div.scroll role="group" aria-label=(label) tabindex="0" {
@@ -20,7 +21,8 @@ pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
 }
 
 impl Visit {
-    /// The search box of a list, which has to stand in an element with the id [`LIST`]. Parameters named in `kept` stay.
+    /// Renders a list's search box. The list must be in an element with the ID [`LIST`]. Parameters
+    /// named in `kept` are preserved.
     pub(crate) fn filter_box(&self, label: &str, kept: &[&str]) -> Markup {
         html! {
             form role="search" aria-label=(label) {
@@ -33,13 +35,14 @@ impl Visit {
         }
     }
 
-    /// True if a name has the text of the search box, in any case.
+    /// Returns whether `name` contains the search box text, ignoring case.
     pub(crate) fn passes_filter(&self, name: &str) -> bool {
         let filter = self.text("filter").trim();
         filter.is_empty() || name.to_lowercase().contains(&filter.to_lowercase())
     }
 
-    /// The head of a column by which a list can be sorted. The first of a list has the empty `key`.
+    /// Renders a sortable column header. The first column, which is the default order, has an empty
+    /// `key`.
     pub(crate) fn sorting_head(&self, name: &str, key: &str, class: &str) -> Markup {
         let order = if key.is_empty() { "ascending" } else { "descending" };
         html! {
@@ -49,7 +52,7 @@ impl Visit {
         }
     }
 
-    /// The rows of the page that is asked for, and the links to its neighbours.
+    /// Returns the rows of the requested page and the pagination links.
     pub(crate) fn paged<'a, T>(&self, rows: &'a [T]) -> (&'a [T], Markup) {
         let pages = rows.len().div_ceil(ROWS_MAX).max(1);
         let page = self.text("page").parse().unwrap_or(1).clamp(1, pages);

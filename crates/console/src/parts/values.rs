@@ -1,4 +1,4 @@
-//! Single values on a page.
+//! Rendering of individual values.
 
 use maud::{Markup, html};
 use ottla_cluster_view::figures::moment;
@@ -6,22 +6,23 @@ use ottla_cluster_view::text::visible;
 
 use super::address::Address;
 
-/// A moment, to the second. It is in UTC until the script makes it local.
+/// Renders a timestamp with second precision. It is in UTC until the script converts it to local
+/// time.
 pub(crate) fn time(epoch_ms: i64) -> Markup {
     time_element(epoch_ms, false)
 }
 
-/// A moment, to the millisecond.
+/// Renders a timestamp with millisecond precision.
 pub(crate) fn exact_time(epoch_ms: i64) -> Markup {
     time_element(epoch_ms, true)
 }
 
-/// A link that is named as a user named the thing.
+/// Renders a link whose text is a user-supplied name.
 pub(crate) fn link(to: &Address, name: &str) -> Markup {
     html! { a href=(to) { @if name.is_empty() { i { "empty name" } } @else { (visible(name)) } } }
 }
 
-/// A value, or a dash where it is not known.
+/// Returns the value, or a dash if it is unknown.
 pub(crate) fn or_dash(value: Option<String>) -> String {
     value.unwrap_or_else(|| "–".to_owned())
 }

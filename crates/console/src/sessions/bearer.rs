@@ -1,4 +1,4 @@
-//! Logins by OAUTHBEARER, with a token that a user has pasted or a provider has granted, and their renewal.
+//! OAUTHBEARER logins with a pasted or provider-issued token, and token renewal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,19 +16,19 @@ use super::Session;
 use crate::provider::{Endpoints, ProviderError};
 use crate::server::Console;
 
-/// Longest time for which one token counts.
+/// Upper bound on a token's lifetime.
 const LIFETIME_MAX: Duration = Duration::from_hours(24 * 365);
-/// Least time between two requests for a new token.
+/// Minimum interval between refresh requests.
 const RENEWAL_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// The means to get a session's next token.
+/// The data needed to refresh a session's token.
 pub(crate) struct Renewal {
     pub(crate) endpoints: Endpoints,
     pub(crate) refresh_token: String,
 }
 
-/// A session that ends with its token; `None` if that has expired, or the cluster refuses it. `lifetime` is what the
-/// provider has told of it.
+/// Creates a session that expires with its token. Returns `None` if the token has expired or the
+/// cluster rejects it. `lifetime` is the lifetime that the provider reported.
 pub(crate) async fn log_in(
     console: &Console,
     token: &str,
@@ -37,7 +37,7 @@ pub(crate) async fn log_in(
     if !is_bearer_token(token) {
         return Ok(None);
     }
-    // The claims are believed because the cluster takes the token.
+    // The claims are not verified here. They can be trusted once the cluster accepts the token.
     let claims = claims(token).unwrap_or_default();
     let user = user(token, &claims, &console.config.name_claim);
     let mut session = Session::new(Some(user), bearer_settings(&console.config.client, token))?;
@@ -48,8 +48,8 @@ pub(crate) async fn log_in(
     Ok(is_valid.then_some(session))
 }
 
-/// Gives a session a successor with a new token whenever half of its time is over. So an attempt that has failed is
-/// repeated ever sooner, until the session ends.
+/// Refreshes the token and replaces the session whenever half of the remaining lifetime has passed.
+/// Failed attempts are therefore retried at shrinking intervals until the session ends.
 pub(crate) async fn renew(
     console: Arc<Console>,
     id: String,
@@ -64,7 +64,7 @@ pub(crate) async fn renew(
             () = session.ended() => return,
         }
         let user = visible(session.user.as_deref().unwrap_or_default()).into_owned();
-        let failed = format!("the console's login of {user} was not renewed");
+        let failed = format!("the console session of {user} was not renewed");
         let grant = match provider.refresh(&renewal.endpoints, &renewal.refresh_token).await {
             Ok(grant) => grant,
             Err(error) => {
@@ -75,26 +75,27 @@ pub(crate) async fn renew(
                 }
             }
         };
-        // The old one may count no more.
+        // The provider may have rotated the refresh token.
         renewal.refresh_token = grant.refresh_token.unwrap_or(renewal.refresh_token);
         match log_in(&console, &grant.access_token, grant.lifetime).await {
             Ok(Some(next)) => match console.sessions.replace(&id, &session, next) {
                 Some(next) => session = next,
                 None => return,
             },
-            Ok(None) => tracing::info!("{failed}: the cluster refuses the new token"),
+            Ok(None) => tracing::info!("{failed}: the cluster rejected the new token"),
             Err(error) => tracing::info!("{failed}: {error}"),
         }
     }
 }
 
-/// The claims of a JSON Web Token; `None` for a token of another kind.
+/// Returns the claims of a JSON Web Token, or `None` for an opaque token.
 fn claims(token: &str) -> Option<Value> {
     let claims = token.split('.').nth(1)?.trim_end_matches('=');
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
 }
 
-/// The user's name as brokers read it. A token that tells none is named by the beginning of its hash.
+/// Returns the username as brokers derive it. A token without a name is identified by a prefix of
+/// its hash.
 fn user(token: &str, claims: &Value, claim: &str) -> String {
     match claims[claim].as_str().map(str::trim) {
         Some(name) if !name.is_empty() => name.to_owned(),

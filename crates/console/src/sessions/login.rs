@@ -1,4 +1,4 @@
-//! Logins, which are tried at the cluster itself.
+//! Password logins, which are verified against the cluster.
 
 use ottla_client::Error;
 use ottla_cluster_view::logins::{Mechanism, is_let_in};
@@ -6,16 +6,17 @@ use ottla_cluster_view::logins::{Mechanism, is_let_in};
 use super::Session;
 use crate::server::Console;
 
-/// Name and password as a user typed them.
+/// The username and password as entered.
 pub(crate) struct Credentials<'a> {
     pub(crate) user: &'a str,
     pub(crate) password: &'a str,
-    /// True for id and HMAC of a delegation token.
+    /// Whether these are the ID and HMAC of a delegation token.
     pub(crate) is_token: bool,
 }
 
-/// Tries each mechanism, for a user has a password for some of them only; `None` if all refuse. Brokers log each
-/// refusal, so the one of the last login comes first.
+/// Tries each mechanism, because a user may have credentials for only some of them. Returns `None`
+/// if all fail. Brokers log every failure, so the mechanism of the last successful login is tried
+/// first.
 pub(crate) async fn log_in(
     console: &Console,
     Credentials { user, password, is_token }: Credentials<'_>,
@@ -29,7 +30,7 @@ pub(crate) async fn log_in(
     mechanisms.sort_by_key(|mechanism| Some(*mechanism) != last);
     for mechanism in mechanisms {
         let settings = mechanism.settings(&console.config.client, user, password, is_token);
-        // Brokers do not tell the owner of a delegation token to the client that uses it.
+        // Brokers do not reveal a delegation token's owner to the client that uses the token.
         let name = if is_token { format!("token {user}") } else { user.to_owned() };
         let session = Session::new(Some(name), settings)?;
         if is_let_in(session.admin.cluster()).await? {

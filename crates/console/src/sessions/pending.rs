@@ -1,4 +1,5 @@
-//! Logins whose users are at the provider. Any visitor can begin one, so they are bounded in number and age. Pure.
+//! OpenID Connect logins in progress. Any visitor can start a login, so their number and age are
+//! limited. No I/O.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -6,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use subtle::ConstantTimeEq as _;
 
-/// Time that a user has at the provider.
+/// Time allowed for logging in at the provider.
 const AGE_MAX: Duration = Duration::from_mins(10);
-/// Logins under way, in all and from one address. One more ends the oldest.
+/// Maximum logins in progress, in total and per IP address. At the limit, the oldest login is
+/// evicted.
 const LOGINS_MAX: usize = 2000;
 const LOGINS_OF_ADDRESS_MAX: usize = 200;
 
-/// A login under way.
+/// A login in progress.
 pub(crate) struct Begun<T> {
     pub(crate) state: String,
     pub(crate) browser_id: String,
@@ -21,7 +23,7 @@ pub(crate) struct Begun<T> {
     pub(crate) details: T,
 }
 
-/// Logins under way, the oldest first.
+/// Logins in progress, oldest first.
 pub(crate) struct Pending<T>(VecDeque<Begun<T>>);
 
 impl<T> Pending<T> {
@@ -40,7 +42,8 @@ impl<T> Pending<T> {
         self.0.push_back(begun);
     }
 
-    /// Ends the login of a state, and returns it to the browser that has begun it.
+    /// Removes the login with this `state`. Returns it only if this browser started it and it has
+    /// not expired.
     pub(crate) fn take(&mut self, state: &str, browser_id: &str, now: Instant) -> Option<T> {
         let same = |one: &str, other: &str| bool::from(one.as_bytes().ct_eq(other.as_bytes()));
         let index = self.0.iter().position(|begun| same(&begun.state, state))?;

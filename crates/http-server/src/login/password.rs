@@ -1,10 +1,10 @@
-//! Passwords as Jetty's files have them: plain, `MD5:` with a hash, or `OBF:` with characters that are only hidden.
+//! Jetty's password formats: plaintext, `MD5:` hashes and `OBF:` obfuscation.
 
 use md5::Md5;
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 
-/// A password to compare others with.
+/// A stored password.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Password {
     Plain(String),
@@ -16,7 +16,7 @@ impl Password {
         Self::Plain(text.to_owned())
     }
 
-    /// Reads one of Jetty's forms.
+    /// Parses any of Jetty's formats.
     pub fn parse(text: &str) -> Result<Self, String> {
         if let Some(hash) = text.strip_prefix("MD5:") {
             return from_hex(hash)
@@ -29,12 +29,12 @@ impl Password {
                 .ok_or_else(|| "the text after OBF: is invalid".to_owned());
         }
         if text.starts_with("CRYPT:") {
-            return Err("passwords with CRYPT: are not served, use MD5:".to_owned());
+            return Err("passwords with CRYPT: are not supported, use MD5:".to_owned());
         }
         Ok(Self::plain(text))
     }
 
-    /// Compares in a time that does not depend on how much is equal.
+    /// Compares passwords in constant time.
     pub fn is(&self, given: &str) -> bool {
         match self {
             Self::Plain(text) => {
@@ -53,8 +53,11 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
     Some(digits.chunks(2).map(|pair| (pair[0] << 4) | pair[1]).collect())
 }
 
-/// Each byte is a number of four digits to the base 36: 256 times the sum with its counterpart from the other end, and
-/// the difference. Behind a `U` stands a byte beyond ASCII, 256 times itself and its counterpart.
+/// Decodes an `OBF:` password.
+///
+/// Each byte is paired with its mirror byte from the other end of the password, and encoded as four
+/// base-36 digits. The high byte of that number is 127 plus their sum, and the low byte is 127 plus
+/// their difference. A `U` prefix marks a non-ASCII pair, whose high byte is the byte itself.
 fn reveal(hidden: &str) -> Option<String> {
     let (mut rest, mut bytes) = (hidden, Vec::new());
     while !rest.is_empty() {

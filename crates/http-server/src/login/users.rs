@@ -1,4 +1,4 @@
-//! A file with users, which is read again once it has changed.
+//! A password file that is reloaded when it changes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,10 +12,11 @@ use parking_lot::Mutex;
 use super::password::Password;
 use super::warn_if_readable;
 
-/// Login module of the file in Kafka Connect: `name=password`.
+/// Kafka Connect's login module, whose file format is `name=password`.
 const OF_APACHE: &str =
     "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
-/// End of the names that Jetty's module had over time: `name: password, role, role`.
+/// The common suffix of the class names that Jetty's module has had. Its file format is
+/// `name: password, role, role`.
 const OF_JETTY: &str = ".jaas.spi.PropertyFileLoginModule";
 
 /// Time after which a file that failed to load is read again, even if it looks unchanged.
@@ -55,7 +56,7 @@ pub(super) struct Users {
     state: Mutex<State>,
 }
 
-/// Shows no passwords.
+/// Omits the passwords.
 impl fmt::Debug for Users {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_tuple("Users").field(&self.path).finish()
@@ -69,7 +70,8 @@ impl Users {
         let has_roles = class.starts_with("org.eclipse.jetty.") && class.ends_with(OF_JETTY);
         if !has_roles && class != OF_APACHE {
             return Err(format!(
-                "the login module {class} is not served\n  hint: {OF_APACHE} and org.eclipse.jetty{OF_JETTY} are"
+                "the login module {class} is not supported\n  hint: use {OF_APACHE} or \
+                 org.eclipse.jetty{OF_JETTY}"
             ));
         }
         let path = module.option("file").map(str::trim).filter(|path| !path.is_empty());
@@ -79,7 +81,7 @@ impl Users {
         let version = modified(&path);
         let read = read(&path, has_roles)?;
         if read.is_empty() {
-            // Kafka accepts any credentials then.
+            // Kafka would accept any credentials in this case.
             return Err(format!(
                 "{}: the file has no users, so nobody could log in",
                 path.display()
@@ -89,13 +91,13 @@ impl Users {
         Ok(Self { path, has_roles, state: Mutex::new(state) })
     }
 
-    /// Roles of a user with the right password.
+    /// Returns the user's roles if the password is correct.
     pub fn roles(&self, name: &str, password: &str) -> Option<Vec<String>> {
         let users = self.current(Instant::now());
         match users.get(name) {
             Some(user) => user.password.is(password).then(|| user.roles.clone()),
             None => {
-                // An unknown name takes as long as a wrong password.
+                // Make an unknown username take as long as a wrong password.
                 let _ = Password::plain("").is(password);
                 None
             }
@@ -126,7 +128,7 @@ impl Users {
                     _ => {
                         tracing::warn!(
                             problem,
-                            "cannot reload the file of users, the previous users stay in use"
+                            "cannot reload the password file, the previous users stay in use"
                         );
                         now
                     }
@@ -138,7 +140,8 @@ impl Users {
     }
 }
 
-/// The size tells a file that was truncated from the same file once it is rewritten, within one tick of the clock.
+/// Returns the modification time and size. The size detects a file that is truncated and rewritten
+/// within one clock tick.
 fn modified(path: &Path) -> Option<(SystemTime, u64)> {
     let file = std::fs::metadata(path).ok()?;
     Some((file.modified().ok()?, file.len()))
@@ -192,7 +195,7 @@ mod tests {
         assert!(users.current(now + RETRY_INTERVAL).contains_key("ann"));
         assert_eq!(users.state.lock().failure.map(|failure| failure.warned_at), Some(now));
 
-        // The size and the modification time stay the same, as they do when a read error passes.
+        // The size and modification time stay the same, as they would after a transient read error.
         write("bob: secret123\n");
         assert!(users.current(now + RETRY_INTERVAL).contains_key("ann"));
         let current = users.current(now + 2 * RETRY_INTERVAL);

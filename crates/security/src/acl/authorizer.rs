@@ -1,4 +1,4 @@
-//! The decision whether a caller may do something to a resource.
+//! Decides whether a caller is authorized for an operation on a resource.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -15,14 +15,15 @@ use crate::principal::{NotAPrincipal, Principal};
 /// The sender of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Caller<'a> {
-    /// `User:alice`.
+    /// For example, `User:alice`.
     pub principal: &'a str,
     pub address: IpAddr,
 }
 
-/// The entries of a cluster, and the settings `super.users` and `allow.everyone.if.no.acl.found`.
+/// A cluster's ACLs, together with the `super.users` and `allow.everyone.if.no.acl.found` settings.
 ///
-/// A clone is cheap: its owner changes a copy and publishes it while requests use the old one.
+/// Cloning is cheap, so the owner can update and publish a copy while requests still use the
+/// previous version.
 #[derive(Clone, Debug, Default)]
 pub struct Authorizer {
     super_users: Arc<BTreeSet<String>>,
@@ -37,7 +38,7 @@ pub struct Verdict {
     pub rule: Rule,
 }
 
-/// The reason of a decision; its text is that of Kafka's log.
+/// The reason for a decision. Its `Display` output matches Kafka's authorizer log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rule {
     SuperUser,
@@ -49,10 +50,11 @@ pub enum Rule {
 }
 
 impl Authorizer {
-    /// An authorizer without entries. `super_users` has principals with `;` between them.
+    /// Creates an authorizer without ACLs. `super_users` is a semicolon-separated list of
+    /// principals.
     ///
     /// # Errors
-    /// A super user has no type.
+    /// Fails if a super user has no principal type.
     pub fn new(super_users: &str, allows_without_acl: bool) -> Result<Self, NotAPrincipal> {
         let mut principals = BTreeSet::new();
         for text in super_users.split(';').map(str::trim).filter(|text| !text.is_empty()) {
@@ -76,12 +78,12 @@ impl Authorizer {
         self.acls.remove(acl);
     }
 
-    /// The entries that pass a filter.
+    /// Returns the ACLs that match a filter.
     pub fn acls(&self, filter: &AclFilter) -> impl Iterator<Item = &Arc<Acl>> {
         self.acls.all().filter(|acl| filter.matches(acl))
     }
 
-    /// Decides whether `caller` may do `operation` to the resource.
+    /// Decides whether `caller` may perform `operation` on the resource.
     #[must_use]
     pub fn authorize(
         &self,
@@ -111,10 +113,11 @@ impl Authorizer {
         }
     }
 
-    /// Decides whether there can be a resource of that type to which `caller` may do `operation`. A producer
-    /// without transactions gets its id if it may write to any topic (KIP-679).
+    /// Decides whether `caller` may perform `operation` on at least one possible resource of this
+    /// type. For example, a non-transactional producer gets a producer ID if it may write to any
+    /// topic (KIP-679).
     ///
-    /// It looks at every entry of the type.
+    /// This scans every ACL of the resource type.
     #[must_use]
     pub fn authorize_by_resource_type(
         &self,
@@ -122,7 +125,7 @@ impl Authorizer {
         operation: Operation,
         resource: ResourceType,
     ) -> bool {
-        // Kafka asks for this name first. It finds super users, and clusters without entries.
+        // Kafka checks this name first, which covers super users and clusters without ACLs.
         if self.authorize(caller, operation, resource, "hardcode").is_allowed {
             return true;
         }
@@ -152,7 +155,8 @@ impl Authorizer {
         })
     }
 
-    /// The operations that `caller` may do to a resource, one bit for each code (KIP-430).
+    /// Returns the operations that `caller` may perform on a resource, as a bit field indexed by
+    /// operation code (KIP-430).
     #[must_use]
     pub fn authorized_operations(
         &self,
@@ -167,7 +171,7 @@ impl Authorizer {
     }
 }
 
-/// The effect of an entry on an operation, if it has one.
+/// Returns an ACL's effect on an operation, if any.
 fn permission_for(acl: &Acl, operation: Operation) -> Option<Permission> {
     let is_meant = acl.operation == Operation::All
         || match acl.permission {
@@ -178,13 +182,13 @@ fn permission_for(acl: &Acl, operation: Operation) -> Option<Permission> {
 }
 
 impl Verdict {
-    /// The verdict that an entry gives.
+    /// Returns the verdict of a matching ACL.
     fn by(acl: &Arc<Acl>) -> Self {
         let is_allowed = acl.permission == Permission::Allow;
         Self { is_allowed, rule: Rule::MatchingAcl(Arc::clone(acl)) }
     }
 
-    /// The verdict where no entry applies.
+    /// Returns the verdict when no ACL applies.
     #[must_use]
     pub fn default_of(is_allowed: bool) -> Self {
         Self { is_allowed, rule: Rule::Default { is_allowed } }

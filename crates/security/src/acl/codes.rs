@@ -1,6 +1,7 @@
-//! Kafka's codes for the parts of an access control entry.
+//! Kafka's protocol codes for the fields of an ACL.
 //!
-//! The codes 0 (unknown) and 1 (any) belong to filters and to mistakes, so no type here has them.
+//! Codes 0 (unknown) and 1 (any) occur only in invalid input and in filters, so these types do not
+//! include them.
 
 use std::fmt;
 
@@ -15,10 +16,10 @@ macro_rules! codes {
         }
 
         impl $name {
-            /// Every value, by code.
+            /// All values, in code order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),*];
 
-            /// The value with that code, if there is one.
+            /// Returns the value with this code, or `None` if the code is unknown.
             #[must_use]
             pub const fn from_code(code: i8) -> Option<Self> {
                 match code {
@@ -27,13 +28,13 @@ macro_rules! codes {
                 }
             }
 
-            /// The protocol's code.
+            /// Returns the protocol code.
             #[must_use]
             pub const fn code(self) -> i8 {
                 self as i8
             }
 
-            /// The name in capitals, as Kafka prints it.
+            /// Returns the uppercase name that Kafka prints.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -63,7 +64,7 @@ codes! {
 }
 
 codes! {
-    /// Pattern type: how an entry names its resources.
+    /// How an ACL matches resource names.
     PatternType {
         Literal = 3 "LITERAL",
         Prefixed = 4 "PREFIXED",
@@ -91,7 +92,7 @@ codes! {
 }
 
 codes! {
-    /// The effect of an entry.
+    /// Whether an ACL allows or denies.
     Permission {
         Deny = 2 "DENY",
         Allow = 3 "ALLOW",
@@ -99,7 +100,7 @@ codes! {
 }
 
 impl ResourceType {
-    /// The name in the authorizer's log lines.
+    /// Returns the name used in the authorizer log.
     #[must_use]
     pub const fn title(self) -> &'static str {
         match self {
@@ -112,7 +113,8 @@ impl ResourceType {
         }
     }
 
-    /// The operations that there are on such a resource, which `authorizedOperations` may hold (KIP-430).
+    /// Returns the operations that apply to this resource type and can appear in
+    /// `authorizedOperations` (KIP-430).
     #[must_use]
     pub const fn operations(self) -> &'static [Operation] {
         use Operation::{
@@ -141,7 +143,8 @@ impl ResourceType {
 }
 
 impl Operation {
-    /// True if an entry that allows `self` allows `wanted` as well. Entries that deny imply nothing.
+    /// Returns whether allowing `self` also allows `wanted`. Deny ACLs do not imply other
+    /// operations.
     #[must_use]
     pub const fn implies(self, wanted: Operation) -> bool {
         match wanted {

@@ -8,11 +8,11 @@ use ottla_wire::messages::AccessControlEntryRecord;
 
 use super::codes::{Operation, PatternType, Permission, ResourceType};
 
-/// A permission or a refusal: a principal, from a host, does an operation to a resource.
+/// An ACL that allows or denies an operation on a resource for a principal and host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Acl {
     pub resource: ResourceType,
-    /// Name or prefix of the resource. The literal name `*` stands for all.
+    /// Name or prefix of the resource. The literal name `*` matches all resources.
     pub name: Arc<str>,
     pub pattern: PatternType,
     /// `User:alice`, or `User:*` for all.
@@ -24,7 +24,7 @@ pub struct Acl {
 }
 
 impl Acl {
-    /// The entry of a record; `None` if it has a code that only a newer version knows.
+    /// Converts a metadata record. Returns `None` if the record has a code from a newer version.
     #[must_use]
     pub fn from_record(record: &AccessControlEntryRecord) -> Option<Self> {
         Some(Self {
@@ -38,7 +38,7 @@ impl Acl {
         })
     }
 
-    /// The record that gives the cluster this entry.
+    /// Returns the metadata record that creates this ACL.
     #[must_use]
     pub fn to_record(&self, id: Uuid) -> AccessControlEntryRecord {
         AccessControlEntryRecord {
@@ -55,7 +55,7 @@ impl Acl {
     }
 }
 
-/// The text of Kafka's authorizer log.
+/// Uses the format of Kafka's authorizer log.
 impl fmt::Display for Acl {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(

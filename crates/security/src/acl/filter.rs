@@ -1,4 +1,4 @@
-//! Filters over entries, as DescribeAcls and DeleteAcls have them.
+//! ACL filters for DescribeAcls and DeleteAcls.
 
 use super::WILDCARD;
 use super::codes::{Operation, PatternType, Permission, ResourceType};
@@ -9,7 +9,7 @@ const ANY: i8 = 1;
 /// The code of a pattern type that matches every entry that applies to a resource.
 const MATCH: i8 = 2;
 
-/// The entries that a filter takes by their pattern.
+/// How a filter matches resource patterns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PatternFilter {
     /// Entries with exactly the filter's name, of either pattern type.
@@ -32,7 +32,7 @@ pub struct AclFilter {
     pub permission: Option<Permission>,
 }
 
-/// The codes of a filter as they come in a request.
+/// A filter's protocol codes.
 #[derive(Clone, Copy, Debug)]
 pub struct FilterCodes {
     pub resource: i8,
@@ -42,7 +42,7 @@ pub struct FilterCodes {
 }
 
 impl AclFilter {
-    /// The filter that every entry passes.
+    /// The filter that matches every ACL.
     pub const ANY: Self = Self {
         resource: None,
         name: None,
@@ -53,7 +53,8 @@ impl AclFilter {
         permission: None,
     };
 
-    /// A filter for the codes of a request, without names; `None` if one of them is unknown.
+    /// Builds a filter from protocol codes, leaving the name, principal and host unset. Returns
+    /// `None` if a code is unknown.
     #[must_use]
     pub fn from_codes(codes: FilterCodes) -> Option<Self> {
         let pattern = match codes.pattern {
@@ -70,7 +71,7 @@ impl AclFilter {
         })
     }
 
-    /// The codes of the filter in a request.
+    /// Returns the filter's protocol codes.
     #[must_use]
     pub fn codes(&self) -> FilterCodes {
         FilterCodes {
@@ -85,7 +86,7 @@ impl AclFilter {
         }
     }
 
-    /// True if the filter takes the entry.
+    /// Returns whether the filter matches `acl`.
     #[must_use]
     pub fn matches(&self, acl: &Acl) -> bool {
         self.resource.is_none_or(|resource| resource == acl.resource)
@@ -113,7 +114,7 @@ impl AclFilter {
     }
 }
 
-/// `Some(None)` for the code that matches all, `None` for an unknown one.
+/// Returns `Some(None)` for the "any" code, and `None` for an unknown code.
 fn any_or<T>(code: i8, from_code: impl Fn(i8) -> Option<T>) -> Option<Option<T>> {
     if code == ANY { Some(None) } else { from_code(code).map(Some) }
 }

@@ -1,17 +1,17 @@
-//! The hosts that an entry covers.
+//! Host matching for ACLs.
 
 use core::net::IpAddr;
 
 use super::WILDCARD;
 
-/// The host of an entry, ready to be compared with the address of a connection.
+/// An ACL's host, parsed for comparison with a connection's address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HostPattern {
     Any,
     Address(IpAddr),
-    /// A network and the number of bits that its addresses share.
+    /// A network address and its prefix length.
     Network(IpAddr, u32),
-    /// A name. Connections have addresses only, so it covers none.
+    /// A host name. It never matches, because connections are identified only by IP address.
     Name,
 }
 
@@ -28,7 +28,8 @@ impl HostPattern {
             .unwrap_or(Self::Name)
     }
 
-    /// `address` is canonical: no IPv4 address in the clothes of IPv6.
+    /// Returns whether the pattern matches `address`, which must be canonical (not an IPv4-mapped
+    /// IPv6 address).
     pub(super) fn covers(self, address: IpAddr) -> bool {
         match (self, address) {
             (Self::Any, _) => true,
@@ -46,7 +47,7 @@ impl HostPattern {
     }
 }
 
-/// True for a network in the notation `10.0.0.0/8`, of either version of IP.
+/// Returns whether `host` is an IPv4 or IPv6 network in CIDR notation, such as `10.0.0.0/8`.
 #[must_use]
 pub fn is_network(host: &str) -> bool {
     matches!(HostPattern::new(host), HostPattern::Network(..))
@@ -66,7 +67,7 @@ mod tests {
 
     #[test]
     fn hosts_are_addresses_networks_or_all() {
-        // host of the entry, address, covered
+        // ACL host, client address, expected match
         let cases = [
             ("*", "10.1.2.3", true),
             ("10.1.2.3", "10.1.2.3", true),

@@ -1,8 +1,9 @@
-//! Entries by resource, so that a check touches only those that name it.
+//! An index of ACLs by resource, so that a check visits only the ACLs that match the resource.
 //!
-//! Literal names are looked up by hash. Prefixes are sorted, as in Kafka's `AclCache`: the greatest one that is not
-//! after the name is either a prefix of it, or shows how short the next candidate must be. Nothing is cached.
-//! Clones share everything that they have in common.
+//! Literal names are looked up in a hash map. Prefixes are sorted, as in Kafka's `AclCache`. The
+//! greatest prefix that sorts at or before the name either matches the name, or limits the length
+//! of the next candidate to what the two have in common. Decisions are not cached. Clones share all
+//! unchanged data.
 
 use core::net::IpAddr;
 use std::sync::Arc;
@@ -15,17 +16,17 @@ use super::entry::Acl;
 use super::host::HostPattern;
 use super::{WILDCARD, WILDCARD_PRINCIPAL};
 
-/// The entries of one pattern, by principal.
+/// The entries of one pattern, sorted by principal.
 type Entries = Arc<Vec<Entry>>;
 
-/// An entry with its host ready for comparison.
+/// An ACL with its parsed host.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) acl: Arc<Acl>,
     host: HostPattern,
 }
 
-/// Every entry of a cluster.
+/// All ACLs of a cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AclIndex {
     by_type: [Patterns; ResourceType::ALL.len()],
@@ -72,12 +73,12 @@ impl AclIndex {
         }
     }
 
-    /// Every entry.
+    /// Returns all ACLs.
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Acl>> {
         ResourceType::ALL.iter().flat_map(|resource| self.of_type(*resource))
     }
 
-    /// Every entry for resources of that type.
+    /// Returns all ACLs for a resource type.
     pub(super) fn of_type(&self, resource: ResourceType) -> impl Iterator<Item = &Arc<Acl>> {
         let patterns = &self.by_type[slot(resource)];
         let named = patterns.literal.values().chain(patterns.prefixed.values());
@@ -86,7 +87,7 @@ impl AclIndex {
             .flat_map(|entries| entries.iter().map(|entry| &entry.acl))
     }
 
-    /// The entries of each pattern that covers the resource.
+    /// Returns the entries of each pattern that matches the resource.
     pub(super) fn covering<'a>(
         &'a self,
         resource: ResourceType,
@@ -121,13 +122,14 @@ impl Patterns {
     }
 }
 
-/// The entries, among those of one pattern, for a principal and for all, from that address.
+/// Filters one pattern's entries to those that match `address` and either `principal` or the
+/// wildcard principal.
 pub(super) fn applying<'a>(
     entries: &'a [Entry],
     principal: &'a str,
     address: IpAddr,
 ) -> impl Iterator<Item = &'a Entry> {
-    // The entries of one pattern differ in their principal first.
+    // Within one pattern, entries are sorted by principal first.
     let of = move |principal: &'a str| {
         let start = entries.partition_point(|entry| &*entry.acl.principal < principal);
         entries[start..].iter().take_while(move |entry| &*entry.acl.principal == principal)
@@ -138,10 +140,10 @@ pub(super) fn applying<'a>(
         .filter(move |entry| entry.host.covers(address))
 }
 
-/// Walks from a name over the sorted prefixes that it begins with, longest first.
+/// Iterates over the stored prefixes of a name, longest first.
 struct Prefixes<'a> {
     patterns: &'a OrdMap<Arc<str>, Entries>,
-    /// The beginning of the name that a further prefix can have at most.
+    /// The longest prefix of the name that can still match.
     rest: Option<&'a str>,
 }
 
@@ -157,14 +159,14 @@ impl<'a> Iterator for Prefixes<'a> {
                 self.rest = Some(beginning(rest, common.saturating_sub(1)));
                 return Some(entries);
             }
-            // Longer prefixes of the name would come after `prefix`, and there are none.
+            // A longer prefix of the name would sort after `prefix`, so none exists.
             self.rest = Some(beginning(rest, common));
         }
         None
     }
 }
 
-/// At most `len` bytes of a text, ending between two characters.
+/// Truncates `text` to at most `len` bytes at a character boundary.
 fn beginning(text: &str, len: usize) -> &str {
     &text[..text.floor_char_boundary(len)]
 }

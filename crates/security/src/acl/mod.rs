@@ -1,11 +1,12 @@
-//! Permissions, as Kafka's `StandardAuthorizer` gives them.
+//! ACL authorization, compatible with Kafka's `StandardAuthorizer`.
 //!
 //! # Layout
-//! - [`codes`]: resource types, pattern types, operations, permissions
-//! - [`entry`]: one entry, and its record; `host`: the hosts that it covers
-//! - [`filter`]: the filters of DescribeAcls and DeleteAcls
-//! - `index`: entries by resource, sorted so that a check touches few of them
-//! - [`authorizer`]: the decision
+//! - [`codes`]: resource types, pattern types, operations and permissions
+//! - [`entry`]: one ACL and its metadata record
+//! - `host`: host matching
+//! - [`filter`]: filters for DescribeAcls and DeleteAcls
+//! - `index`: fast lookup of ACLs by resource
+//! - [`authorizer`]: the authorization decision
 
 pub mod authorizer;
 pub mod codes;
@@ -26,8 +27,8 @@ pub use host::is_network;
 /// The only resource of type [`ResourceType::Cluster`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// A resource name or host that stands for all.
+/// The wildcard resource name or host.
 pub const WILDCARD: &str = "*";
 
-/// The principal that stands for all, those without authentication too.
+/// The wildcard principal, which also matches unauthenticated clients.
 pub const WILDCARD_PRINCIPAL: &str = "User:*";

@@ -1,4 +1,4 @@
-//! The authorizer against an evaluation that looks at every entry, and Kafka's rules one by one.
+//! Compares the authorizer with a naive linear scan, and tests each of Kafka's rules.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -42,7 +42,7 @@ fn caller(principal: &str) -> Caller<'_> {
     Caller { principal, address: IpAddr::from([10, 0, 0, 1]) }
 }
 
-/// Kafka's rules, read off its documentation.
+/// Implements Kafka's rules directly from its documentation.
 fn naive(
     acls: &[Acl],
     caller: Caller<'_>,

@@ -1,4 +1,4 @@
-//! Elements of DER, read without copies.
+//! A zero-copy DER reader.
 
 pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
@@ -8,12 +8,12 @@ pub(crate) const OBJECT_ID: u8 = 0x06;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
 
-/// The tag `[number]` of a constructed element.
+/// Returns the tag `[number]` of a constructed context-specific element.
 pub(crate) const fn context(number: u8) -> u8 {
     0xa0 | number
 }
 
-/// One element.
+/// A DER element.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Element<'a> {
     pub(crate) tag: u8,
@@ -22,22 +22,22 @@ pub(crate) struct Element<'a> {
     pub(crate) whole: &'a [u8],
 }
 
-/// The elements that follow each other in some bytes. It ends at the first malformed one.
+/// An iterator over consecutive elements. It stops at the first malformed element.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Elements<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Elements<'a> {
-    /// The next element, if it has that tag.
+    /// Consumes the next element and returns its content if it has this tag.
     pub(crate) fn expect(&mut self, tag: u8) -> Option<&'a [u8]> {
         self.next().filter(|element| element.tag == tag).map(|element| element.content)
     }
 
-    /// The next element, if it has that tag; otherwise it stays.
+    /// Consumes the next element only if it has this tag.
     pub(crate) fn optional(&mut self, tag: u8) -> Option<&'a [u8]> {
         (self.0.first() == Some(&tag)).then(|| self.expect(tag)).flatten()
     }
 
-    /// A positive number of the next element.
+    /// Reads the next element as a non-negative integer.
     pub(crate) fn number(&mut self) -> Option<u32> {
         let content = self.expect(INTEGER)?;
         let digits = content.strip_prefix(&[0]).unwrap_or(content);
@@ -46,7 +46,7 @@ impl<'a> Elements<'a> {
     }
 }
 
-/// The elements of the only element in some bytes, which has that tag.
+/// Returns the children of the outer element in `bytes`, which must have this tag.
 pub(crate) fn within(bytes: &[u8], tag: u8) -> Option<Elements<'_>> {
     Elements(bytes).expect(tag).map(Elements)
 }
@@ -60,7 +60,8 @@ impl<'a> Iterator for Elements<'a> {
             (usize::from(first), rest)
         } else {
             let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-            // No length at all (0x80) is BER, and lengths over four bytes are nonsense.
+            // Indefinite length (0x80) is valid only in BER, and a length field of more than four
+            // bytes is implausible.
             if digits.is_empty() || digits.len() > 4 {
                 return None;
             }
@@ -73,7 +74,7 @@ impl<'a> Iterator for Elements<'a> {
     }
 }
 
-/// Writes an element.
+/// Encodes an element.
 pub(crate) fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
     let digits = content.len().to_be_bytes();
     let zeros = digits.iter().take_while(|digit| **digit == 0).count();
@@ -89,7 +90,7 @@ pub(crate) fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
     element
 }
 
-/// An object identifier in dots.
+/// Formats an object identifier in dotted notation.
 pub(crate) fn dotted(object_id: &[u8]) -> String {
     let mut numbers = Vec::new();
     let mut number = 0_u64;
@@ -97,7 +98,7 @@ pub(crate) fn dotted(object_id: &[u8]) -> String {
         number = number << 7 | u64::from(byte & 0x7f);
         if byte & 0x80 == 0 {
             if numbers.is_empty() {
-                // The first two numbers share one: the first is 0, 1 or 2.
+                // The first two arcs are encoded as one number, and the first arc is 0, 1 or 2.
                 let first = (number / 40).min(2);
                 numbers.push(first);
                 number -= 40 * first;

@@ -1,4 +1,4 @@
-//! The fields of a certificate that decide whether it is valid, borrowed from its DER.
+//! The certificate fields needed for validation, borrowed from the DER encoding.
 
 use ottla_java::calendar::days;
 
@@ -10,23 +10,23 @@ use super::der::{
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
-/// Extensions, by the last number of 2.5.29.….
+/// Extensions, identified by the last arc of OID 2.5.29.x.
 const KEY_USAGE: u8 = 15;
 const ALTERNATIVE_NAMES: u8 = 17;
 const BASIC_CONSTRAINTS: u8 = 19;
 const NAME_CONSTRAINTS: u8 = 30;
 const EXTENDED_KEY_USAGE: u8 = 37;
 
-/// Bits of the extension KeyUsage.
+/// Bits of the KeyUsage extension.
 const SIGNS_DATA: u8 = 0x80;
 const SIGNS_CERTIFICATES: u8 = 0x04;
 
-/// Purposes of the extension ExtendedKeyUsage, by the last number of 1.3.6.1.5.5.7.3.….
+/// OID prefix of the ExtendedKeyUsage purposes: 1.3.6.1.5.5.7.3.
 const PURPOSES: [u8; 7] = [0x2b, 6, 1, 5, 5, 7, 3];
 /// 2.5.29.37.0
 const ANY_PURPOSE: [u8; 4] = [0x55, 0x1d, 0x25, 0];
 
-/// The purpose for which a peer shows its certificate.
+/// The role in which a peer presents its certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Server = 1,
@@ -36,18 +36,18 @@ pub enum Purpose {
 /// The fields of one certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct Details<'a> {
-    /// 1 or 3, seldom 2.
+    /// X.509 version: 1 or 3, rarely 2.
     pub version: u32,
     /// The part that the issuer has signed.
     pub signed: &'a [u8],
-    /// The algorithm of the signature, without the header of its sequence.
+    /// The signature algorithm, without its SEQUENCE header.
     pub algorithm: &'a [u8],
     pub signature: &'a [u8],
     /// Issuer, subject and public key, each with its header.
     pub issuer: &'a [u8],
     pub subject: &'a [u8],
     pub public_key: &'a [u8],
-    /// First and last second of its validity, since the Unix epoch.
+    /// Start and end of the validity period, inclusive, in seconds since the Unix epoch.
     pub not_before_s: i64,
     pub not_after_s: i64,
     extensions: Elements<'a>,
@@ -60,7 +60,7 @@ struct Extension<'a> {
 }
 
 impl<'a> Details<'a> {
-    /// Reads a certificate; `None` if the bytes are something else. Its signature is not verified.
+    /// Parses a certificate without verifying its signature. Returns `None` if it is malformed.
     #[must_use]
     pub fn read(der: &'a [u8]) -> Option<Self> {
         let mut certificate = within(der, SEQUENCE)?;
@@ -73,7 +73,7 @@ impl<'a> Details<'a> {
             None => 1,
         };
         fields.expect(INTEGER)?;
-        // The algorithm again, so that it is signed too.
+        // The algorithm is repeated here so that the signature covers it.
         fields.expect(SEQUENCE).filter(|same| *same == algorithm)?;
         let mut sequence = || fields.next().filter(|field| field.tag == SEQUENCE);
         let (issuer, validity) = (sequence()?, sequence()?);
@@ -112,7 +112,8 @@ impl<'a> Details<'a> {
         found.map(|extension| extension.value)
     }
 
-    /// The most authorities that may stand between this one and a peer's certificate; `None` if it is no authority's.
+    /// Returns the maximum number of intermediate CAs between this certificate and a peer's
+    /// certificate, or `None` if this is not a CA certificate.
     #[must_use]
     pub fn authorities_below_max(&self) -> Option<u32> {
         let mut constraints = within(self.extension(BASIC_CONSTRAINTS)?, SEQUENCE)?;
@@ -120,7 +121,7 @@ impl<'a> Details<'a> {
         Some(constraints.number().unwrap_or(u32::MAX))
     }
 
-    /// True if its key may sign certificates by the extension KeyUsage.
+    /// Returns whether the KeyUsage extension allows signing certificates.
     #[must_use]
     pub fn signs_certificates(&self) -> bool {
         self.has_usage(SIGNS_CERTIFICATES)
@@ -132,7 +133,7 @@ impl<'a> Details<'a> {
         bits.is_some_and(|bits| bits & bit != 0)
     }
 
-    /// True if a peer may show it for that purpose, as Java has it.
+    /// Returns whether the certificate may be used for `purpose`, following Java's rules.
     #[must_use]
     pub fn is_meant_for(&self, purpose: Purpose) -> bool {
         let purposes =
@@ -146,7 +147,8 @@ impl<'a> Details<'a> {
         is_allowed && self.has_usage(SIGNS_DATA)
     }
 
-    /// True unless it has demands on a chain that this type does not tell, such as constraints of names.
+    /// Returns false if the certificate has requirements that this type does not expose: name
+    /// constraints or an unknown critical extension.
     #[must_use]
     pub fn is_understood(&self) -> bool {
         let known = [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, EXTENDED_KEY_USAGE];
@@ -157,14 +159,15 @@ impl<'a> Details<'a> {
         })
     }
 
-    /// Alternative names, each an element with the tag of its kind.
+    /// Returns the subject alternative names. Each element's tag gives the name type.
     pub(super) fn alternative_names(&self) -> impl Iterator<Item = Element<'a>> + use<'a> {
         let names = self.extension(ALTERNATIVE_NAMES).and_then(|names| within(names, SEQUENCE));
         names.into_iter().flatten()
     }
 }
 
-/// A time of a certificate, in seconds since the Unix epoch. All are in UTC, with seconds.
+/// Parses a certificate time into seconds since the Unix epoch. Certificate times are always UTC
+/// and include seconds.
 fn seconds(time: Element<'_>) -> Option<i64> {
     let digits = std::str::from_utf8(time.content).ok()?.strip_suffix('Z')?;
     if !digits.bytes().all(|digit| digit.is_ascii_digit()) {

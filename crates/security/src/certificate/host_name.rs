@@ -1,25 +1,26 @@
-//! Host names in certificates, by the rules of Java's clients.
+//! Host name verification, following the rules of Java clients.
 
 use core::net::IpAddr;
 
 use super::details::Details;
 use super::name;
 
-/// Kinds of alternative names.
+/// Tags of subject alternative name types.
 const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
 
-/// A certificate of another host, in Java's words.
+/// A host name mismatch, with Java's error message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct WrongHost(String);
 
 impl Details<'_> {
-    /// Checks that it is the certificate of `host`, a name or an address. Where it has no alternative DNS names, the
-    /// common name of its subject counts.
+    /// Checks that the certificate is valid for `host`, which is a name or an IP address. If the
+    /// certificate has no DNS alternative names, a name is matched against the subject's common
+    /// name.
     ///
     /// # Errors
-    /// It belongs to another host.
+    /// Fails if the certificate does not match the host.
     pub fn check_host(&self, host: &str) -> Result<(), WrongHost> {
         match host.parse() {
             Ok(address) => self.check_address(address),
@@ -60,7 +61,8 @@ impl Details<'_> {
     }
 }
 
-/// An asterisk stands for letters of the first label, and has a domain behind it.
+/// Matches a host name. An asterisk matches only within the first label, and must be followed by a
+/// domain.
 fn matches(pattern: &str, host: &str) -> bool {
     let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
     let Some((before, after)) = pattern.split_once('*') else { return pattern == host };

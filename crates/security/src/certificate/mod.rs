@@ -1,11 +1,12 @@
-//! Certificates in DER: their names, and the principals that they give.
+//! X.509 certificates: their names, and the principals derived from those names.
 //!
 //! # Layout
-//! - `der`: elements of DER
-//! - [`x509`]: issuer, subject and alternative names of a certificate
-//! - [`details`]: all that decides whether a certificate is valid; [`host_name`]: whether it is a certain host's
-//! - [`name`]: distinguished names as text
-//! - [`principal_rules`]: principals by `ssl.principal.mapping.rules`
+//! - `der`: the DER reader
+//! - [`x509`]: issuer, subject and alternative names
+//! - [`details`]: the fields needed for validation
+//! - [`host_name`]: host name verification
+//! - [`name`]: formatting of distinguished names
+//! - [`principal_rules`]: `ssl.principal.mapping.rules`
 
 pub(crate) mod der;
 pub mod details;

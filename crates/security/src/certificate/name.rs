@@ -1,4 +1,4 @@
-//! Distinguished names as text, in the form of RFC 2253 that Java prints.
+//! Formats distinguished names according to RFC 2253, as Java does.
 
 use super::der::{Element, Elements, OBJECT_ID, SEQUENCE, dotted, within};
 
@@ -9,14 +9,14 @@ const IA5_STRING: u8 = 0x16;
 const UNIVERSAL_STRING: u8 = 0x1c;
 const BMP_STRING: u8 = 0x1e;
 
-/// The text of a name in DER: its last part first, with commas between.
+/// Formats a DER-encoded name as comma-separated components in reverse order.
 pub(super) fn text(name: &[u8]) -> String {
     let mut parts: Vec<String> = within(name, SEQUENCE).into_iter().flatten().map(part).collect();
     parts.reverse();
     parts.join(",")
 }
 
-/// The common name, of several the last.
+/// Returns the last common name.
 pub(super) fn common_name(name: &[u8]) -> Option<String> {
     const COMMON_NAME: [u8; 3] = [0x55, 4, 3];
     let attributes = within(name, SEQUENCE)?.flat_map(|part| Elements(part.content));
@@ -28,7 +28,7 @@ pub(super) fn common_name(name: &[u8]) -> Option<String> {
     values.last()
 }
 
-/// A part has one attribute, seldom several.
+/// Formats a relative distinguished name, which usually has a single attribute.
 fn part(part: Element<'_>) -> String {
     let attributes = Elements(part.content).filter_map(|attribute| {
         let mut fields = Elements(attribute.content);
@@ -42,7 +42,7 @@ fn part(part: Element<'_>) -> String {
     attributes.collect::<Vec<_>>().join("+")
 }
 
-/// The attributes that RFC 2253 has a keyword for.
+/// Returns an attribute's RFC 2253 keyword, if it has one.
 fn keyword(object_id: &str) -> Option<&'static str> {
     Some(match object_id {
         "2.5.4.3" => "CN",

@@ -1,22 +1,23 @@
-//! `ssl.principal.mapping.rules`: from the name in a certificate to the name of a principal.
+//! `ssl.principal.mapping.rules`, which maps a certificate's distinguished name to a principal
+//! name.
 
 use fancy_regex::{Captures, Regex};
 
-/// Rules of which the first that matches counts.
+/// A list of mapping rules. The first matching rule applies.
 #[derive(Clone, Debug)]
 pub struct PrincipalRules(Vec<Rule>);
 
 #[derive(Clone, Debug)]
 enum Rule {
-    /// `DEFAULT`: the name as it is.
+    /// `DEFAULT`: the unchanged name.
     Whole,
-    /// `RULE:pattern/replacement/` with `L` or `U`
+    /// `RULE:pattern/replacement/`, optionally followed by `L` or `U`.
     Replace(Box<Replacement>),
 }
 
 #[derive(Clone, Debug)]
 struct Replacement {
-    /// The pattern for all of a name.
+    /// The pattern, anchored to match the entire name.
     whole: Regex,
     pattern: Regex,
     text: String,
@@ -30,14 +31,14 @@ enum Letters {
     Upper,
 }
 
-/// A mistake in the rules, or a name that none of them matches.
+/// An invalid rule, or a name that no rule matches.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RulesError {
     #[error("Invalid rule: `{rule}`, unmatched substring: `{rest}`")]
     Invalid { rule: String, rest: String },
     #[error("Invalid rule: `{rule}`: {detail}")]
     Pattern { rule: String, detail: String },
-    /// The connection is closed.
+    /// No rule matches the name, so the connection is closed.
     #[error("No rules apply to {0}")]
     NoMatch(String),
 }
@@ -49,10 +50,10 @@ impl Default for PrincipalRules {
 }
 
 impl PrincipalRules {
-    /// Reads rules with commas between.
+    /// Parses comma-separated rules.
     ///
     /// # Errors
-    /// A rule has another form, or its pattern is no regular expression.
+    /// Fails if a rule is malformed or its pattern is not a valid regular expression.
     pub fn parse(text: &str) -> Result<Self, RulesError> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
@@ -83,17 +84,17 @@ impl PrincipalRules {
         Ok(Self(rules))
     }
 
-    /// The name that the first matching rule gives.
+    /// Applies the first matching rule.
     ///
     /// # Errors
-    /// None matches.
+    /// Fails if no rule matches.
     pub fn apply(&self, distinguished_name: &str) -> Result<String, RulesError> {
         let found = self.0.iter().find_map(|rule| rule.apply(distinguished_name));
         found.ok_or_else(|| RulesError::NoMatch(distinguished_name.to_owned()))
     }
 }
 
-/// The text before a slash that no backslash escapes, and the text after it.
+/// Splits `text` at the first unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     for (position, letter) in text.char_indices() {
@@ -130,7 +131,7 @@ impl Rule {
     fn apply(&self, name: &str) -> Option<String> {
         let Self::Replace(replacement) = self else { return Some(name.to_owned()) };
         let Replacement { whole, pattern, text, letters } = &**replacement;
-        // A pattern that needs too many steps does not match.
+        // A pattern that exceeds the backtracking limit does not match.
         if !whole.is_match(name).ok()? {
             return None;
         }
@@ -143,7 +144,8 @@ impl Rule {
     }
 }
 
-/// Replaces each place that a pattern finds, as Java does: behind a match there may be an empty one.
+/// Replaces every match like Java's `replaceAll`, which allows an empty match directly after
+/// another match.
 fn replace_all(pattern: &Regex, name: &str, replacement: &str) -> Option<String> {
     let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
     while from <= name.len()
@@ -160,8 +162,8 @@ fn replace_all(pattern: &Regex, name: &str, replacement: &str) -> Option<String>
     Some(replaced)
 }
 
-/// Puts groups in place of `$1`. The number ends where no such group would be left; `$4` without a fourth group
-/// stays as it is.
+/// Expands group references such as `$1`. A reference uses as many digits as form an existing group
+/// number. If there is no fourth group, `$4` is kept literally.
 fn expand(replacement: &str, groups: &Captures<'_, str>) -> String {
     let mut expanded = String::new();
     let mut letters = replacement.chars();
@@ -205,7 +207,8 @@ mod tests {
             ("RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/U", "DUKE"),
             ("DEFAULT", NAME),
             ("RULE:^CN=nobody.*$/$1/, RULE:^.*$/x/ , DEFAULT", "x"),
-            // As Java's replaceAll: the end is a match as well, and a lazy pattern leaves the rest where it is.
+            // As in Java's `replaceAll`, the empty string at the end also matches, and a lazy
+            // pattern leaves the rest unchanged.
             ("RULE:.*/x/", "xx"),
             ("RULE:CN=(.*?),OU=.*?/$1/", "DukeServiceUsers,O=Org,C=US"),
             ("RULE:CN=Duke/x/,DEFAULT", NAME),

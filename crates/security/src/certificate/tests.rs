@@ -1,4 +1,4 @@
-//! Names of certificates, beside those that Java prints.
+//! Compares certificate names with Java's output.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -59,7 +59,7 @@ fn hosts_are_found_among_alternative_names() {
         assert_eq!(check(&chain[0], host), Ok(()), "{host}");
     }
     let cases = [
-        // The common name does not count beside alternative ones.
+        // The common name is ignored if there are alternative names.
         (0, "broker", "No subject alternative DNS name matching broker found."),
         (0, "127.0.0.2", "No subject alternative names matching IP address 127.0.0.2 found"),
         (1, "127.0.0.1", "No subject alternative names present"),

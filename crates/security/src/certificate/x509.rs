@@ -1,14 +1,14 @@
-//! A certificate, and the few of its fields that servers need outside of TLS.
+//! A certificate, with the few fields that servers need outside of TLS.
 
 use std::fmt;
 
 use super::der::{BOOLEAN, Elements, OBJECT_ID, OCTET_STRING, SEQUENCE, context, within};
 use super::name;
 
-/// Object identifier of the extension with alternative names, 2.5.29.17.
+/// OID of the subject alternative name extension, 2.5.29.17.
 const ALTERNATIVE_NAMES: [u8; 3] = [0x55, 0x1d, 0x11];
 
-/// A certificate in DER.
+/// A DER-encoded certificate.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificate {
     der: Vec<u8>,
@@ -17,46 +17,46 @@ pub struct Certificate {
     alternative_names: Vec<Vec<u8>>,
 }
 
-/// Bytes that are no certificate.
+/// The error for bytes that are not a valid certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not an X.509 certificate")]
 pub struct NotACertificate;
 
 impl Certificate {
-    /// Reads a certificate. Its signature is not verified.
+    /// Parses a certificate without verifying its signature.
     ///
     /// # Errors
-    /// The bytes are something else.
+    /// Fails if the bytes are not an X.509 certificate.
     pub fn from_der(der: Vec<u8>) -> Result<Self, NotACertificate> {
         let (issuer, subject, alternative_names) = fields(&der).ok_or(NotACertificate)?;
         Ok(Self { issuer, subject, alternative_names, der })
     }
 
-    /// The bytes, as TLS sends them.
+    /// Returns the DER encoding, as sent in TLS.
     #[must_use]
     pub fn der(&self) -> &[u8] {
         &self.der
     }
 
-    /// The subject as Java prints it: `CN=Alice,OU=ServiceUsers,O=Ottla,C=DE`.
+    /// Returns the subject as Java prints it: `CN=Alice,OU=ServiceUsers,O=Ottla,C=DE`.
     #[must_use]
     pub fn subject(&self) -> String {
         name::text(&self.subject)
     }
 
-    /// True if `self` was issued under the subject of `other`, as far as names tell.
+    /// Returns whether the issuer equals the subject of `other`. The signature is not checked.
     #[must_use]
     pub fn is_issued_by(&self, other: &Self) -> bool {
         self.issuer == other.subject
     }
 
-    /// True if it names itself as its issuer.
+    /// Returns whether the issuer equals the subject.
     #[must_use]
     pub fn is_self_issued(&self) -> bool {
         self.issuer == self.subject
     }
 
-    /// True if it has all alternative names of `other`.
+    /// Returns whether this certificate has all the alternative names of `other`.
     #[must_use]
     pub fn has_names_of(&self, other: &Self) -> bool {
         other.alternative_names.iter().all(|name| self.alternative_names.contains(name))
@@ -71,10 +71,10 @@ impl fmt::Debug for Certificate {
 
 type Fields = (Vec<u8>, Vec<u8>, Vec<Vec<u8>>);
 
-/// Issuer, subject and alternative names.
+/// Extracts the issuer, subject and alternative names.
 fn fields(der: &[u8]) -> Option<Fields> {
     let mut fields = Elements(within(der, SEQUENCE)?.expect(SEQUENCE)?);
-    // Version 1 has no version.
+    // Version 1 certificates omit the version field.
     fields.optional(context(0));
     let _serial_number = fields.next()?;
     let _algorithm = fields.expect(SEQUENCE)?;

@@ -1,4 +1,4 @@
-//! The login modules that count for a listener and a mechanism, or for a client.
+//! Selects the login modules for a listener and mechanism, or for a client.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,21 @@ use super::module::{JaasError, LoginModule, is_flag};
 use super::tokens::{Token, Tokens};
 use crate::sasl::Mechanism;
 
-/// Key of a client's module, and the end of the keys of a server's.
+/// The client's setting, and the suffix of the server's settings.
 const CONFIG: &str = "sasl.jaas.config";
 
-/// A file that `java.security.auth.login.config` names: `NAME { MODULE; MODULE; };` for each context.
+/// A JAAS file as named by `java.security.auth.login.config`, with `NAME { MODULE; MODULE; };` for
+/// each context.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoginFile {
     contexts: BTreeMap<String, Vec<LoginModule>>,
 }
 
 impl LoginFile {
-    /// Reads the text of a file.
+    /// Parses the contents of a JAAS file.
     ///
     /// # Errors
-    /// The text has another format; the error has Java's words and names the line.
+    /// Fails on a syntax error, with Java's message and the line number.
     pub fn parse(text: &str) -> Result<Self, JaasError> {
         let mut tokens = Tokens::new(text);
         let mut contexts = BTreeMap::new();
@@ -49,7 +50,7 @@ impl LoginFile {
         Ok(Self { contexts })
     }
 
-    /// The modules of a context; none if the file lacks it.
+    /// Returns a context's modules, or an empty slice if the context is absent.
     #[must_use]
     pub fn modules(&self, context: &str) -> &[LoginModule] {
         self.contexts.get(context).map_or(&[], Vec::as_slice)
@@ -86,13 +87,14 @@ fn mistake(tokens: &Tokens<'_>, expected: &str) -> JaasError {
     JaasError::new(format!("Configuration Error:\n\tLine {}: {expected}", tokens.line))
 }
 
-/// The modules of a server's listener. `value_of` looks up keys of the server's configuration.
+/// Returns the login modules of a listener. `value_of` looks up server settings.
 ///
-/// The first that exists counts: `listener.name.LISTENER.MECHANISM.sasl.jaas.config`, `MECHANISM.sasl.jaas.config`,
-/// the context `LISTENER.KafkaServer` of the file, its context `KafkaServer`.
+/// The order of precedence is `listener.name.LISTENER.MECHANISM.sasl.jaas.config`,
+/// `MECHANISM.sasl.jaas.config`, the file's `LISTENER.KafkaServer` context, and the file's
+/// `KafkaServer` context.
 ///
 /// # Errors
-/// There is none, or it has another format.
+/// Fails if the configuration is missing or malformed.
 pub fn server_modules(
     listener: &str,
     mechanism: Mechanism,
@@ -116,10 +118,11 @@ pub fn server_modules(
     })
 }
 
-/// The modules of a client: `sasl.jaas.config`, or the context `KafkaClient` of the file.
+/// Returns a client's login modules, from `sasl.jaas.config` or else the file's `KafkaClient`
+/// context.
 ///
 /// # Errors
-/// There is none, or it has another format.
+/// Fails if the configuration is missing or malformed.
 pub fn client_modules(
     value: Option<&str>,
     file: Option<&LoginFile>,

@@ -1,10 +1,10 @@
-//! JAAS configurations: the login modules of `sasl.jaas.config`, and of files that
-//! `java.security.auth.login.config` names.
+//! JAAS configuration, from `sasl.jaas.config` or from the file named by
+//! `java.security.auth.login.config`.
 //!
 //! # Layout
-//! - `tokens`: words, quoted texts and signs, as Java's `StreamTokenizer` splits them
-//! - [`module`]: login modules with their options
-//! - [`context`]: the module that counts for a listener and a mechanism, or for a client
+//! - `tokens`: a tokenizer that matches Java's `StreamTokenizer`
+//! - [`module`]: login modules and their options
+//! - [`context`]: selects the modules for a listener and mechanism, or for a client
 
 pub mod context;
 pub mod module;

@@ -13,7 +13,7 @@ pub struct LoginModule {
     pub options: BTreeMap<String, String>,
 }
 
-/// A mistake in a JAAS configuration, in the words of Kafka or, for files, of Java.
+/// A JAAS configuration error, with Kafka's message or, for files, Java's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct JaasError(pub String);
@@ -24,7 +24,7 @@ impl JaasError {
     }
 }
 
-/// Most options are secrets, so a log shows their names alone.
+/// Prints only option names, because most values are secrets.
 impl fmt::Debug for LoginModule {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} {:?}", self.class, self.options.keys())
@@ -32,10 +32,10 @@ impl fmt::Debug for LoginModule {
 }
 
 impl LoginModule {
-    /// Reads the value of `sasl.jaas.config`, which has one module.
+    /// Parses the value of `sasl.jaas.config`.
     ///
     /// # Errors
-    /// The value has another format, no module or several.
+    /// Fails if the value is malformed or does not contain exactly one module.
     pub fn parse(value: &str) -> Result<Self, JaasError> {
         let mut modules = parse_modules(value)?;
         match modules.pop() {
@@ -48,7 +48,7 @@ impl LoginModule {
         }
     }
 
-    /// Refuses the module that Kafka refuses by default, since it reaches out to other hosts.
+    /// Rejects the modules that Kafka disallows by default because they connect to other hosts.
     pub(super) fn checked(self) -> Result<Self, JaasError> {
         const FORBIDDEN: [&str; 2] = [
             "com.sun.security.auth.module.JndiLoginModule",
@@ -63,7 +63,7 @@ impl LoginModule {
         Ok(self)
     }
 
-    /// The value of an option.
+    /// Returns an option's value, or `None` if it is unset.
     #[must_use]
     pub fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(String::as_str)

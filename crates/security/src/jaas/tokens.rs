@@ -1,6 +1,7 @@
-//! Words, quoted texts and signs, as Java's `StreamTokenizer` splits them.
+//! A tokenizer that splits words, quoted strings and punctuation like Java's `StreamTokenizer`.
 //!
-//! Its surprises are part of the format: a number is no word, a slash outside of quotes begins a comment.
+//! Its quirks are part of the format: a number is not a word, and an unquoted slash starts a
+//! comment.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -8,9 +9,9 @@ use std::str::Chars;
 /// A token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token {
-    /// A word or a quoted text.
+    /// A word or a quoted string.
     Text(String),
-    /// A number, which no part of the format takes.
+    /// A number, which is not valid anywhere in the grammar.
     Number,
     Sign(char),
 }
@@ -28,7 +29,7 @@ impl Token {
 #[derive(Debug)]
 pub(super) struct Tokens<'a> {
     rest: Peekable<Chars<'a>>,
-    /// The line of the next character, from 1.
+    /// The 1-based line number of the next character.
     pub(super) line: usize,
 }
 
@@ -49,7 +50,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Skips a comment, whose first slash was read.
+    /// Skips a comment whose first slash has been consumed.
     fn skip_comment(&mut self) {
         if self.rest.peek() != Some(&'*') {
             return self.skip_line();
@@ -72,7 +73,7 @@ impl<'a> Tokens<'a> {
         word
     }
 
-    /// A quoted text ends at its quote or with the line.
+    /// Reads a quoted string, which ends at the closing quote or at the end of the line.
     fn quoted(&mut self, quote: char) -> String {
         let mut text = String::new();
         while let Some(next) = self.rest.next_if(|next| !matches!(next, '\n' | '\r')) {
@@ -100,7 +101,8 @@ impl<'a> Tokens<'a> {
         })
     }
 
-    /// Up to three digits, the third only after a first one below 4.
+    /// Reads an octal escape of up to three digits. A third digit is allowed only if the first is
+    /// less than 4.
     fn octal(&mut self, first: char) -> char {
         let mut value = first.to_digit(8).unwrap_or(0);
         let more = if first <= '3' { 2 } else { 1 };
@@ -111,7 +113,7 @@ impl<'a> Tokens<'a> {
         char::from_u32(value).unwrap_or(char::REPLACEMENT_CHARACTER)
     }
 
-    /// A token that begins like a number: a sign, or digits and dots.
+    /// Reads a token that starts like a number: either a lone minus sign, or digits and dots.
     fn number(&mut self, first: char) -> Token {
         if first == '-'
             && !self.rest.peek().is_some_and(|next| *next == '.' || next.is_ascii_digit())

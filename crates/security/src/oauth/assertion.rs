@@ -1,4 +1,5 @@
-//! Assertions: tokens that a client signs itself, so that an issuer knows it without a secret (RFC 7523).
+//! JWT assertions (RFC 7523): tokens that a client signs to authenticate to an issuer without a
+//! shared secret.
 
 #[cfg(feature = "ring")]
 mod signing;
@@ -13,39 +14,39 @@ const KEY_FILE: &str = "sasl.oauthbearer.assertion.private.key.file";
 const PASSPHRASE: &str = "sasl.oauthbearer.assertion.private.key.passphrase";
 const ISSUER: &str = "sasl.oauthbearer.assertion.claim.iss";
 
-/// Claims with a key of their own.
+/// Claims that have a dedicated setting.
 const CLAIMS: [(&str, &str); 3] = [
     ("aud", "sasl.oauthbearer.assertion.claim.aud"),
     ("iss", ISSUER),
     ("sub", "sasl.oauthbearer.assertion.claim.sub"),
 ];
 
-/// The way to an assertion.
+/// Where an assertion comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AssertionSource {
-    /// The file at this path has one.
+    /// The assertion is read from the file at this path.
     File(String),
-    /// One is signed for each request.
+    /// A new assertion is signed for each request.
     Signed(AssertionSigner),
 }
 
-/// Settings of assertions that are signed here.
+/// Settings for signing assertions locally.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AssertionSigner {
     is_elliptic: bool,
-    /// Path of the private key, PKCS 8 in PEM.
+    /// Path of the private key, in PEM-encoded PKCS #8 format.
     pub key_file: String,
     passphrase: Option<String>,
-    /// Path of further headers and claims in JSON: `{"header": {…}, "payload": {…}}`.
+    /// Path of a JSON file with additional headers and claims: `{"header": {…}, "payload": {…}}`.
     pub template_file: Option<String>,
     claims: Vec<(&'static str, String)>,
     life_s: i64,
-    /// Seconds by which the assertion is valid before it is made, for clocks that differ.
+    /// Seconds by which `nbf` is backdated to allow for clock skew.
     early_s: i64,
     has_id: bool,
 }
 
-/// The passphrase stays out of logs.
+/// Omits the passphrase.
 impl fmt::Debug for AssertionSigner {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -57,15 +58,15 @@ impl fmt::Debug for AssertionSigner {
 }
 
 impl AssertionSource {
-    /// Returns true if an assertion is to take the place of a client's secret.
+    /// Returns whether an assertion is configured instead of a client secret.
     pub(super) fn is_configured(value_of: &dyn Fn(&str) -> Option<String>) -> bool {
         [FILE, ISSUER].iter().any(|key| value_of(key).is_some())
     }
 
-    /// Reads the keys `sasl.oauthbearer.assertion.…`.
+    /// Reads the `sasl.oauthbearer.assertion.*` settings.
     ///
     /// # Errors
-    /// A value is wrong, or no private key is named.
+    /// Fails if a value is invalid or no private key is configured.
     pub(super) fn new(value_of: &dyn Fn(&str) -> Option<String>) -> Result<Self, JaasError> {
         let value_of = |key: &str| {
             let value = value_of(key).map(|value| value.trim().to_owned());

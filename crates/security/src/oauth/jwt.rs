@@ -1,4 +1,4 @@
-//! The three parts of a token, and its claims.
+//! JSON Web Token parsing and claims.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use base64::alphabet::URL_SAFE;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use serde_json::{Map, Value};
 
-/// Parts of tokens have no padding; Java takes some that have.
+/// JWT parts are unpadded, but Java also accepts padding.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &URL_SAFE,
     GeneralPurposeConfig::new()
@@ -21,20 +21,20 @@ pub struct Token {
     /// Name of the principal.
     pub subject: String,
     pub scopes: BTreeSet<String>,
-    /// End of its life, in milliseconds since the Unix epoch.
+    /// Expiration time in milliseconds since the Unix epoch.
     pub expires_at_ms: i64,
 }
 
-/// A refused token. The text says why and holds nothing of its signature.
+/// The reason why a token was rejected. The message never includes the signature.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// Wrong in itself, expired, or meant for another service.
+    /// The token is malformed, expired, or intended for another service.
     #[error("{0}")]
     Invalid(String),
-    /// Signed by a key that the set lacks. The issuer may have new keys.
+    /// The signing key is not in the key set. The issuer may have rotated its keys.
     #[error("the token is signed by a key that is not in the key set: {0}")]
     UnknownKey(String),
-    /// Without a scope that the server demands.
+    /// The token lacks a required scope.
     #[error("the token lacks a scope of {0}")]
     InsufficientScope(String),
 }
@@ -45,18 +45,19 @@ impl TokenError {
     }
 }
 
-/// Expiry of a token in milliseconds since the Unix epoch, if it has one. The token is not verified.
+/// Returns a token's expiration time in milliseconds since the Unix epoch, or `None` if it has
+/// none. The token is not verified.
 #[must_use]
 pub fn expires_at_ms(token: &str) -> Option<i64> {
     Jwt::parse(token).ok()?.claims.time_ms("exp").ok()?
 }
 
-/// A token taken apart. Nothing of it is verified.
+/// A parsed but unverified token.
 #[derive(Debug)]
 pub(super) struct Jwt<'a> {
     pub(super) header: Map<String, Value>,
     pub(super) claims: Claims,
-    /// Header and claims as they were signed.
+    /// The encoded header and claims, which the signature covers.
     pub(super) signed: &'a str,
     pub(super) signature: Vec<u8>,
 }
@@ -103,7 +104,7 @@ pub(super) fn encode(bytes: impl AsRef<[u8]>) -> String {
 }
 
 impl Claims {
-    /// A claim with a time in seconds, as milliseconds.
+    /// Returns a time claim, converted from seconds to milliseconds.
     pub(super) fn time_ms(&self, name: &str) -> Result<Option<i64>, TokenError> {
         let Some(value) = self.0.get(name).filter(|value| !value.is_null()) else {
             return Ok(None);
@@ -111,11 +112,11 @@ impl Claims {
         let seconds = value.as_f64().filter(|seconds| seconds.is_finite());
         let seconds = seconds
             .ok_or_else(|| TokenError::invalid(format!("the {name} claim is not a number")))?;
-        // Beyond 2^63 the cast gives the greatest number.
+        // The cast saturates at `i64::MAX`.
         Ok(Some((seconds * 1000.0).round() as i64))
     }
 
-    /// A claim with text that is not blank.
+    /// Returns a claim that must be a non-blank string.
     pub(super) fn text(&self, name: &str) -> Result<&str, TokenError> {
         let text = self.0.get(name).and_then(Value::as_str).map(str::trim).unwrap_or_default();
         match text {
@@ -124,7 +125,7 @@ impl Claims {
         }
     }
 
-    /// The items of a claim that is a text or a list of texts.
+    /// Returns the items of a claim that is a string or an array of strings.
     pub(super) fn list(&self, name: &str) -> Vec<&str> {
         match self.0.get(name) {
             Some(Value::String(text)) => vec![text],

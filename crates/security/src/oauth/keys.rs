@@ -1,4 +1,4 @@
-//! Key sets (RFC 7517) and the signatures that they verify.
+//! JSON Web Key Sets (RFC 7517) and signature verification.
 
 use p521::ecdsa::signature::Verifier as _;
 use ring::signature::{
@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::jwt::{Jwt, TokenError, decode};
 
-/// The curves on which signatures can be verified.
+/// The supported elliptic curves.
 const CURVES: [&str; 4] = ["P-256", "P-384", "P-521", "Ed25519"];
 
 /// The public keys of an issuer.
@@ -23,7 +23,7 @@ pub struct KeySet {
 #[derive(Clone, Debug)]
 struct Key {
     id: Option<String>,
-    /// The one algorithm that the key is for, if it names one.
+    /// The algorithm that the key is restricted to, if any.
     algorithm: Option<String>,
     material: Material,
 }
@@ -34,23 +34,23 @@ enum Material {
         modulus: Vec<u8>,
         exponent: Vec<u8>,
     },
-    /// A point on a curve, uncompressed, and the name of the curve.
+    /// A curve name and an uncompressed point.
     Curve {
         name: String,
         point: Vec<u8>,
     },
 }
 
-/// A text that is no key set.
+/// The error for a malformed key set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no JSON Web Key Set: {0}")]
+#[error("not a valid JSON Web Key Set: {0}")]
 pub struct KeySetError(String);
 
 impl KeySet {
-    /// Reads a key set. Keys of unknown types, and those for encryption, are left out.
+    /// Parses a key set, skipping encryption keys and keys of unknown types.
     ///
     /// # Errors
-    /// The text is no JSON, or has no list `keys`.
+    /// Fails if the text is not JSON or has no `keys` array.
     pub fn parse(text: &str) -> Result<Self, KeySetError> {
         let value: Value =
             serde_json::from_str(text).map_err(|error| KeySetError(error.to_string()))?;
@@ -59,19 +59,19 @@ impl KeySet {
         Ok(Self { keys: keys.iter().filter_map(Value::as_object).filter_map(Key::new).collect() })
     }
 
-    /// The number of keys that can verify signatures.
+    /// Returns the number of signature keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.keys.len()
     }
 
-    /// True without any key that can verify signatures.
+    /// Returns whether the set has no signature keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    /// The curves of the keys with which no signature can be verified.
+    /// Returns the unsupported curves that keys in the set use.
     pub fn unsupported_curves(&self) -> impl Iterator<Item = &str> {
         self.keys.iter().filter_map(|key| match &key.material {
             Material::Curve { name, .. } if !CURVES.contains(&name.as_str()) => Some(name.as_str()),
@@ -79,7 +79,8 @@ impl KeySet {
         })
     }
 
-    /// Checks the signature of a token by the key that its header names, or by each that fits.
+    /// Verifies a token's signature with the key named in its header, or else with every compatible
+    /// key.
     pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), TokenError> {
         let algorithm = jwt.header("alg").unwrap_or_default();
         let verifier = Verifier::of(algorithm).ok_or_else(|| {
@@ -134,7 +135,8 @@ impl Key {
     }
 }
 
-/// Gives a coordinate the size of its curve. Some issuers omit leading zeros, which half of all P-521 coordinates have.
+/// Pads a coordinate to its curve's size. Some issuers omit leading zeros, which half of all P-521
+/// coordinates have.
 fn coordinate(curve: &str, number: Vec<u8>) -> Vec<u8> {
     let size: usize = match curve {
         "P-256" => 32,
@@ -146,17 +148,17 @@ fn coordinate(curve: &str, number: Vec<u8>) -> Vec<u8> {
     [vec![0; size.saturating_sub(digits.len())], digits].concat()
 }
 
-/// Some issuers write numbers with a sign byte.
+/// Strips leading zeros, because some issuers add a sign byte.
 fn without_zeros(number: Vec<u8>) -> Vec<u8> {
     let start = number.iter().position(|byte| *byte != 0).unwrap_or(number.len());
     number[start..].to_vec()
 }
 
-/// The way to verify the signatures of an algorithm.
+/// The signature verifier for an algorithm.
 enum Verifier {
     Rsa(&'static RsaParameters),
     Curve(&'static str, &'static dyn VerificationAlgorithm),
-    /// ECDSA on P-521 with SHA-512, which `ring` does not have.
+    /// ECDSA on P-521 with SHA-512, which `ring` does not support.
     P521,
 }
 
@@ -177,7 +179,8 @@ impl Verifier {
         })
     }
 
-    /// `None` if the key is of another kind than the algorithm.
+    /// Returns whether the signature is valid, or `None` if the key type does not match the
+    /// algorithm.
     fn verify(&self, key: &Material, jwt: &Jwt<'_>) -> Option<bool> {
         let signed = jwt.signed.as_bytes();
         let verified = match (self, key) {

@@ -1,4 +1,4 @@
-//! The client's message: a token and extensions, between bytes of the value 1.
+//! The OAUTHBEARER client message: a token and extensions, separated by 0x01 bytes.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(crate) struct ClientMessage {
 }
 
 impl ClientMessage {
-    /// Reads a message; the error is a reason for the log.
+    /// Parses a message. The error is meant for the log.
     pub(crate) fn parse(message: &[u8]) -> Result<Self, &'static str> {
         const MALFORMED: &str = "Invalid OAUTHBEARER client first message";
         let text = std::str::from_utf8(message).map_err(|_| MALFORMED)?;
@@ -46,7 +46,7 @@ impl ClientMessage {
         Ok(Self { token: token.trim_start().to_owned(), authorization_id, extensions })
     }
 
-    /// The message as bytes; its extensions are valid.
+    /// Encodes the message. The extensions must already be validated.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let extensions = self.extensions.iter();
         let extensions: String =
@@ -56,7 +56,7 @@ impl ClientMessage {
     }
 }
 
-/// Refuses extensions that a message can't carry.
+/// Rejects an extension that cannot be encoded in a message.
 pub(crate) fn validate_extension(name: &str, value: &str) -> Result<(), String> {
     if !is_name(name) || name == "auth" {
         return Err(format!("Extension name {name} is invalid"));

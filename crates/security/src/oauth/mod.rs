@@ -1,12 +1,14 @@
-//! OAUTHBEARER (RFC 7628): tokens instead of passwords.
+//! The OAUTHBEARER mechanism (RFC 7628), which authenticates with tokens instead of passwords.
 //!
 //! # Layout
-//! - `jwt`: the three parts of a token, and its claims
-//! - [`keys`]: key sets, and signatures
-//! - [`validator`]: signed tokens; [`unsecured`]: tokens without a signature, for tests and development
-//! - `message`: the client's message; `server`: a server's side of a login
-//! - [`retrieve`]: the client's way to a token: a file, or a request to its issuer; `assertion`: a signature in place of
-//!   a secret
+//! - `jwt`: token parsing and claims
+//! - [`keys`]: key sets and signatures
+//! - [`validator`]: validation of signed tokens
+//! - [`unsecured`]: unsigned tokens for tests and development
+//! - `message`: the client message
+//! - `server`: the server side of the exchange
+//! - [`retrieve`]: obtaining a token from a file or an issuer
+//! - `assertion`: signed assertions that replace a client secret
 
 mod assertion;
 mod jwt;

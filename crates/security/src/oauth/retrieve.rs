@@ -1,4 +1,5 @@
-//! The client's way to a token: a file, or a request (RFC 6749, RFC 7523) that the caller sends.
+//! Obtains a client's token from a file or a token endpoint (RFC 6749, RFC 7523). The caller
+//! performs the I/O.
 
 use std::fmt;
 
@@ -9,19 +10,19 @@ use serde_json::Value;
 use super::assertion::AssertionSource;
 use crate::jaas::{JaasError, LoginModule};
 
-/// The most of a refused response that an error shows.
+/// Maximum number of characters of a response that an error message includes.
 const RESPONSE_SHOWN_MAX: usize = 1000;
 
-/// A client's identity at the issuer of its tokens.
+/// A client's credentials for the token issuer.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClientCredentials {
-    /// Name of the client; an assertion may have it.
+    /// The client ID. It is optional with an assertion, which can carry the ID itself.
     id: Option<String>,
     proof: Proof,
     scope: Option<String>,
 }
 
-/// The way in which a client authenticates.
+/// How a client authenticates to the issuer.
 #[derive(Clone, PartialEq, Eq)]
 enum Proof {
     Secret {
@@ -38,20 +39,20 @@ enum Proof {
 /// A POST request to the token endpoint.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenRequest {
-    /// Value of the header `Authorization`, if it has one.
+    /// The `Authorization` header value, or `None` to omit the header.
     pub authorization: Option<String>,
     /// A body of type `application/x-www-form-urlencoded`.
     pub body: String,
 }
 
-/// Secrets stay out of logs.
+/// Omits secrets.
 impl fmt::Debug for ClientCredentials {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("ClientCredentials").field("id", &self.id).finish_non_exhaustive()
     }
 }
 
-/// Secrets stay out of logs.
+/// Omits secrets.
 impl fmt::Debug for TokenRequest {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("TokenRequest").finish_non_exhaustive()
@@ -59,12 +60,12 @@ impl fmt::Debug for TokenRequest {
 }
 
 impl ClientCredentials {
-    /// Reads the options `clientId`, `clientSecret` and `scope` of a login module, or the keys
-    /// `sasl.oauthbearer.client.credentials.client.id`, `….secret` and `sasl.oauthbearer.scope`, which go first. The
-    /// keys `sasl.oauthbearer.assertion.…` take the place of a secret.
+    /// Reads the settings `sasl.oauthbearer.client.credentials.client.id`, `….secret` and
+    /// `sasl.oauthbearer.scope`, falling back to the login module's `clientId`, `clientSecret` and
+    /// `scope` options. The `sasl.oauthbearer.assertion.*` settings can replace the secret.
     ///
     /// # Errors
-    /// Id or secret is absent or blank, or the settings of assertions are wrong.
+    /// Fails if the ID or secret is missing or blank, or if the assertion settings are invalid.
     pub fn new(
         module: &LoginModule,
         value_of: impl Fn(&str) -> Option<String>,
@@ -103,7 +104,8 @@ impl ClientCredentials {
         Ok(Self { id, proof: Proof::Secret { secret, is_encoded }, scope })
     }
 
-    /// The way to the assertion that [`request`](Self::request) needs; `None` if it needs none.
+    /// Returns the source of the assertion that [`request`](Self::request) needs, or `None` if no
+    /// assertion is needed.
     #[must_use]
     pub const fn assertion(&self) -> Option<&AssertionSource> {
         match &self.proof {
@@ -112,7 +114,7 @@ impl ClientCredentials {
         }
     }
 
-    /// The request for a token.
+    /// Builds the token request.
     #[must_use]
     pub fn request(&self, assertion: Option<&str>) -> TokenRequest {
         let assertion = form_encoded(assertion.unwrap_or_default());
@@ -148,10 +150,10 @@ impl ClientCredentials {
     }
 }
 
-/// The token in the body of a successful response.
+/// Extracts the access token from the body of a successful response.
 ///
 /// # Errors
-/// It has none. The error shows the beginning of the body, as Kafka's does.
+/// Fails if there is no token. As in Kafka, the error includes the start of the body.
 pub fn token_from_response(body: &str) -> Result<String, JaasError> {
     let value: Value = serde_json::from_str(body).unwrap_or_default();
     let token =
@@ -165,10 +167,10 @@ pub fn token_from_response(body: &str) -> Result<String, JaasError> {
     )))
 }
 
-/// The token in a file.
+/// Extracts the token from a file's contents.
 ///
 /// # Errors
-/// The file is blank.
+/// Fails if the file is blank.
 pub fn token_from_file(text: &str) -> Result<String, JaasError> {
     match text.trim() {
         "" => Err(JaasError("the file with the access token is empty".to_owned())),
@@ -176,7 +178,7 @@ pub fn token_from_file(text: &str) -> Result<String, JaasError> {
     }
 }
 
-/// Text in a form, as Java's `URLEncoder` writes it.
+/// Form-encodes `text` like Java's `URLEncoder`.
 fn form_encoded(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {

@@ -1,21 +1,21 @@
-//! The server's side of a login by token.
+//! The server side of OAUTHBEARER authentication.
 
 use super::jwt::{Token, TokenError};
 use super::message::ClientMessage;
 use crate::sasl::{LoginError, Step};
 
-/// The client's answer to a refusal.
+/// The client's acknowledgment of an error challenge.
 pub(crate) const ACKNOWLEDGED: [u8; 1] = [1];
 
-/// A login in progress.
+/// An authentication exchange in progress.
 #[derive(Debug, Default)]
 pub(crate) struct OAuthServer {
-    /// The refusal that the client has still to acknowledge.
+    /// The error that the client has yet to acknowledge.
     refusal: Option<String>,
 }
 
 impl OAuthServer {
-    /// Answers a message. `validate` checks the token in it.
+    /// Processes a client message, using `validate` to check its token.
     pub(crate) fn evaluate(
         &mut self,
         message: &[u8],
@@ -45,7 +45,7 @@ impl OAuthServer {
     }
 }
 
-/// The refusal as Kafka writes it, without a reason.
+/// Returns the error challenge in Kafka's format, which omits the reason.
 fn refusal(error: &TokenError) -> String {
     match error {
         TokenError::InsufficientScope(scope) => {

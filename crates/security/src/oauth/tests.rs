@@ -1,4 +1,4 @@
-//! Tokens that OpenSSL has signed, and those without a signature.
+//! Tests with OpenSSL-signed tokens and unsigned tokens.
 
 use base64::Engine as _;
 use ring::rand::SystemRandom;

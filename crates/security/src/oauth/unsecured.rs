@@ -1,6 +1,6 @@
-//! Tokens without a signature, which Kafka takes and makes where no callback handler is configured.
+//! Unsigned tokens, which Kafka creates and accepts when no callback handler is configured.
 //!
-//! Anybody can write such a token: they are for development alone.
+//! Anyone can forge such a token, so they are for development only.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::jwt::{Claims, Jwt, Token, TokenError, encode};
 use crate::jaas::{JaasError, LoginModule};
 
-/// Options `unsecuredValidator…` of a server's login module.
+/// The `unsecuredValidator*` options of a server's login module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsecuredSettings {
     principal_claim: String,
@@ -19,10 +19,10 @@ pub struct UnsecuredSettings {
 }
 
 impl UnsecuredSettings {
-    /// Reads the options of a module.
+    /// Reads the options of a login module.
     ///
     /// # Errors
-    /// The clock skew is no number, or negative.
+    /// Fails if the clock skew is negative or not a number.
     pub fn new(module: &LoginModule) -> Result<Self, JaasError> {
         let option = |name: &str| {
             let value = module.option(&format!("unsecuredValidator{name}")).map(str::trim);
@@ -42,10 +42,10 @@ impl UnsecuredSettings {
         })
     }
 
-    /// Checks the claims of a token.
+    /// Validates a token's claims.
     ///
     /// # Errors
-    /// The token is refused, or has a signature.
+    /// Fails if the token is invalid or has a signature.
     pub fn validate(&self, token: &str, now_ms: i64) -> Result<Token, TokenError> {
         let jwt = Jwt::parse(token)?;
         if jwt.header("alg") != Some("none") || !jwt.signature.is_empty() {
@@ -77,15 +77,15 @@ impl UnsecuredSettings {
     }
 }
 
-/// A text has scopes with spaces between, a list has one an item.
+/// Returns the scopes from a space-separated string or an array.
 fn scopes(claims: &Claims, name: &str) -> BTreeSet<String> {
     claims.list(name).into_iter().flat_map(str::split_whitespace).map(str::to_owned).collect()
 }
 
-/// Makes a token of the options `unsecuredLogin…` of a client's login module.
+/// Creates a token from the `unsecuredLogin*` options of a client's login module.
 ///
 /// # Errors
-/// An option is wrong, or none names the principal.
+/// Fails if an option is invalid or no principal is set.
 pub fn create_token(module: &LoginModule, now_ms: i64) -> Result<String, JaasError> {
     let wrong =
         |name: &str, value: &str| JaasError(format!("invalid value {value} of option {name}"));
@@ -125,7 +125,7 @@ pub fn create_token(module: &LoginModule, now_ms: i64) -> Result<String, JaasErr
     Ok(format!("{header}.{}.", encode(Value::Object(claims).to_string())))
 }
 
-/// The first character of a list stands between its items: `|a|b`.
+/// Parses a list whose first character is the delimiter: `|a|b`.
 fn list(text: &str) -> Value {
     let mut rest = text.chars();
     match rest.next() {

@@ -1,4 +1,4 @@
-//! Signed tokens, as Kafka's `OAuthBearerValidatorCallbackHandler` accepts them.
+//! Validates signed tokens like Kafka's `OAuthBearerValidatorCallbackHandler`.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +11,9 @@ const PREFIX: &str = "sasl.oauthbearer.";
 /// The `sasl.oauthbearer.…` settings of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenSettings {
-    /// `expected.audience`; `None` accepts any, as `allow.unverified.audience` says.
+    /// `expected.audience`. `None` accepts any audience and requires `allow.unverified.audience`.
     pub audiences: Option<Vec<String>>,
-    /// `expected.issuer`; `None` accepts any, as `allow.unverified.issuer` says.
+    /// `expected.issuer`. `None` accepts any issuer and requires `allow.unverified.issuer`.
     pub issuer: Option<String>,
     /// `clock.skew.seconds`, as milliseconds.
     pub clock_skew_ms: i64,
@@ -24,10 +24,11 @@ pub struct TokenSettings {
 }
 
 impl TokenSettings {
-    /// Reads the settings. `value_of` looks up a key, that of a listener first.
+    /// Reads the settings. `value_of` looks up a setting, preferring the listener-specific value.
     ///
     /// # Errors
-    /// Audience or issuer is neither expected nor explicitly unverified, or the clock skew is no number.
+    /// Fails if the audience or issuer is neither configured nor explicitly left unverified, or if
+    /// the clock skew is invalid.
     pub fn new(value_of: impl Fn(&str) -> Option<String>) -> Result<Self, JaasError> {
         let read = |name: &str| {
             let value = value_of(&format!("{PREFIX}{name}"));
@@ -72,10 +73,10 @@ impl TokenSettings {
         })
     }
 
-    /// Checks signature and claims of a token.
+    /// Validates a token's signature and claims.
     ///
     /// # Errors
-    /// The token is refused; for an unknown key the caller fetches the set again.
+    /// Fails if the token is invalid. If its key is unknown, the caller should refresh the key set.
     pub fn validate(&self, token: &str, keys: &KeySet, now_ms: i64) -> Result<Token, TokenError> {
         let jwt = Jwt::parse(token)?;
         keys.verify(&jwt)?;
@@ -89,7 +90,7 @@ impl TokenSettings {
         })
     }
 
-    /// Returns the end of the token's life.
+    /// Validates the time claims and returns the expiration time.
     fn validate_times(&self, claims: &Claims, now_ms: i64) -> Result<i64, TokenError> {
         let required = |name: &str| {
             let time = claims.time_ms(name)?;

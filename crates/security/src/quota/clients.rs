@@ -1,6 +1,7 @@
-//! Counters of clients, and the delays that keep them to their quotas.
+//! Per-client usage counters, and the throttle times that enforce quotas.
 //!
-//! The owner locks these and, while [`Limits::is_empty`], does without them.
+//! The caller is responsible for locking, and can skip the counters entirely while
+//! [`Limits::is_empty`] is true.
 
 use std::collections::HashMap;
 
@@ -10,10 +11,11 @@ use super::limits::{Limits, Scope};
 use super::rate::{Rate, Windows};
 use super::token_bucket::TokenBucket;
 
-/// Counters are looked through for idle ones once there are so many, and then whenever their number has doubled.
+/// Idle counters are evicted when the count reaches this value, and again whenever the count has
+/// doubled.
 const COUNTERS_MIN: usize = 1024;
 
-/// Counters by user and client id; one of them is empty where the scope has only the other.
+/// Counters by user and client ID. A name that is not part of the quota's scope is empty.
 #[derive(Clone, Debug)]
 struct Counters<T> {
     by_user: HashMap<String, HashMap<String, T, FixedState>, FixedState>,
@@ -59,7 +61,7 @@ impl<T> Counters<T> {
     }
 }
 
-/// The names of the counter that a client has within a scope.
+/// Returns the key of a client's counter in a scope.
 fn names<'a>(scope: Scope, user: &'a str, client_id: &'a str) -> (&'a str, &'a str) {
     match scope {
         Scope::UserAndClient => (user, client_id),
@@ -68,25 +70,26 @@ fn names<'a>(scope: Scope, user: &'a str, client_id: &'a str) -> (&'a str, &'a s
     }
 }
 
-/// The rate of a client, and the delay that it was given last.
+/// A client's rate and its most recent throttle time.
 #[derive(Clone, Debug, Default)]
 struct ClientRate {
     rate: Rate,
     delay_ms: i64,
 }
 
-/// A client's use of its quota, for metrics. Either name is empty where the quota does not tell such clients apart.
+/// A client's quota usage, for metrics. The user or client ID is empty if it is not part of the
+/// quota's scope.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientReport {
     pub user: String,
     pub client_id: String,
-    /// Bytes a second, or percent of a processor.
+    /// Bytes per second, or percent of one CPU.
     pub rate: f64,
-    /// The delay after the client's last request.
+    /// Throttle time after the client's last request, in milliseconds.
     pub delay_ms: i64,
 }
 
-/// Rates of clients, for `producer_byte_rate`, `consumer_byte_rate` or `request_percentage`.
+/// Tracks client rates for `producer_byte_rate`, `consumer_byte_rate` or `request_percentage`.
 #[derive(Clone, Debug, Default)]
 pub struct ClientQuotas {
     limits: Limits,
@@ -96,24 +99,25 @@ pub struct ClientQuotas {
 }
 
 impl ClientQuotas {
-    /// Quotas on bytes: a client waits as long as its rate demands.
+    /// Creates byte rate quotas, whose throttle time is unbounded.
     #[must_use]
     pub fn of_bytes(windows: Windows) -> Self {
         Self { windows, ..Self::default() }
     }
 
-    /// Quotas on time, in percent of one processor: a client waits for one window at most.
+    /// Creates request time quotas, in percent of one CPU. The throttle time is capped at one
+    /// window.
     #[must_use]
     pub fn of_time(windows: Windows) -> Self {
         Self { windows, throttle_time_max_ms: Some(windows.size_ms), ..Self::default() }
     }
 
-    /// Takes over changed limits. Counters stay.
+    /// Replaces the limits and keeps the counters.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
-    /// Counts a value and returns the delay for the client's next request, in milliseconds.
+    /// Records a value and returns the throttle time in milliseconds.
     pub fn record(&mut self, user: &str, client_id: &str, value: f64, now_ms: i64) -> i64 {
         let (windows, most) = (self.windows, self.throttle_time_max_ms);
         let Some((limit, counter)) = self.counter(user, client_id, now_ms) else { return 0 };
@@ -123,7 +127,8 @@ impl ClientQuotas {
         counter.delay_ms
     }
 
-    /// Takes a value back. A fetch over its quota gets an empty response, whose bytes were never sent.
+    /// Reverses a recorded value. A throttled fetch gets an empty response, so its bytes are never
+    /// sent.
     pub fn unrecord(&mut self, user: &str, client_id: &str, value: f64, now_ms: i64) {
         let windows = self.windows;
         if let Some((_, counter)) = self.counter(user, client_id, now_ms) {
@@ -131,7 +136,8 @@ impl ClientQuotas {
         }
     }
 
-    /// The most that one response may hold: what the client may burst.
+    /// Returns the client's burst allowance, which limits the size of one response. Returns `None`
+    /// if no quota applies.
     #[must_use]
     pub fn burst(&self, user: &str, client_id: &str) -> Option<f64> {
         let (_, limit) = self.limits.find(user, client_id)?;
@@ -139,7 +145,7 @@ impl ClientQuotas {
         Some(limit * span_ms as f64 / 1000.0)
     }
 
-    /// The clients that were counted within the windows.
+    /// Returns the usage of the clients that were active within the windows.
     #[must_use]
     pub fn report(&mut self, now_ms: i64) -> Vec<ClientReport> {
         let windows = self.windows;
@@ -170,7 +176,7 @@ impl ClientQuotas {
     }
 }
 
-/// Buckets of clients, for `controller_mutation_rate`.
+/// Per-client token buckets for `controller_mutation_rate`.
 #[derive(Clone, Debug, Default)]
 pub struct MutationQuotas {
     limits: Limits,
@@ -179,21 +185,23 @@ pub struct MutationQuotas {
 }
 
 impl MutationQuotas {
-    /// Quotas over `controller.quota.window.num` windows of `controller.quota.window.size.seconds`.
+    /// Creates quotas over `controller.quota.window.num` windows of
+    /// `controller.quota.window.size.seconds`.
     #[must_use]
     pub fn new(windows: Windows) -> Self {
         Self { windows, ..Self::default() }
     }
 
-    /// Takes over changed limits. Buckets stay.
+    /// Replaces the limits and keeps the buckets.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
-    /// Takes tokens for partitions that are created or deleted.
+    /// Consumes tokens for partitions that are created or deleted.
     ///
     /// # Errors
-    /// The bucket is below zero: the mutation is refused, to be tried again after so many milliseconds.
+    /// If the bucket is below zero, rejects the mutation and returns the milliseconds to wait
+    /// before retrying.
     pub fn record_strictly(
         &mut self,
         user: &str,
@@ -212,8 +220,8 @@ impl MutationQuotas {
         }
     }
 
-    /// Takes tokens for a request of an old version, which is done in any case, and returns the delay for the
-    /// client's next request.
+    /// Consumes tokens for an old request version, which is never rejected. Returns the throttle
+    /// time in milliseconds.
     pub fn record(&mut self, user: &str, client_id: &str, mutations: f64, now_ms: i64) -> i64 {
         let windows = self.windows;
         let Some((limit, bucket)) = self.bucket(user, client_id, now_ms) else { return 0 };
@@ -221,7 +229,8 @@ impl MutationQuotas {
         bucket.throttle_time_ms(limit, windows, now_ms)
     }
 
-    /// Tokens that clients have left, by user and client id as in [`ClientReport`]; those with a full bucket left out.
+    /// Returns the remaining tokens by user and client ID, keyed as in [`ClientReport`]. Full
+    /// buckets are omitted.
     #[must_use]
     pub fn report(&self, now_ms: i64) -> Vec<(String, String, f64)> {
         let windows = self.windows;

@@ -1,4 +1,4 @@
-//! Rates of new connections (KIP-612): by broker, by listener and by address.
+//! Connection creation rate limits (KIP-612) per broker, listener and IP address.
 
 use core::net::IpAddr;
 use std::collections::HashMap;
@@ -7,19 +7,21 @@ use foldhash::fast::FixedState;
 
 use super::rate::{Rate, Windows};
 
-/// Addresses are looked through for idle ones once there are so many, and then whenever their number has doubled.
+/// Idle addresses are evicted when the count reaches this value, and again whenever the count has
+/// doubled.
 const ADDRESSES_MIN: usize = 1024;
 
 /// The decision on a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// It is served after so many milliseconds, and no other is accepted before.
+    /// Serve the connection after `after_ms`, and accept no other connection until then.
     Serve { after_ms: i64 },
-    /// Its address connects too often: it is held for so many milliseconds and closed without an answer.
+    /// The address has exceeded its quota. Hold the connection for `after_ms`, then close it
+    /// without a response.
     Close { after_ms: i64 },
 }
 
-/// Limits and counters of new connections. A limit that is absent costs nothing.
+/// Limits and counters for new connections. An unset limit has no overhead.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectionRates {
     windows: Windows,
@@ -52,7 +54,7 @@ impl Limited {
 }
 
 impl ConnectionRates {
-    /// Rates without limits.
+    /// Creates a tracker with no limits.
     #[must_use]
     pub fn new(windows: Windows) -> Self {
         Self { windows, swept_at: ADDRESSES_MIN, ..Self::default() }
@@ -68,7 +70,7 @@ impl ConnectionRates {
         self.listeners.entry(listener.to_owned()).or_default().limit = limit;
     }
 
-    /// Sets the quotas `connection_creation_rate`, and that for addresses without one.
+    /// Sets the per-address `connection_creation_rate` quotas and their default.
     pub fn set_address_limits(
         &mut self,
         default: Option<f64>,
@@ -79,8 +81,9 @@ impl ConnectionRates {
             limits.into_iter().map(|(address, limit)| (address.to_canonical(), limit)).collect();
     }
 
-    /// Counts a new connection. The listener between brokers does not count towards the broker's limit where there
-    /// are others (`is_inter_broker`).
+    /// Records a new connection and decides how to handle it. `is_inter_broker` exempts the
+    /// connection from the broker-wide limit. Set it for the inter-broker listener if there are
+    /// other listeners.
     pub fn accept(
         &mut self,
         listener: &str,
@@ -105,7 +108,7 @@ impl ConnectionRates {
         Decision::Close { after_ms }
     }
 
-    /// Counts a connection of an address, unless that is over its limit; returns its delay.
+    /// Records a connection unless its address is over the limit. Returns the throttle time.
     fn record_address(&mut self, address: IpAddr, now_ms: i64) -> i64 {
         let windows = self.windows;
         let limit = self.address_limits.get(&address).copied().or(self.address_default);

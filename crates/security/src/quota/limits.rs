@@ -1,4 +1,4 @@
-//! The limit that counts for a user and a client id, among eight levels.
+//! Resolves the quota for a user and client ID through Kafka's eight precedence levels.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,7 +6,7 @@ use foldhash::fast::FixedState;
 
 type ByName<T> = HashMap<String, T, FixedState>;
 
-/// A quota of clients, by its key in records and requests.
+/// A client quota type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum QuotaKey {
     ProducerByteRate,
@@ -16,7 +16,7 @@ pub enum QuotaKey {
 }
 
 impl QuotaKey {
-    /// Every key.
+    /// All quota types.
     pub const ALL: [Self; 4] = [
         Self::ProducerByteRate,
         Self::ConsumerByteRate,
@@ -24,7 +24,7 @@ impl QuotaKey {
         Self::ControllerMutationRate,
     ];
 
-    /// The name in records and requests.
+    /// Returns the name used in records and requests.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -36,17 +36,17 @@ impl QuotaKey {
     }
 }
 
-/// The entity types of quotas.
+/// The entity type of user quotas.
 pub const USER: &str = "user";
-/// As above.
+/// The entity type of client ID quotas.
 pub const CLIENT_ID: &str = "client-id";
-/// As above. It has the key [`CONNECTION_CREATION_RATE`] alone.
+/// The entity type of IP address quotas, which supports only [`CONNECTION_CREATION_RATE`].
 pub const IP: &str = "ip";
 
-/// The key of quotas on addresses.
+/// The name of the IP address quota.
 pub const CONNECTION_CREATION_RATE: &str = "connection_creation_rate";
 
-/// The limits of one key, by the entities that have one.
+/// The limits of one quota type, by entity.
 #[derive(Clone, Debug, Default)]
 pub struct Limits {
     pairs: ByName<ByName<f64>>,
@@ -59,7 +59,8 @@ pub struct Limits {
     default_client: Option<f64>,
 }
 
-/// The clients that share a counter. Under a default each has its own.
+/// Determines which clients share a counter. Under a default quota, each user or client ID still
+/// gets its own counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     UserAndClient,
@@ -68,7 +69,8 @@ pub enum Scope {
 }
 
 impl Limits {
-    /// The limits of `key` in a cluster's quotas: entities by type, `None` for the type's default.
+    /// Extracts the limits for `key` from a cluster's quotas. Each entity maps entity types to
+    /// names, where `None` means the default entity.
     #[must_use]
     pub fn new<'a>(
         key: QuotaKey,
@@ -108,7 +110,7 @@ impl Limits {
         }
     }
 
-    /// True if there is no limit for any user or client, so that nothing needs to be counted.
+    /// Returns whether no limits are set, so that nothing needs to be recorded.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let defaults = [self.default_pair, self.default_user, self.default_client];
@@ -123,8 +125,8 @@ impl Limits {
             && self.pairs.is_empty()
     }
 
-    /// The nearest limit, and the clients that share it. Requests without a client id have an empty one, to which
-    /// only limits of users apply.
+    /// Returns the most specific limit and its scope, or `None` if no quota applies. Only user
+    /// quotas apply to requests with an empty client ID.
     #[must_use]
     pub fn find(&self, user: &str, client_id: &str) -> Option<(Scope, f64)> {
         let has_client = !client_id.is_empty();

@@ -1,10 +1,12 @@
-//! Client quotas, as Kafka's `ClientQuotaManager` computes them. Times are inputs, in milliseconds.
+//! Client quotas, computed as in Kafka's `ClientQuotaManager`. Callers pass in the time in
+//! milliseconds.
 //!
 //! # Layout
-//! - [`limits`]: the limit that counts for a user and a client id
-//! - [`rate`]: sampled windows; [`token_bucket`]: bursts of controller mutations
-//! - [`clients`]: counters of clients, and their throttle times
-//! - [`connections`]: rates of new connections, by broker, listener and address
+//! - [`limits`]: resolves the quota for a user and client ID
+//! - [`rate`]: rates over sampled windows
+//! - [`token_bucket`]: bursts of controller mutations
+//! - [`clients`]: per-client counters and throttle times
+//! - [`connections`]: connection creation rates per broker, listener and IP address
 
 pub mod clients;
 pub mod connections;

@@ -1,6 +1,6 @@
-//! A rate over the last windows, and the delay that brings it back under a limit.
+//! A windowed rate, and the throttle time that brings it back under a limit.
 
-/// Number and length of the windows that a rate is taken over.
+/// The number and length of the windows over which a rate is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
     /// `quota.window.num`
@@ -10,24 +10,26 @@ pub struct Windows {
 }
 
 impl Default for Windows {
-    /// Kafka's defaults.
+    /// Returns Kafka's defaults.
     fn default() -> Self {
         Self { count: 11, size_ms: 1000 }
     }
 }
 
 impl Windows {
-    /// Length of all windows together. A counter that was silent for so long holds nothing.
+    /// Returns the total length of all windows in milliseconds. A counter that is idle for this
+    /// long is empty.
     #[must_use]
     pub fn span_ms(self) -> i64 {
         i64::from(self.count) * self.size_ms
     }
 }
 
-/// Values by window.
+/// A rate, stored as one sum per window.
 #[derive(Clone, Debug, Default)]
 pub struct Rate {
-    /// At most one more than there are windows: the oldest one overlaps their beginning.
+    /// Holds up to one more sample than there are windows, because the oldest sample overlaps the
+    /// start of the span.
     samples: Vec<Sample>,
     current: usize,
 }
@@ -46,7 +48,7 @@ impl Sample {
 }
 
 impl Rate {
-    /// Adds a value to the current window. A negative one takes an earlier value back.
+    /// Adds a value to the current window. A negative value reverses an earlier value.
     pub fn record(&mut self, value: f64, windows: Windows, now_ms: i64) {
         if self.samples.is_empty() {
             self.samples.push(Sample::new(now_ms));
@@ -64,14 +66,15 @@ impl Rate {
         sample.last_event_ms = now_ms;
     }
 
-    /// Values a second.
+    /// Returns the rate per second.
     pub fn per_second(&mut self, windows: Windows, now_ms: i64) -> f64 {
         let elapsed_ms = self.elapsed_ms(windows, now_ms);
         let sum: f64 = self.samples.iter().map(|sample| sample.sum).sum();
         sum * 1000.0 / elapsed_ms as f64
     }
 
-    /// The delay after which the rate is `limit` again; zero while it is not above.
+    /// Returns the milliseconds until the rate falls back to `limit`, or zero if it is within the
+    /// limit.
     pub fn throttle_time_ms(&mut self, limit: f64, windows: Windows, now_ms: i64) -> i64 {
         let rate = self.per_second(windows, now_ms);
         if rate <= limit {
@@ -81,13 +84,14 @@ impl Rate {
         ((rate - limit) / limit * elapsed_ms as f64).round() as i64
     }
 
-    /// True if nothing was recorded within the windows.
+    /// Returns whether nothing was recorded within the windows.
     #[must_use]
     pub fn is_idle(&self, windows: Windows, now_ms: i64) -> bool {
         self.samples.iter().all(|sample| now_ms - sample.last_event_ms >= windows.span_ms())
     }
 
-    /// Time since the oldest window began. It is taken as at least all windows but one: a new client may burst.
+    /// Returns the time since the oldest window began. The result is at least `count - 1` windows,
+    /// which allows a new client to burst.
     fn elapsed_ms(&mut self, windows: Windows, now_ms: i64) -> i64 {
         for sample in &mut self.samples {
             if now_ms - sample.last_event_ms >= windows.span_ms() {

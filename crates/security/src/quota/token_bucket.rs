@@ -1,8 +1,9 @@
-//! A bucket that fills at the limit's rate, for controller mutations (KIP-599).
+//! A token bucket for controller mutation quotas (KIP-599).
 
 use super::rate::Windows;
 
-/// Tokens that are left; below zero the client waits.
+/// A token bucket that refills at the quota's rate. The client is throttled while the balance is
+/// negative.
 #[derive(Clone, Copy, Debug)]
 pub struct TokenBucket {
     tokens: f64,
@@ -10,25 +11,25 @@ pub struct TokenBucket {
 }
 
 impl TokenBucket {
-    /// A full bucket: as many tokens as come in all windows.
+    /// Creates a full bucket, whose capacity is the quota for all windows combined.
     #[must_use]
     pub fn full(limit: f64, windows: Windows, now_ms: i64) -> Self {
         Self { tokens: burst(limit, windows), updated_ms: now_ms }
     }
 
-    /// Takes tokens, more than there are too.
+    /// Consumes tokens. The balance may become negative.
     pub fn take(&mut self, count: f64, limit: f64, windows: Windows, now_ms: i64) {
         self.refill(limit, windows, now_ms);
         self.tokens = (self.tokens - count).min(burst(limit, windows));
     }
 
-    /// The delay until the bucket is no longer below zero.
+    /// Returns the milliseconds until the balance is no longer negative.
     pub fn throttle_time_ms(&mut self, limit: f64, windows: Windows, now_ms: i64) -> i64 {
         self.refill(limit, windows, now_ms);
         if self.tokens < 0.0 { (-self.tokens / limit * 1000.0).round() as i64 } else { 0 }
     }
 
-    /// The tokens that are left; `None` if it is full, so that a new one is as good.
+    /// Returns the remaining tokens, or `None` if the bucket is full and can be discarded.
     #[must_use]
     pub fn left(&self, limit: f64, windows: Windows, now_ms: i64) -> Option<f64> {
         let mut later = *self;

@@ -1,4 +1,4 @@
-//! The accounts that a server looks up during a login.
+//! Credential lookup for SASL authentication.
 
 use crate::jaas::LoginModule;
 use crate::oauth::{Token, TokenError};
@@ -6,25 +6,26 @@ use crate::sasl::Mechanism;
 use crate::scram::server::Account;
 use crate::scram::{ScramCredential, ScramMechanism};
 
-/// The accounts of a listener, as the server's configuration and the cluster's metadata have them now.
+/// A listener's current accounts, from the server configuration and the cluster metadata.
 pub trait Accounts {
-    /// The password of a user of PLAIN.
+    /// Returns a user's PLAIN password, or `None` for an unknown user.
     fn password(&self, user: &str) -> Option<String>;
 
-    /// The stored keys of a user.
+    /// Returns a user's SCRAM credential, or `None` if there is none for this mechanism.
     fn scram_credential(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential>;
 
-    /// The account behind a delegation token, unless that has expired.
+    /// Returns a delegation token's account, or `None` if the token is unknown or expired.
     fn delegation_token(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Account>;
 
-    /// Checks a token of OAUTHBEARER. Where its key is unknown, this is the place to have the keys fetched again.
+    /// Validates an OAUTHBEARER token. If the signing key is unknown, the implementation should
+    /// trigger a key set refresh.
     ///
     /// # Errors
-    /// The token is refused.
+    /// Fails if the token is rejected.
     fn validate_token(&self, token: &str, now_ms: i64) -> Result<Token, TokenError>;
 }
 
-/// The password of a user in a server's modules for PLAIN: option `user_NAME`.
+/// Returns a user's password from the `user_NAME` option of the server's PLAIN login modules.
 #[must_use]
 pub fn plain_password<'a>(modules: &'a [LoginModule], user: &str) -> Option<&'a str> {
     let class = Mechanism::Plain.login_module();

@@ -1,4 +1,4 @@
-//! One exchange of a client, whatever the mechanism.
+//! The client side of a SASL exchange, for any mechanism.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,13 +9,13 @@ use crate::oauth::ClientMessage;
 use crate::oauth::server::ACKNOWLEDGED;
 use crate::scram::{ScramClient, ScramMechanism};
 
-/// A login in progress.
+/// A SASL exchange in progress.
 pub struct SaslClient {
     first: Vec<u8>,
     exchange: Exchange,
 }
 
-/// The first message can hold a password.
+/// Omits the first message, which can contain a password.
 impl fmt::Debug for SaslClient {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -33,14 +33,14 @@ enum Exchange {
 }
 
 impl SaslClient {
-    /// A login by PLAIN.
+    /// Starts a PLAIN exchange.
     #[must_use]
     pub fn plain(user: &str, password: &str) -> Self {
         Self { first: plain::message(user, password), exchange: Exchange::Plain }
     }
 
-    /// A login by SCRAM, with the password of a user or (`is_token`) that of a delegation token. `nonce` is random
-    /// and printable, without commas.
+    /// Starts a SCRAM exchange for a user or, if `is_token`, for a delegation token. `nonce` must
+    /// be random, printable and free of commas.
     #[must_use]
     pub fn scram(
         mechanism: ScramMechanism,
@@ -53,7 +53,7 @@ impl SaslClient {
         Self { first: client.first(), exchange: Exchange::Scram(Box::new(client)) }
     }
 
-    /// A login by OAUTHBEARER. The extensions are valid.
+    /// Starts an OAUTHBEARER exchange. The extensions must already be validated.
     #[must_use]
     pub fn oauth_bearer(token: &str, extensions: &BTreeMap<String, String>) -> Self {
         let message = ClientMessage {
@@ -64,23 +64,24 @@ impl SaslClient {
         Self { first: message.encode(), exchange: Exchange::OAuthBearer }
     }
 
-    /// The first message.
+    /// Returns the client's initial message.
     #[must_use]
     pub fn first(&self) -> &[u8] {
         &self.first
     }
 
-    /// Answers a message of the server; `None` once the login is complete.
+    /// Returns the response to a server message, or `None` once authentication is complete.
     ///
     /// # Errors
-    /// The server has sent something else, or does not know the password either.
+    /// Fails if the message is invalid, or if the server cannot prove that it has the user's
+    /// credentials.
     pub fn evaluate(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, LoginError> {
         match &mut self.exchange {
-            // The server has sent the outcome already: there is no further message.
+            // The server has already sent the outcome, so there are no more messages.
             Exchange::Plain => Ok(None),
             Exchange::Scram(client) => client.evaluate(message),
             Exchange::OAuthBearer if message.is_empty() => Ok(None),
-            // A refusal in JSON. The server sends its error once this is acknowledged.
+            // This is a JSON error challenge. The server sends its error after the acknowledgment.
             Exchange::OAuthBearer => Ok(Some(ACKNOWLEDGED.to_vec())),
         }
     }

@@ -1,4 +1,4 @@
-//! The login of a client, from the properties that Java's clients have.
+//! A client's SASL configuration, parsed from the same properties that Java clients use.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::oauth::ClientCredentials;
 use crate::oauth::unsecured::create_token;
 use crate::scram::ScramMechanism;
 
-/// A client's identity. Secrets stay out of its `Debug` text.
+/// A client's SASL mechanism and credentials. The `Debug` output omits secrets.
 #[derive(Clone, Debug)]
 pub struct ClientLogin {
     mechanism: Mechanism,
@@ -22,14 +22,14 @@ enum Credentials {
     Token { source: TokenSource, extensions: BTreeMap<String, String> },
 }
 
-/// The way to the tokens of OAUTHBEARER.
+/// Where OAUTHBEARER tokens come from.
 #[derive(Clone, Debug)]
 pub enum TokenSource {
     /// A request to this URL ([`ClientCredentials::request`]).
     Endpoint { url: String, credentials: ClientCredentials },
-    /// A file at this path, read for each login.
+    /// A file at this path, which is read for each authentication.
     File(String),
-    /// Made by [`TokenSource::unsecured`], without a signature.
+    /// An unsigned token from [`TokenSource::unsecured`].
     Unsecured(LoginModule),
 }
 
@@ -42,7 +42,7 @@ impl std::fmt::Debug for Hidden {
     }
 }
 
-/// A mistake in a client's properties.
+/// An error in a client's SASL properties.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientLoginError {
     #[error("sasl.mechanism: {0}")]
@@ -52,11 +52,11 @@ pub enum ClientLoginError {
 }
 
 impl ClientLogin {
-    /// Reads `sasl.mechanism`, `sasl.jaas.config` and `sasl.oauthbearer.…`; `file` is that of
-    /// `java.security.auth.login.config`.
+    /// Reads `sasl.mechanism`, `sasl.jaas.config` and `sasl.oauthbearer.*`. `file` is the JAAS file
+    /// named by `java.security.auth.login.config`.
     ///
     /// # Errors
-    /// The mechanism is not supported, or its login module lacks an option.
+    /// Fails if the mechanism is not supported or its login module lacks a required option.
     pub fn new(
         value_of: impl Fn(&str) -> Option<String>,
         file: Option<&LoginFile>,
@@ -76,13 +76,13 @@ impl ClientLogin {
         Ok(Self { mechanism, credentials })
     }
 
-    /// The mechanism, which SaslHandshake names.
+    /// Returns the mechanism to send in SaslHandshake.
     #[must_use]
     pub const fn mechanism(&self) -> Mechanism {
         self.mechanism
     }
 
-    /// The way to a token, if this login needs one.
+    /// Returns the token source, or `None` for password mechanisms.
     #[must_use]
     pub const fn token_source(&self) -> Option<&TokenSource> {
         match &self.credentials {
@@ -91,8 +91,8 @@ impl ClientLogin {
         }
     }
 
-    /// Begins a login. `token` comes from [`token_source`](Self::token_source), `nonce` is random and printable,
-    /// without commas.
+    /// Starts an exchange. `token` comes from [`token_source`](Self::token_source). `nonce` must be
+    /// random, printable and free of commas.
     #[must_use]
     pub fn start(&self, token: Option<&str>, nonce: &str) -> SaslClient {
         match (&self.credentials, self.mechanism) {
@@ -110,10 +110,10 @@ impl ClientLogin {
 }
 
 impl TokenSource {
-    /// Makes a token without a signature; `None` for the other sources.
+    /// Creates an unsigned token. Returns `None` for other token sources.
     ///
     /// # Errors
-    /// An option of the login module is wrong.
+    /// Fails if a login module option is invalid.
     pub fn unsecured(&self, now_ms: i64) -> Option<Result<String, JaasError>> {
         match self {
             Self::Unsecured(module) => Some(create_token(module, now_ms)),

@@ -1,23 +1,23 @@
-//! Outcomes of one message of a login.
+//! The outcomes of one step of a SASL exchange.
 
 use std::borrow::Cow;
 
-/// The answer to a message that was in order.
+/// The result of processing a valid message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<T> {
-    /// Bytes for the other side, whose answer is awaited.
+    /// Send these bytes and wait for the peer's response.
     Continue(Vec<u8>),
-    /// Last bytes for the other side, and the result.
+    /// Send these final bytes. The exchange is complete with this result.
     Complete(Vec<u8>, T),
 }
 
-/// A failed login.
+/// An authentication failure.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginError {
     /// A reason that is sent to the client.
     #[error("{0}")]
     Refused(Cow<'static, str>),
-    /// A reason for the log alone: it would reveal which users exist.
+    /// A reason that is only logged, because it would reveal which users exist.
     #[error("{0}")]
     Invalid(Cow<'static, str>),
 }

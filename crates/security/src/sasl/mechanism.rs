@@ -1,10 +1,10 @@
-//! Mechanisms by name.
+//! SASL mechanisms and their names.
 
 use std::fmt;
 
 use crate::scram::ScramMechanism;
 
-/// A mechanism that both sides can speak.
+/// A supported SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mechanism {
     Plain,
@@ -12,27 +12,28 @@ pub enum Mechanism {
     OAuthBearer,
 }
 
-/// A name that is no supported mechanism.
+/// The error for an unsupported mechanism name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MechanismError {
-    /// Kerberos needs a library of the system.
+    /// Kerberos would require a system library.
     #[error(
-        "SASL mechanism GSSAPI (Kerberos) is not supported; hint: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and \
-         OAUTHBEARER are"
+        "SASL mechanism GSSAPI (Kerberos) is not supported; hint: PLAIN, SCRAM-SHA-256, \
+         SCRAM-SHA-512 and OAUTHBEARER are supported"
     )]
     Kerberos,
-    /// Kafka has no such mechanism either, or only by a class of its user.
+    /// The mechanism is not built into Kafka either.
     #[error(
-        "SASL mechanism '{0}' is not supported; hint: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER are"
+        "SASL mechanism '{0}' is not supported; hint: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and \
+         OAUTHBEARER are supported"
     )]
     Unknown(String),
 }
 
 impl Mechanism {
-    /// The mechanism of that name, as in `sasl.enabled.mechanisms`.
+    /// Parses a mechanism name as used in `sasl.enabled.mechanisms`.
     ///
     /// # Errors
-    /// There is none, or it is Kerberos.
+    /// Fails if the name is unknown or is GSSAPI (Kerberos).
     pub fn from_name(name: &str) -> Result<Self, MechanismError> {
         match name {
             "PLAIN" => Ok(Self::Plain),
@@ -44,7 +45,7 @@ impl Mechanism {
         }
     }
 
-    /// The name in SASL and in configurations.
+    /// Returns the name used in SASL and in settings.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -54,7 +55,7 @@ impl Mechanism {
         }
     }
 
-    /// The class that JAAS configurations name for this mechanism.
+    /// Returns the JAAS login module class for this mechanism.
     #[must_use]
     pub const fn login_module(self) -> &'static str {
         match self {

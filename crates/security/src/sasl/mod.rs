@@ -1,10 +1,13 @@
-//! Logins by SASL, for both sides.
+//! SASL authentication for clients and servers.
 //!
 //! # Layout
-//! - [`mechanism`]: names; `plain`: PLAIN
-//! - [`server`]: one exchange of a server; [`accounts`]: what it looks up
-//! - [`session`]: the requests SaslHandshake and SaslAuthenticate, re-authentication, lifetimes
-//! - [`client`]: one exchange of a client; [`client_config`]: its settings
+//! - [`mechanism`]: mechanism names
+//! - `plain`: the PLAIN mechanism
+//! - [`server`]: the server side of an exchange
+//! - [`accounts`]: credential lookup
+//! - [`session`]: SaslHandshake, SaslAuthenticate, re-authentication and session lifetimes
+//! - [`client`]: the client side of an exchange
+//! - [`client_config`]: client settings
 
 pub mod accounts;
 pub mod client;

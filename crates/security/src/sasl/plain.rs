@@ -1,15 +1,16 @@
-//! PLAIN (RFC 4616): one message with name and password.
+//! The PLAIN mechanism (RFC 4616): a single message with the username and password.
 
 use subtle::ConstantTimeEq;
 
 use super::error::LoginError;
 
-/// The client's message.
+/// Builds the client's message.
 pub(super) fn message(user: &str, password: &str) -> Vec<u8> {
     format!("\0{user}\0{password}").into_bytes()
 }
 
-/// The user that a well-formed message names. In any other the password might stand in that place.
+/// Returns the username only if the message is well formed. In a malformed message, that field
+/// might hold the password.
 pub(super) fn claimed_user(message: &[u8]) -> Option<String> {
     let parts: Vec<&[u8]> = message.splitn(4, |byte| *byte == 0).collect();
     let [_, user, [_, ..]] = parts[..] else { return None };
@@ -22,7 +23,7 @@ pub(super) fn verify(
     password_of: impl FnOnce(&str) -> Option<String>,
 ) -> Result<String, LoginError> {
     let text = String::from_utf8_lossy(message);
-    // A fourth part is enough to know that there are too many.
+    // Four parts are enough to detect that there are too many.
     let parts: Vec<&str> = text.splitn(4, '\0').collect();
     let [authorization_id, user, password] = parts[..] else {
         return Err(LoginError::refused(format!(
@@ -37,7 +38,8 @@ pub(super) fn verify(
         return Err(LoginError::refused("Authentication failed: password not specified"));
     }
     let expected = password_of(user);
-    // Compared for unknown users too, so that their failure looks like a wrong password.
+    // Compare even for unknown users, so that the failure is indistinguishable from a wrong
+    // password.
     let is_equal = password.as_bytes().ct_eq(expected.as_deref().unwrap_or_default().as_bytes());
     if !bool::from(is_equal) || expected.is_none() {
         return Err(LoginError::refused("Authentication failed: Invalid username or password"));

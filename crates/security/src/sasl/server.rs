@@ -1,4 +1,5 @@
-//! One exchange of a server, whatever the mechanism: bytes in, bytes or a principal out.
+//! The server side of a SASL exchange, for any mechanism. Each client message yields a challenge or
+//! an authenticated principal.
 
 use super::accounts::Accounts;
 use super::error::{LoginError, Step};
@@ -9,17 +10,18 @@ use crate::principal::Principal;
 use crate::scram::server::{Account, AccountName};
 use crate::scram::{ScramMechanism, ScramServer};
 
-/// The result of a login.
+/// The result of successful authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
     pub principal: Principal,
-    /// True for a login by delegation token, which can't create further tokens.
+    /// Whether the client used a delegation token, in which case it cannot create more tokens.
     pub is_delegated: bool,
-    /// End of the credential's life, in milliseconds since the Unix epoch.
+    /// When the credential expires, in milliseconds since the Unix epoch. `None` if it never
+    /// expires.
     pub expires_at_ms: Option<i64>,
 }
 
-/// A login in progress.
+/// A SASL exchange in progress.
 #[derive(Debug)]
 pub struct SaslServer(Exchange);
 
@@ -31,7 +33,7 @@ enum Exchange {
 }
 
 impl SaslServer {
-    /// A login that has not begun. `nonce` is random and printable, without commas.
+    /// Creates a new exchange. `nonce` must be random, printable and free of commas.
     #[must_use]
     pub fn new(mechanism: Mechanism, nonce: String) -> Self {
         Self(match mechanism {
@@ -43,7 +45,7 @@ impl SaslServer {
         })
     }
 
-    /// The user that a message of the client names, if it names one.
+    /// Returns the unverified username in a client message, if any.
     pub(super) fn claimed_user(&self, message: &[u8]) -> Option<String> {
         match self.0 {
             Exchange::Plain => plain::claimed_user(message),
@@ -52,10 +54,10 @@ impl SaslServer {
         }
     }
 
-    /// Answers a message of the client.
+    /// Processes a client message.
     ///
     /// # Errors
-    /// The login has failed.
+    /// Returns an error if authentication fails.
     pub fn evaluate(
         &mut self,
         message: &[u8],

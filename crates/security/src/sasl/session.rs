@@ -1,8 +1,10 @@
-//! The SASL state of a connection to a server: SaslHandshake, SaslAuthenticate, re-authentication (KIP-368).
+//! The server-side SASL state of a connection: SaslHandshake, SaslAuthenticate and
+//! re-authentication (KIP-368).
 //!
-//! The listener serves ApiVersions at any time before the handshake, and refuses every other request until
-//! [`SaslSession::login`] is there. Once [`SaslSession::expires_at_ms`] has passed, it closes the connection at the
-//! next request that is no SaslHandshake.
+//! The listener serves ApiVersions at any time before the handshake, and rejects all other non-SASL
+//! requests until [`SaslSession::login`] returns a value. After [`SaslSession::expires_at_ms`], it
+//! closes the connection on any request other than SaslHandshake. Re-authentication cannot change
+//! the mechanism or the principal.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{
@@ -14,35 +16,35 @@ use super::error::{LoginError, Step};
 use super::mechanism::Mechanism;
 use super::server::{Login, SaslServer};
 
-/// Clients that renew their login more often are refused.
+/// Minimum interval between re-authentications. More frequent attempts are rejected.
 const RENEWAL_INTERVAL_MIN_MS: i64 = 1000;
 
-/// Characters that are kept of the name of a user who is not logged in.
+/// An unauthenticated username is truncated to this length.
 const CLAIMED_USER_CHARACTERS_MAX: usize = 128;
 
-/// The identity that a client claims in a login, which is not proved.
+/// The unverified identity that a client claims during authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     pub mechanism: Mechanism,
-    /// `None` with tokens, and until the client has named one.
+    /// `None` for tokens, and until the client has sent a username.
     pub user: Option<String>,
 }
 
 /// The settings of a listener.
 #[derive(Clone, Debug, Default)]
 pub struct SessionSettings {
-    /// `sasl.enabled.mechanisms`, each with its `connections.max.reauth.ms`; zero is no limit.
+    /// `sasl.enabled.mechanisms`, each with its `connections.max.reauth.ms`. Zero means no limit.
     pub mechanisms: Vec<(Mechanism, i64)>,
 }
 
-/// The answer to a request.
+/// The action to take for a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer<Response> {
     Respond(Response),
-    /// The connection closes after the response, and after `connection.failed.authentication.delay.ms`. The text is
-    /// the reason, for the log.
+    /// Respond and close the connection, after `connection.failed.authentication.delay.ms`. The
+    /// string is the reason to log.
     RespondAndClose(Response, String),
-    /// The connection closes without a response.
+    /// Close the connection without a response.
     Close(String),
 }
 
@@ -50,7 +52,7 @@ pub enum Answer<Response> {
 #[derive(Debug, Default)]
 pub struct SaslSession {
     state: State,
-    /// The login in force, which a renewal may not change.
+    /// The current authentication. Re-authentication must keep its mechanism and principal.
     login: Option<(Mechanism, Login)>,
     expires_at_ms: Option<i64>,
     renewed_at_ms: Option<i64>,
@@ -59,7 +61,7 @@ pub struct SaslSession {
 
 #[derive(Debug, Default)]
 enum State {
-    /// No handshake yet, or nothing to do after a login.
+    /// Before the handshake, or after successful authentication.
     #[default]
     Idle,
     Exchange {
@@ -67,44 +69,48 @@ enum State {
         server: SaslServer,
         has_headers: bool,
     },
-    /// The client wants to renew its login by another mechanism. Kafka refuses its next request.
+    /// The client tried to re-authenticate with a different mechanism. As in Kafka, its next
+    /// request is rejected.
     OtherMechanism(String),
     Failed,
 }
 
 impl SaslSession {
-    /// The login, unless one is in progress.
+    /// Returns the authenticated identity, or `None` if there is none or an exchange is in
+    /// progress.
     #[must_use]
     pub fn login(&self) -> Option<&Login> {
         let (_, login) = self.login.as_ref().filter(|_| matches!(self.state, State::Idle))?;
         Some(login)
     }
 
-    /// The claim of a login that is in progress or has failed.
+    /// Returns the identity claimed in an ongoing or failed exchange.
     #[must_use]
     pub fn claim(&self) -> Option<&Claim> {
         self.claim.as_ref()
     }
 
-    /// The time by which the client must have renewed its login, in milliseconds since the Unix epoch.
+    /// Returns the re-authentication deadline in milliseconds since the Unix epoch, or `None` if
+    /// there is no deadline.
     #[must_use]
     pub fn expires_at_ms(&self) -> Option<i64> {
         self.expires_at_ms
     }
 
-    /// True after a handshake of version 0: bare tokens follow, without the header of a request.
+    /// Returns true after a version 0 handshake, which is followed by raw SASL tokens without
+    /// request headers.
     #[must_use]
     pub fn expects_bare_tokens(&self) -> bool {
         matches!(self.state, State::Exchange { has_headers: false, .. })
     }
 
-    /// True after a handshake of a later version: SaslAuthenticate follows, and nothing else may.
+    /// Returns true after a handshake of version 1 or later, when only SaslAuthenticate may follow.
     #[must_use]
     pub fn expects_message(&self) -> bool {
         matches!(self.state, State::Exchange { has_headers: true, .. })
     }
 
-    /// Answers SaslHandshake. `nonce` is random and printable, without commas.
+    /// Handles SaslHandshake. `nonce` must be random, printable and free of commas.
     pub fn handshake(
         &mut self,
         settings: &SessionSettings,
@@ -119,10 +125,10 @@ impl SaslSession {
                 error_code: ErrorCode::IllegalSaslState.code(),
                 ..SaslHandshakeResponse::default()
             };
-            return Answer::RespondAndClose(response, "SaslHandshake during a login".to_owned());
+            return Answer::RespondAndClose(response, "SaslHandshake during authentication".to_owned());
         }
         if !matches!(self.state, State::Idle) {
-            return Answer::Close("SaslHandshake after a login that has failed".to_owned());
+            return Answer::Close("SaslHandshake after failed authentication".to_owned());
         }
         if self.login.is_some() && !self.may_renew(now_ms) {
             return Answer::Respond(SaslHandshakeResponse {
@@ -157,7 +163,7 @@ impl SaslSession {
         Answer::Respond(response)
     }
 
-    /// Starts a renewal, if one is due.
+    /// Returns whether re-authentication is allowed now and, if so, records the attempt.
     fn may_renew(&mut self, now_ms: i64) -> bool {
         let is_too_early =
             self.renewed_at_ms.is_some_and(|last| now_ms - last < RENEWAL_INTERVAL_MIN_MS);
@@ -168,7 +174,7 @@ impl SaslSession {
         may_renew
     }
 
-    /// Answers SaslAuthenticate.
+    /// Handles SaslAuthenticate.
     pub fn authenticate(
         &mut self,
         settings: &SessionSettings,
@@ -211,7 +217,7 @@ impl SaslSession {
         }
     }
 
-    /// Answers a bare token, after a handshake of version 0. Failures close the connection.
+    /// Handles a raw SASL token after a version 0 handshake. Any failure closes the connection.
     pub fn authenticate_bare(
         &mut self,
         settings: &SessionSettings,
@@ -226,7 +232,7 @@ impl SaslSession {
         }
     }
 
-    /// Returns bytes for the client and, once it is logged in, the session's length.
+    /// Returns the bytes for the client and, once it is authenticated, the session lifetime.
     fn exchange(
         &mut self,
         settings: &SessionSettings,
@@ -284,14 +290,15 @@ impl SaslSession {
     }
 }
 
-/// The end of a connection.
+/// An error that closes the connection.
 enum Failure {
-    /// A request that does not belong here.
+    /// A request that is invalid in the current state.
     Protocol(String),
     Login(Mechanism, LoginError),
 }
 
-/// The lesser of the configured length and the credential's rest; `None` without either.
+/// Returns the shorter of the configured session lifetime and the credential's remaining lifetime,
+/// or `None` if neither is limited.
 fn lifetime_ms(
     settings: &SessionSettings,
     mechanism: Mechanism,

@@ -1,4 +1,4 @@
-//! Whole logins between both sides, and the answers of a session.
+//! Tests of complete client-server exchanges and of session responses.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::scram::{ScramCredential, ScramMechanism};
 const NOW: i64 = 1_500_000_000_000;
 const HOUR: i64 = 3_600_000;
 
-/// `alice` with the password `secret`, and a delegation token of hers with the id `token`.
+/// The user `alice` with the password `secret`, and her delegation token with the ID `token`.
 struct Users;
 
 fn tokens() -> DelegationTokens {
@@ -84,7 +84,7 @@ fn handshake(session: &mut SaslSession, name: &str, now_ms: i64) -> Answer<SaslH
     session.handshake(&settings(HOUR), &request, 1, "server".to_owned(), now_ms)
 }
 
-/// Runs a login to its end and returns the last answer.
+/// Runs an exchange to completion and returns the last response.
 fn run(
     session: &mut SaslSession,
     settings: &SessionSettings,

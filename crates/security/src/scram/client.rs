@@ -1,4 +1,4 @@
-//! The client's side of a login by SCRAM.
+//! The client side of SCRAM authentication.
 
 use std::fmt;
 
@@ -11,17 +11,17 @@ use super::mechanism::ScramMechanism;
 use super::messages::{ServerFirst, auth_message, escaped, server_final, xor};
 use crate::sasl::LoginError;
 
-/// A login in progress.
+/// A SCRAM exchange in progress.
 pub struct ScramClient {
     mechanism: ScramMechanism,
     password: String,
     nonce: String,
     first_bare: String,
-    /// The server's last message, once its first one came.
+    /// The expected server-final message, computed when the server-first message arrives.
     expected: Option<String>,
 }
 
-/// The password stays out of logs.
+/// Omits the password.
 impl fmt::Debug for ScramClient {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -32,8 +32,8 @@ impl fmt::Debug for ScramClient {
 }
 
 impl ScramClient {
-    /// A login by user and password, or by id and HMAC of a delegation token. `nonce` is random and printable,
-    /// without commas.
+    /// Starts an exchange with a username and password, or with a delegation token's ID and HMAC.
+    /// `nonce` must be random, printable and free of commas.
     #[must_use]
     pub fn new(
         mechanism: ScramMechanism,
@@ -53,16 +53,17 @@ impl ScramClient {
         }
     }
 
-    /// The first message.
+    /// Returns the client-first message.
     #[must_use]
     pub fn first(&self) -> Vec<u8> {
         format!("n,,{}", self.first_bare).into_bytes()
     }
 
-    /// Answers a message of the server; `None` once the login is complete.
+    /// Returns the response to a server message, or `None` once authentication is complete.
     ///
     /// # Errors
-    /// The message is malformed, or the server does not know the password either.
+    /// Fails if the message is malformed, or if the server cannot prove that it has the user's
+    /// credentials.
     pub fn evaluate(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, LoginError> {
         match self.expected.take() {
             None => self.prove(message).map(Some),

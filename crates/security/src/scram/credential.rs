@@ -1,4 +1,4 @@
-//! The keys that a server stores in place of a password.
+//! SCRAM credentials: the keys that a server stores instead of a password.
 
 use std::fmt;
 
@@ -7,11 +7,11 @@ use ottla_wire::messages::UserScramCredentialRecord;
 
 use super::mechanism::ScramMechanism;
 
-/// The fewest iterations that Kafka accepts, from administrators and from servers.
+/// Minimum iteration count that Kafka accepts, both in new credentials and in server challenges.
 pub const ITERATIONS_MIN: i32 = 4096;
-/// The most iterations that Kafka accepts from administrators.
+/// Maximum iteration count that Kafka accepts in new credentials.
 pub const ITERATIONS_MAX: i32 = 16_384;
-/// The iterations that Kafka's tools take where none are named.
+/// Default iteration count of Kafka's tools.
 pub const ITERATIONS_DEFAULT: i32 = 4096;
 
 /// A user's stored keys for one mechanism.
@@ -24,7 +24,7 @@ pub struct ScramCredential {
 }
 
 impl ScramCredential {
-    /// Derives the keys from a password. This takes milliseconds of processor time.
+    /// Derives the keys from a password. This takes milliseconds of CPU time.
     #[must_use]
     pub fn from_password(
         mechanism: ScramMechanism,
@@ -54,7 +54,7 @@ impl ScramCredential {
         }
     }
 
-    /// The keys of a record.
+    /// Extracts the credential from a metadata record.
     #[must_use]
     pub fn from_record(record: &UserScramCredentialRecord) -> Self {
         Self {
@@ -65,7 +65,7 @@ impl ScramCredential {
         }
     }
 
-    /// The record that gives a user these keys.
+    /// Returns the metadata record that sets this credential for a user.
     #[must_use]
     pub fn to_record(&self, mechanism: ScramMechanism, user: &str) -> UserScramCredentialRecord {
         UserScramCredentialRecord {
@@ -80,7 +80,7 @@ impl ScramCredential {
     }
 }
 
-/// Keys are secrets: a log shows none of them.
+/// Omits the keys, which are secret.
 impl fmt::Debug for ScramCredential {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("ScramCredential([hidden])")

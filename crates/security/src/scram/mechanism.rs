@@ -1,4 +1,4 @@
-//! The two mechanisms: names, codes, hashes.
+//! The names, codes and hash functions of the two SCRAM mechanisms.
 
 use std::num::NonZeroU32;
 
@@ -16,28 +16,28 @@ pub enum ScramMechanism {
 }
 
 impl ScramMechanism {
-    /// Both, by code.
+    /// Both mechanisms, in code order.
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
-    /// The mechanism with that code in requests and records.
+    /// Returns the mechanism with this protocol code, or `None` if the code is unknown.
     #[must_use]
     pub fn from_code(code: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|mechanism| mechanism.code() == code)
     }
 
-    /// The code in requests and records.
+    /// Returns the code used in requests and records.
     #[must_use]
     pub const fn code(self) -> i8 {
         self as i8
     }
 
-    /// The mechanism of that name.
+    /// Returns the mechanism with this name, or `None` if the name is unknown.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// The name in SASL.
+    /// Returns the SASL mechanism name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -54,7 +54,8 @@ impl ScramMechanism {
         hashes::hmac(self, key, bytes)
     }
 
-    /// The salted password: PBKDF2 over as many bytes as the hash has. This takes milliseconds of processor time.
+    /// Computes the salted password with PBKDF2, with the same length as the hash output. This
+    /// takes milliseconds of CPU time.
     #[must_use]
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         let iterations = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);

@@ -1,6 +1,7 @@
-//! The four messages of a login, as Kafka reads and writes them.
+//! The four SCRAM messages, parsed and formatted as in Kafka.
 //!
-//! Channel binding is not offered (`n`), so the `c` attribute is read and not compared, as in Kafka.
+//! Channel binding is not supported (`n`), so the `c` attribute is parsed but not verified, as in
+//! Kafka.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -13,9 +14,9 @@ pub(super) struct ClientFirst {
     pub(super) authorization_id: String,
     pub(super) user: String,
     pub(super) nonce: String,
-    /// True with the extension `tokenauth=true`: the name is the id of a delegation token.
+    /// Whether `tokenauth=true` is set, which makes the username a delegation token ID.
     pub(super) is_token: bool,
-    /// The message without its first two fields: what both sides sign.
+    /// The message without its first two fields, which is the part that both sides sign.
     pub(super) bare: String,
 }
 
@@ -32,7 +33,7 @@ pub(super) struct ServerFirst {
 pub(super) struct ClientFinal {
     pub(super) nonce: String,
     pub(super) proof: Vec<u8>,
-    /// The message before `,p=`: what both sides sign.
+    /// The message up to `,p=`, which is the part that both sides sign.
     pub(super) without_proof: String,
 }
 
@@ -100,7 +101,7 @@ impl ClientFinal {
     }
 }
 
-/// The text that both sides sign with their keys.
+/// Builds the AuthMessage that both sides sign.
 pub(super) fn auth_message(
     client_first_bare: &str,
     server_first: &str,
@@ -109,12 +110,12 @@ pub(super) fn auth_message(
     format!("{client_first_bare},{server_first},{client_final}")
 }
 
-/// The client's proof for a signature, and the client's key for a proof.
+/// XORs two byte strings. This computes the client proof, and recovers the client key from a proof.
 pub(super) fn xor(first: &[u8], second: &[u8]) -> Vec<u8> {
     first.iter().zip(second).map(|(first, second)| first ^ second).collect()
 }
 
-/// The signature of the server over the messages of a login.
+/// Builds the server-final message with the server's signature.
 pub(super) fn server_final(
     mechanism: ScramMechanism,
     server_key: &[u8],
@@ -123,12 +124,12 @@ pub(super) fn server_final(
     format!("v={}", BASE64.encode(mechanism.hmac(server_key, auth_message.as_bytes())))
 }
 
-/// A name as it stands in a message: `,` and `=` escaped.
+/// Escapes `,` and `=` in a username.
 pub(super) fn escaped(user: &str) -> String {
     user.replace('=', "=3D").replace(',', "=2C")
 }
 
-/// The name that an escaped one stands for. Kafka takes ASCII alone.
+/// Unescapes a username. Kafka accepts only ASCII.
 fn user_name(escaped: &str) -> Option<String> {
     let is_ascii = escaped.bytes().all(|byte| (0x01..=0x7f).contains(&byte));
     let bare = escaped.replace("=2C", "").replace("=3D", "");

@@ -1,4 +1,4 @@
-//! The server's side of a login by SCRAM.
+//! The server side of SCRAM authentication.
 
 use subtle::ConstantTimeEq;
 
@@ -7,7 +7,7 @@ use super::mechanism::ScramMechanism;
 use super::messages::{ClientFinal, ClientFirst, ServerFirst, auth_message, server_final, xor};
 use crate::sasl::{LoginError, Step};
 
-/// A login in progress.
+/// A SCRAM exchange in progress.
 #[derive(Debug)]
 pub struct ScramServer {
     mechanism: ScramMechanism,
@@ -31,13 +31,13 @@ struct Challenge {
     server_first: ServerFirst,
 }
 
-/// The account behind a name, or behind the id of a delegation token.
+/// The account for a username or delegation token ID.
 #[derive(Clone, Debug)]
 pub struct Account {
     pub credential: ScramCredential,
-    /// The name of the principal: the user, or the owner of the token.
+    /// The user, or the token's owner.
     pub principal: crate::Principal,
-    /// End of the token's life, in milliseconds since the Unix epoch.
+    /// When the token expires, in milliseconds since the Unix epoch. `None` for a user.
     pub expires_at_ms: Option<i64>,
     pub is_token: bool,
 }
@@ -50,16 +50,17 @@ pub enum AccountName<'a> {
 }
 
 impl ScramServer {
-    /// A login that has not begun. `nonce` is random and printable, without commas.
+    /// Creates a new exchange. `nonce` must be random, printable and free of commas.
     #[must_use]
     pub fn new(mechanism: ScramMechanism, nonce: String) -> Self {
         Self { mechanism, nonce, state: State::New }
     }
 
-    /// Answers a message. `find` looks up the account that the first message names.
+    /// Processes a client message. `find` looks up the account named in the client-first message.
     ///
     /// # Errors
-    /// The message is malformed, there is no such account, or the client has not proved to know its password.
+    /// Fails if the message is malformed, the account does not exist, or the client's proof is
+    /// invalid.
     pub fn evaluate(
         &mut self,
         message: &[u8],
@@ -68,11 +69,12 @@ impl ScramServer {
         match std::mem::replace(&mut self.state, State::Ended) {
             State::New => self.challenge(message, find),
             State::Challenged(challenge) => self.verify(message, *challenge),
-            State::Ended => Err(LoginError::invalid("Unexpected message after the end of a login")),
+            State::Ended => Err(LoginError::invalid("Unexpected message after the end of authentication")),
         }
     }
 
-    /// The user that a client's first message names; `None` for other messages, and for a delegation token.
+    /// Returns the username in a client-first message. Returns `None` for other messages and for
+    /// delegation tokens.
     pub(crate) fn claimed_user(message: &[u8]) -> Option<String> {
         ClientFirst::parse(message).filter(|first| !first.is_token).map(|first| first.user)
     }

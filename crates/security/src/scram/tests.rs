@@ -1,4 +1,4 @@
-//! Logins, with the examples of RFC 7677 and those of clients.
+//! Tests SCRAM exchanges with examples from RFC 7677 and from real clients.
 
 use super::messages::{ClientFirst, escaped};
 use super::server::{Account, AccountName};
@@ -45,7 +45,7 @@ fn messages_of_the_rfc_are_reproduced() {
     assert_eq!(client.evaluate(&last), Ok(None));
 }
 
-/// Runs a login and returns what the server and the client make of it.
+/// Runs an exchange and returns the first error from either side.
 fn login(
     mechanism: ScramMechanism,
     (stored, given): (&str, &str),

@@ -1,13 +1,13 @@
-//! Certificates in the order in which TLS sends them.
+//! Builds and orders certificate chains for TLS.
 
 use super::error::StoreError;
 use crate::certificate::Certificate;
 
-/// Orders certificates: a key's own first, each followed by its issuer's. Java refuses chains in another order; here
-/// they are put right.
+/// Orders a chain with the leaf first and each certificate followed by its issuer. Java rejects a
+/// misordered chain instead.
 ///
 /// # Errors
-/// One of them belongs to no other.
+/// Fails if a certificate does not belong to the chain.
 pub(super) fn ordered(mut certificates: Vec<Certificate>) -> Result<Vec<Certificate>, StoreError> {
     if is_ordered(&certificates) {
         return Ok(certificates);
@@ -33,11 +33,11 @@ fn is_ordered(certificates: &[Certificate]) -> bool {
 
 fn broken() -> StoreError {
     StoreError::format(
-        "Certificate chain is not valid: a certificate in it is the issuer of no other",
+        "Certificate chain is not valid: it contains an unrelated certificate",
     )
 }
 
-/// The chain of a certificate, from those that a store has.
+/// Builds a certificate's chain from the other certificates in a store.
 pub(super) fn built(own: Certificate, others: &[Certificate]) -> Vec<Certificate> {
     let mut chain = vec![own];
     while let Some(last) = chain.last().filter(|last| !last.is_self_issued()) {

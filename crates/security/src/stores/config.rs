@@ -1,4 +1,5 @@
-//! The keys `ssl.keystore.…` and `ssl.truststore.…`, with Kafka's refusals of contradictions.
+//! The `ssl.keystore.*` and `ssl.truststore.*` settings, with Kafka's errors for conflicting
+//! values.
 
 use super::error::StoreError;
 use super::store::{Contents, Keystore, Truststore};
@@ -34,7 +35,7 @@ pub struct TruststoreConfig {
     pub certificates: Option<String>,
 }
 
-/// Shows the places alone: all else may be secret.
+/// Implements `Debug` with only the type and location, because the other fields may be secret.
 macro_rules! hidden {
     ($($name:ident)*) => {
         $(impl std::fmt::Debug for $name {
@@ -55,7 +56,7 @@ fn refused<T>(message: &str) -> Result<T, StoreError> {
     Err(StoreError::Config(message.to_owned()))
 }
 
-/// Kafka's default type.
+/// Returns the store type, which defaults to JKS as in Kafka.
 fn kind_or_jks(kind: Option<&str>) -> &str {
     kind.map(str::trim).filter(|kind| !kind.is_empty()).unwrap_or("JKS")
 }
@@ -64,7 +65,7 @@ fn is_pem(kind: Option<&str>) -> bool {
     kind_or_jks(kind) == "PEM"
 }
 
-/// Java reads both formats under either name.
+/// Reads a JKS or PKCS12 store. Like Java, accepts either format under either type name.
 fn read_binary(
     file: &[u8],
     kind: &str,
@@ -88,7 +89,7 @@ fn text(file: &[u8]) -> Result<&str, StoreError> {
 }
 
 impl KeystoreConfig {
-    /// Reads the settings. `value_of` looks up a key, that of a listener first.
+    /// Reads the settings. `value_of` looks up a setting, preferring the listener-specific value.
     #[must_use]
     pub fn new(value_of: impl Fn(&str) -> Option<String>) -> Self {
         Self {
@@ -101,10 +102,11 @@ impl KeystoreConfig {
         }
     }
 
-    /// Reads the store, with the contents of the file at `location` where one is set. `None` if none is configured.
+    /// Loads the key store. `file` holds the contents of `location`, if that is set. Returns `None`
+    /// if no store is configured.
     ///
     /// # Errors
-    /// The settings contradict each other, a password is wrong, or the store has no key.
+    /// Fails if the settings conflict, a password is wrong, or the store has no key.
     pub fn load(&self, file: Option<&[u8]>) -> Result<Option<Keystore>, StoreError> {
         let is_pem = is_pem(self.kind.as_deref());
         let kind = kind_or_jks(self.kind.as_deref());
@@ -167,7 +169,7 @@ impl KeystoreConfig {
 }
 
 impl TruststoreConfig {
-    /// Reads the settings. `value_of` looks up a key, that of a listener first.
+    /// Reads the settings. `value_of` looks up a setting, preferring the listener-specific value.
     #[must_use]
     pub fn new(value_of: impl Fn(&str) -> Option<String>) -> Self {
         Self {
@@ -178,10 +180,11 @@ impl TruststoreConfig {
         }
     }
 
-    /// Reads the store, with the contents of the file at `location` where one is set. `None` if none is configured.
+    /// Loads the trust store. `file` holds the contents of `location`, if that is set. Returns
+    /// `None` if no store is configured.
     ///
     /// # Errors
-    /// The settings contradict each other, the password is wrong, or the store has no certificate.
+    /// Fails if the settings conflict, the password is wrong, or the store has no certificate.
     pub fn load(&self, file: Option<&[u8]>) -> Result<Option<Truststore>, StoreError> {
         let is_pem = is_pem(self.kind.as_deref());
         let kind = kind_or_jks(self.kind.as_deref());

@@ -1,4 +1,4 @@
-//! Private keys of elliptic curves, which Java stores without their public part.
+//! Elliptic curve private keys, which Java stores without the public key.
 
 use super::store::PrivateKey;
 use crate::certificate::der::{
@@ -7,8 +7,8 @@ use crate::certificate::der::{
 use crate::certificate::{Certificate, Details};
 
 impl PrivateKey {
-    /// The same key with the public part that its certificate has, as TLS libraries want it. `None` for other kinds of
-    /// keys.
+    /// Returns this key with the public key from `certificate` embedded, as TLS libraries require.
+    /// Returns `None` if it is not an EC key.
     #[must_use]
     pub fn with_public_part(&self, certificate: &Certificate) -> Option<Self> {
         let mut fields = within(&self.0, SEQUENCE)?;
@@ -21,7 +21,7 @@ impl PrivateKey {
         let mut public_key = within(Details::read(certificate.der())?.public_key, SEQUENCE)?;
         public_key.next().filter(|other| other.whole == algorithm.whole)?;
         let public_part = public_key.expect(BIT_STRING)?;
-        // An uncompressed point: a byte without unused bits, one for the form, two coordinates.
+        // An uncompressed point has an unused-bits byte, a format byte and two coordinates.
         let len = public_part.len().checked_sub(2)? / 2;
         let zeros = secret.iter().take_while(|byte| **byte == 0).count();
         let digits = &secret[zeros..];

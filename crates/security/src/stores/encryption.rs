@@ -1,4 +1,4 @@
-//! Encryption by passwords: PKCS 5 (PBES2), and the older schemes of PKCS 12.
+//! Password-based encryption: PKCS #5 (PBES2) and the legacy PKCS #12 schemes.
 
 use std::num::NonZeroU32;
 
@@ -13,14 +13,14 @@ use ring::{digest, hmac, pbkdf2};
 use super::error::StoreError;
 use crate::certificate::der::{Elements, OBJECT_ID, OCTET_STRING, SEQUENCE, dotted, within};
 
-/// The most rounds that a file may ask for: it could keep a core busy for long.
+/// Maximum iteration count, so that a file cannot consume excessive CPU time.
 const ITERATIONS_MAX: u32 = 10_000_000;
 
 const WRONG_PASSWORD: StoreError = StoreError::Password(
     "Given final block not properly padded. Such issues can arise if a bad key is used during decryption.",
 );
 
-/// Purposes of bytes that PKCS 12 derives from a password.
+/// The purposes for which PKCS #12 derives bytes from a password.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Purpose {
     Key = 1,
@@ -34,14 +34,14 @@ pub(super) fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, S
     let algorithm = fields.expect(SEQUENCE).ok_or_else(malformed)?;
     let data = fields.expect(OCTET_STRING).ok_or_else(malformed)?;
     let key = decrypt(algorithm, data, password)?;
-    // A wrong password can leave a valid padding by chance, but no key.
+    // A wrong password can produce valid padding by chance, so also check the key's structure.
     if within(&key, SEQUENCE).is_none() {
         return Err(WRONG_PASSWORD);
     }
     Ok(key)
 }
 
-/// Decrypts data as an `AlgorithmIdentifier` says.
+/// Decrypts data according to an `AlgorithmIdentifier`.
 pub(super) fn decrypt(
     algorithm: &[u8],
     data: &[u8],
@@ -111,7 +111,7 @@ fn decrypt_pbes2(
     }
 }
 
-/// The name of an algorithm in dots, and the element with its parameters.
+/// Returns an algorithm's dotted OID and its parameters.
 pub(super) fn identifier(algorithm: &[u8]) -> Option<(String, Elements<'_>)> {
     let mut fields = Elements(algorithm);
     let name = dotted(fields.expect(OBJECT_ID)?);
@@ -152,7 +152,7 @@ fn derive(
     len: usize,
 ) -> Vec<u8> {
     let block = hash.block_len();
-    // UTF-16, ended by a zero.
+    // Null-terminated UTF-16.
     let password: Vec<u8> = password.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect();
     let filled = |bytes: &[u8]| -> Vec<u8> {
         let len = bytes.len().div_ceil(block) * block;
@@ -170,7 +170,7 @@ fn derive(
             derived.truncate(len);
             return derived;
         }
-        // Each block of the input grows by the hash and by one, as a number of that size.
+        // Treat each input block as a big-endian integer, and add the hash plus one.
         let addend: Vec<u8> = round.as_ref().iter().copied().cycle().take(block).collect();
         for chunk in input.chunks_mut(block) {
             let mut carry = 1;
@@ -210,6 +210,7 @@ pub(super) fn malformed() -> StoreError {
 
 fn unsupported(name: &str) -> StoreError {
     StoreError::format(format!(
-        "encryption {name} is not supported; hint: write the store again by keytool or openssl with their defaults"
+        "encryption {name} is not supported; hint: recreate the store with keytool or openssl, \
+         using their defaults"
     ))
 }

@@ -1,6 +1,7 @@
-//! Reasons for which a store can't be read.
+//! Errors from loading key stores and trust stores.
 
-/// A store that can't be read, in Kafka's or Java's words. The text holds no password.
+/// An error from loading a store, with Kafka's or Java's message. The message never contains a
+/// password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// Settings that contradict each other.
@@ -9,10 +10,10 @@ pub enum StoreError {
     /// A wrong password, or a damaged file.
     #[error("{0}")]
     Password(&'static str),
-    /// Another format than expected.
+    /// The store has an unexpected format.
     #[error("{0}")]
     Format(String),
-    /// The reason why a certain store was not read.
+    /// Wraps an error with the store's location and type.
     #[error("Failed to load SSL {what} {location} of type {kind}: {source}")]
     Load { what: &'static str, location: String, kind: String, source: Box<StoreError> },
 }

@@ -1,4 +1,4 @@
-//! JKS, Java's own format.
+//! The Java KeyStore (JKS) format.
 
 use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA1_OUTPUT_LEN};
 use subtle::ConstantTimeEq;
@@ -14,7 +14,7 @@ pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const PRIVATE_KEY: u32 = 1;
 const TRUSTED_CERTIFICATE: u32 = 2;
 
-/// Reads a store. Without a password its integrity is not checked, and keys are left out.
+/// Reads a store. Without a password, the integrity check and the private keys are skipped.
 pub(super) fn read(
     file: &[u8],
     password: Option<&str>,
@@ -57,7 +57,8 @@ pub(super) fn read(
     Ok(read)
 }
 
-/// Undoes Java's own protection of keys: a stream of hashes over password and salt.
+/// Decrypts a key protected by Java's proprietary scheme, whose keystream is a hash chain of the
+/// password and salt.
 fn recover_key(protected: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
     let data = within(protected, SEQUENCE).and_then(|mut fields| {
         fields.expect(SEQUENCE)?;
@@ -93,7 +94,7 @@ fn damaged() -> StoreError {
     StoreError::format("the JKS file is damaged")
 }
 
-/// The rest of a file.
+/// A cursor over the unread bytes of a file.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {

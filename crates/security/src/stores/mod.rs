@@ -1,13 +1,16 @@
-//! Key stores and trust stores: PEM, PKCS12 and JKS.
+//! Key stores and trust stores in PEM, PKCS12 and JKS format.
 //!
-//! Callers read the files. The result is certificates and private keys in DER, as TLS libraries take them.
-//! PKCS12 is read here because the crates for it bring some thirty others with them.
+//! Callers read the files. This module returns DER-encoded certificates and private keys, as TLS
+//! libraries expect. PKCS12 is implemented here because the existing crates would add about thirty
+//! dependencies.
 //!
 //! # Layout
-//! - [`config`]: the keys `ssl.keystore.…` and `ssl.truststore.…`
-//! - [`store`]: entries of a store
-//! - `pem`, `pkcs12`, `jks`: formats; `encryption`: passwords of keys and of PKCS12
-//! - `chain`: certificates in their order; `ec_key`: keys of elliptic curves, completed
+//! - [`config`]: the `ssl.keystore.*` and `ssl.truststore.*` settings
+//! - [`store`]: store entries
+//! - `pem`, `pkcs12`, `jks`: the formats
+//! - `encryption`: password-based encryption of keys and PKCS12 contents
+//! - `chain`: certificate chain ordering
+//! - `ec_key`: adds the public key to EC private keys
 
 mod chain;
 pub mod config;

@@ -8,7 +8,7 @@ use super::error::StoreError;
 use super::store::{Contents, KeyEntry, PrivateKey};
 use crate::certificate::Certificate;
 
-const HINT: &str = "hint: convert it by openssl pkcs8 -topk8";
+const HINT: &str = "hint: convert it with openssl pkcs8 -topk8";
 
 /// A section: its label, such as `CERTIFICATE`, and its bytes.
 struct Section {
@@ -16,8 +16,8 @@ struct Section {
     der: Vec<u8>,
 }
 
-/// Reads all sections. Text between them is a comment, and lines with a colon in them are headers. In the value of a
-/// property all may stand on one line.
+/// Parses all sections, ignoring text between them and header lines that contain a colon. In a
+/// property value, everything may be on one line.
 fn sections(text: &str) -> Result<Vec<Section>, StoreError> {
     let mut sections = Vec::new();
     let mut rest = text;
@@ -51,10 +51,11 @@ fn certificates(text: &str) -> Result<Vec<Certificate>, StoreError> {
     }
 }
 
-/// The one private key in a text, with the password that it is encrypted by.
+/// Parses the only private key in PEM text, decrypting it with `password` if necessary.
 ///
 /// # Errors
-/// There is none or more than one, the password is wrong, or the key is not PKCS 8.
+/// Fails if there is not exactly one key, the password is wrong, or the key is not in PKCS #8
+/// format.
 pub fn private_key(text: &str, password: Option<&str>) -> Result<PrivateKey, StoreError> {
     let found =
         sections(text)?.into_iter().filter(|section| section.label.ends_with("PRIVATE KEY"));
@@ -79,7 +80,7 @@ pub fn private_key(text: &str, password: Option<&str>) -> Result<PrivateKey, Sto
     }
 }
 
-/// A key and its chain.
+/// Parses a private key and its certificate chain.
 pub(super) fn keystore(
     key: &str,
     chain: &str,
@@ -90,7 +91,7 @@ pub(super) fn keystore(
     Ok(Contents { keys: vec![entry], trusted: Vec::new() })
 }
 
-/// Certificates alone.
+/// Parses trusted certificates.
 pub(super) fn truststore(text: &str) -> Result<Contents, StoreError> {
     Ok(Contents { keys: Vec::new(), trusted: certificates(text)? })
 }

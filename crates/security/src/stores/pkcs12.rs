@@ -16,13 +16,13 @@ const ENCRYPTED_KEY_BAG: &str = "1.2.840.113549.1.12.10.1.2";
 const CERTIFICATE_BAG: &str = "1.2.840.113549.1.12.10.1.3";
 const FRIENDLY_NAME: &str = "1.2.840.113549.1.9.20";
 const LOCAL_KEY_ID: &str = "1.2.840.113549.1.9.21";
-/// Java's mark of a trusted certificate.
+/// The attribute with which Java marks a trusted certificate.
 const TRUSTED: &str = "2.16.840.1.113894.746875.1.1";
 
-/// Keys and certificates before they are put together.
+/// Keys and certificates before they are paired.
 #[derive(Default)]
 struct Bags {
-    /// Keys without their password are `None`.
+    /// An encrypted key is `None` if no password was given.
     keys: Vec<(Attributes, Option<Vec<u8>>)>,
     certificates: Vec<(Attributes, Certificate)>,
 }
@@ -30,12 +30,13 @@ struct Bags {
 #[derive(Default)]
 struct Attributes {
     name: Option<String>,
-    /// Equal for a key and its certificate.
+    /// Links a key to its certificate.
     key_id: Option<Vec<u8>>,
     is_trusted: bool,
 }
 
-/// Reads a store. Without a password its integrity is not checked, and encrypted parts are left out, as in Java.
+/// Reads a store. As in Java, the integrity check and the encrypted parts are skipped if there is
+/// no password.
 pub(super) fn read(
     file: &[u8],
     password: Option<&str>,
@@ -60,7 +61,7 @@ pub(super) fn read(
     Ok(bags.into_contents())
 }
 
-/// The content of a `ContentInfo` that is not encrypted.
+/// Returns the content of an unencrypted `ContentInfo`.
 fn data(mut info: Elements<'_>) -> Option<&[u8]> {
     let kind = dotted(info.expect(OBJECT_ID)?);
     let content = Elements(info.expect(context(0))?).expect(OCTET_STRING);
@@ -117,7 +118,7 @@ impl Bags {
                     let certificate = certificate(value).ok_or_else(malformed)?;
                     self.certificates.push((attributes, certificate));
                 }
-                // Secret keys and revocation lists.
+                // Ignore secret keys and revocation lists.
                 _ => {}
             }
         }
@@ -134,12 +135,13 @@ impl Bags {
             let own = self.certificates.iter().find(|(other, _)| {
                 attributes.key_id.is_some() && other.key_id == attributes.key_id
             });
-            // Some programs write no ids where there is one key alone.
+            // Some programs omit the IDs if there is only one key.
             let Some((_, own)) = own.or_else(|| self.certificates.first()) else { continue };
             let alias = attributes.name.unwrap_or_else(|| (number + 1).to_string());
             contents.push(alias, key.map(PrivateKey), chain::built(own.clone(), &all));
         }
-        // OpenSSL sets no marks, so all certificates of a store without keys are trusted.
+        // OpenSSL does not mark trusted certificates, so trust all certificates in a store without
+        // keys.
         let trusted = self
             .certificates
             .into_iter()

@@ -1,4 +1,4 @@
-//! Entries of a store, whatever its format.
+//! Format-independent store entries.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use super::chain;
 use super::error::StoreError;
 use crate::certificate::Certificate;
 
-/// A private key, as PKCS 8 in DER.
+/// A DER-encoded PKCS #8 private key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PrivateKey(pub Vec<u8>);
 
@@ -16,7 +16,7 @@ impl fmt::Debug for PrivateKey {
     }
 }
 
-/// A private key and the certificates that vouch for it: its own first, each followed by its issuer's.
+/// A private key and its certificate chain, leaf first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyEntry {
     pub alias: String,
@@ -24,19 +24,19 @@ pub struct KeyEntry {
     pub chain: Vec<Certificate>,
 }
 
-/// The keys of a server or a client. There is at least one.
+/// The private keys of a server or client. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keystore {
     pub entries: Vec<KeyEntry>,
 }
 
-/// Certificates of trusted issuers. There is at least one.
+/// Trusted certificates. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Truststore {
     pub certificates: Vec<Certificate>,
 }
 
-/// Contents of a file, before it is known what they are for.
+/// A file's contents, before they are interpreted as a key store or trust store.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
     pub(super) keys: Vec<KeyEntry>,
@@ -44,8 +44,8 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    /// Adds the entry of a private key. Without the key itself, which trust stores have no use for, its certificate
-    /// is trusted, as in Java.
+    /// Adds a private key entry. If the key was not decrypted, as in a trust store, its certificate
+    /// is trusted instead, as in Java.
     pub(super) fn push(&mut self, alias: String, key: Option<PrivateKey>, chain: Vec<Certificate>) {
         match key {
             Some(key) => self.keys.push(KeyEntry { alias, key, chain }),
@@ -74,11 +74,12 @@ impl Contents {
 }
 
 impl Keystore {
-    /// Refuses a store that is to replace `self` while the server runs, as `ssl.allow.dn.changes` and
-    /// `ssl.allow.san.changes` say.
+    /// Checks that `new` may replace `self` at runtime, according to `ssl.allow.dn.changes` and
+    /// `ssl.allow.san.changes`.
     ///
     /// # Errors
-    /// An entry has another subject, or lacks an alternative name of the old one.
+    /// Fails if the number of entries differs, or if an entry changes its subject or drops an
+    /// alternative name.
     pub fn check_replacement(
         &self,
         new: &Self,

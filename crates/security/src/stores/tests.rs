@@ -1,4 +1,4 @@
-//! Stores that OpenSSL and keytool have written.
+//! Tests with stores written by OpenSSL and keytool.
 
 use super::*;
 use crate::certificate::Certificate;
@@ -44,7 +44,7 @@ fn key_stores_of_every_kind_hold_the_same_key_and_chain() {
         ("PKCS12", include_bytes!("../../fixtures/keystore.p12"), None),
         ("PKCS12", include_bytes!("../../fixtures/keystore-java8.p12"), None),
         ("JKS", include_bytes!("../../fixtures/keystore.jks"), Some("another")),
-        // Java reads both formats under either name.
+        // Java accepts either format under either type name.
         ("JKS", include_bytes!("../../fixtures/keystore.p12"), None),
         ("PKCS12", include_bytes!("../../fixtures/keystore.jks"), Some("another")),
     ];
@@ -204,7 +204,7 @@ fn damaged_stores_are_refused() {
             );
             let config =
                 TruststoreConfig { location: Some("t".to_owned()), ..TruststoreConfig::default() };
-            // Without a password nothing but the format is checked.
+            // Without a password, only the format is checked.
             let _ = config.load(Some(&file[..len]));
         }
     }

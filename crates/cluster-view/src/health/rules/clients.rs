@@ -1,4 +1,4 @@
-//! Rules about transactions, quotas and refusals. Pure.
+//! Health rules for transactions, quotas and denied requests. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,10 @@ use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::MINUTE_MS;
 use crate::transactions::{ALL_IDS, QuietTransaction};
 
-/// Time that a coordinator may take to abort a transaction: it looks every ten seconds.
+/// Grace period for a coordinator to abort a timed-out transaction. Coordinators check every ten
+/// seconds.
 const ABORT_GRACE_MS: i64 = 30_000;
-/// A client is refused often after this many times, if the last was not long ago.
+/// A client is reported after this many denials, if the latest was recent.
 const REFUSALS_MIN: i64 = 20;
 const REFUSAL_AGE_MS_MAX: i64 = 10 * MINUTE_MS;
 
@@ -24,21 +25,24 @@ pub(super) fn stuck_transactions(facts: &Facts) -> Vec<Finding> {
             Some(whole) if whole.is_ongoing() => (
                 whole.transactional_id.clone(),
                 format!(
-                    "it began {} ago, and is not aborted after its timeout",
+                    "it began {} ago and was not aborted after its timeout",
                     duration(whole.age_ms(facts.now_ms))
                 ),
                 "abort it in the console, or with ottla transactions forceTerminateTransaction"
                     .to_owned(),
             ),
-            // An abort in one partition would tear a transaction that commits in the others.
+            // Aborting in one partition would break the atomicity of a transaction that commits in
+            // the others.
             Some(whole) => (
                 whole.transactional_id.clone(),
                 format!(
-                    "its end is decided ({}), and its coordinator has not written that here",
+                    "its outcome is decided ({}), but its coordinator has not written the \
+                     marker to this partition",
                     whole.state
                 ),
                 format!(
-                    "see that {partition} has enough replicas in sync, and read the log of broker {}",
+                    "check that {partition} has enough in-sync replicas, and read the log of \
+                     broker {}",
                     whole.coordinator
                 ),
             ),
@@ -58,10 +62,10 @@ pub(super) fn stuck_transactions(facts: &Facts) -> Vec<Finding> {
             urgency: Urgency::Now,
             rule: "transaction-stuck",
             subject: Subject::Transaction(name),
-            summary: format!("holds back readers of {partition}"),
+            summary: format!("blocks consumers of {partition}"),
             cause,
             stake: format!(
-                "read_committed consumers do not get {}",
+                "read_committed consumers cannot read {}",
                 counted(open.end_offset - offset, "record")
             ),
             next_step,
@@ -88,10 +92,10 @@ pub(super) fn throttled(facts: &Facts) -> Vec<Finding> {
         urgency: Urgency::Look,
         rule: "throttled",
         subject: Subject::Client(name),
-        summary: "is held back by a quota".to_owned(),
-        cause: format!("it is above its {quota}"),
+        summary: "is throttled by a quota".to_owned(),
+        cause: format!("it exceeds its {quota}"),
         stake: format!("its requests wait for up to {}", duration(delay_ms)),
-        next_step: "raise the quota if that traffic is wanted".to_owned(),
+        next_step: "raise the quota if this traffic is expected".to_owned(),
         record: None,
     };
     longest.into_iter().map(finding).collect()
@@ -101,7 +105,7 @@ pub(super) fn refused(facts: &Facts) -> Vec<Finding> {
     let is_recent = |event: &&Event| {
         event.kind != EventKind::Change && facts.now_ms - event.last_ms < REFUSAL_AGE_MS_MAX
     };
-    // The console asks these for each of its users.
+    // The console sends these requests for every user.
     let is_look = |event: &Event| {
         let is_general = match ResourceType::from_code(event.resource_type) {
             Some(ResourceType::TransactionalId) => event.resource == ALL_IDS,
@@ -110,7 +114,7 @@ pub(super) fn refused(facts: &Facts) -> Vec<Finding> {
         is_general && event.missing_operation == Some(AclOperation::Describe.code())
     };
     let mut clients: BTreeMap<&str, (i64, &Event)> = BTreeMap::new();
-    // Events have the latest first.
+    // Events are sorted newest first.
     for event in facts.events.iter().filter(is_recent).filter(|event| !is_look(event)) {
         let name = if event.principal.is_empty() { &event.address } else { &event.principal };
         clients.entry(name).or_insert((0, event)).0 += event.count;
@@ -119,13 +123,13 @@ pub(super) fn refused(facts: &Facts) -> Vec<Finding> {
         urgency: Urgency::Look,
         rule: "refused",
         subject: Subject::Client(name.to_owned()),
-        summary: format!("was refused {} times", count(times)),
+        summary: format!("was denied {} times", count(times)),
         cause: match last.kind {
             EventKind::RefusedLogin => format!("the last was a login from {}", last.address),
             _ => format!("the last was {} on {}", last.request, last.resource),
         },
-        stake: "an application does not work, or someone tries what they may not".to_owned(),
-        next_step: "see Activity in the console, or the log lines of ottla_audit".to_owned(),
+        stake: "an application is failing, or someone is attempting unauthorized access".to_owned(),
+        next_step: "see Activity in the console, or the ottla_audit log lines".to_owned(),
         record: None,
     };
     clients.into_iter().filter(|(_, (times, _))| *times >= REFUSALS_MIN).map(finding).collect()

@@ -1,4 +1,4 @@
-//! Rules about groups. Pure.
+//! Health rules for groups. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +10,19 @@ use crate::groups::{Group, Position, Trend};
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::{DAY_MS, MINUTE_MS};
 
-/// Seconds for which a group must have fallen back at today's rates to have its lag.
+/// Minimum lag to report, in seconds of lag growth at the current rates.
 const FALLING_SECONDS_MIN: f64 = 300.0;
-/// Seconds of writes that must wait, so that a late commit is not taken for lag.
+/// Minimum lag to report, in seconds of writes, so that a late commit is not mistaken for lag.
 const WAITING_SECONDS_MIN: f64 = 60.0;
-/// Time in which departures of members are counted.
+/// Window in which member departures are counted.
 const UNSTABLE_WINDOW_MS: i64 = 10 * MINUTE_MS;
-/// Times that members must have been removed in it, or that one client must have left.
+/// Thresholds within that window: removals of any member, and voluntary departures of one client.
 const REMOVALS_MIN: usize = 3;
 const DEPARTURES_MIN: usize = 5;
 
 pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
     let finding = |group: &Group| {
-        // The rate of commits says little in the first minute after a rebalance.
+        // The commit rate is unreliable during the first minute after a rebalance.
         let latest = group.history.as_ref()?.rebalances.last();
         if latest.is_some_and(|latest| facts.now_ms - latest.began_at_ms < MINUTE_MS) {
             return None;
@@ -41,7 +41,7 @@ pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
             urgency: Urgency::Behind,
             rule: "falls-back",
             subject: Subject::Group(group.id.clone()),
-            summary: format!("falls back by {}/s", rate(growth)),
+            summary: format!("is falling behind by {}/s", rate(growth)),
             cause: format!(
                 "{}/s are written to {partitions}, {}/s read by {readers}",
                 rate(read + growth),
@@ -50,7 +50,7 @@ pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
             stake: waiting(group),
             next_step: match read > 0.0 {
                 true => "add members, or make them faster",
-                false => "read the application's log: it commits nothing",
+                false => "check the application's log: it is not committing offsets",
             }
             .to_owned(),
             record: None,
@@ -59,7 +59,8 @@ pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
     facts.groups.iter().filter_map(finding).collect()
 }
 
-/// Offsets that a group has left behind in a topic that it reads no more do not count.
+/// Returns whether a position is falling behind. Stale offsets for a topic that the group no longer
+/// consumes are ignored.
 fn falls_back(position: &Position) -> bool {
     let Some(Trend::FallsBack(growth)) = Trend::of([position]) else { return false };
     let is_read = position.member.is_some() || position.read_rate > Some(0.0);
@@ -74,7 +75,7 @@ pub(super) fn unstable(facts: &Facts) -> Vec<Finding> {
         let recent = rebalances
             .filter(|rebalance| facts.now_ms - rebalance.began_at_ms < UNSTABLE_WINDOW_MS);
         let (mut removals, mut departures) = (Vec::new(), BTreeMap::<_, Vec<&Cause>>::new());
-        // Members that go at the same time count once.
+        // Members that leave in the same rebalance count as one departure.
         for cause in
             recent.filter_map(|rebalance| rebalance.causes.iter().find(|cause| is_departure(cause)))
         {
@@ -104,7 +105,7 @@ pub(super) fn unstable(facts: &Facts) -> Vec<Finding> {
                 last.host.trim_start_matches('/')
             ),
             stake: "each rebalance pauses reading, and records are read twice".to_owned(),
-            next_step: "see whether that client crashes, or takes longer than max.poll.interval.ms"
+            next_step: "check whether that client is crashing or exceeding max.poll.interval.ms"
                 .to_owned(),
             record: None,
         })
@@ -124,9 +125,10 @@ pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
         let deletion =
             facts.deletions.get(&position.partition).filter(|_| position.member.is_some())?;
         let doomed = deletion.before_offset - position.committed?.max(position.log.as_ref()?.start);
-        // Without a rate, a group that reads old records quickly cannot be told from one that is stuck.
+        // Without a rate, a group that reads old records quickly is indistinguishable from a stuck
+        // group.
         let read = position.read_rate? * deletion.within_ms as f64 / 1e3;
-        // The marker of a transaction stays unread for good with some clients.
+        // Some clients never commit past a trailing transaction marker.
         (doomed > 1 && doomed as f64 > read)
             .then(|| (position.partition.clone(), doomed, *deletion))
     };
@@ -164,25 +166,26 @@ pub(super) fn expiring(facts: &Facts) -> Vec<Finding> {
         let left_ms = group.expires_at_ms()?.saturating_sub(facts.now_ms);
         let summary = match left_ms {
             ..=0 => "is about to lose its offsets".to_owned(),
-            1..DAY_MS => format!("loses its offsets in {}", duration(left_ms)),
+            1..DAY_MS => format!("will lose its offsets in {}", duration(left_ms)),
             _ => return None,
         };
         Some(Finding {
-            // Without records that wait, nothing is lost yet.
+            // Nothing is at risk yet if there is no lag.
             urgency: if group.lag() > Some(0) { Urgency::Soon } else { Urgency::Look },
             rule: "offsets-expire",
             subject: Subject::Group(group.id.clone()),
             summary,
-            cause: "without members they are kept for offsets.retention.minutes".to_owned(),
-            stake: format!("{}; it would begin anew by auto.offset.reset", waiting(group)),
-            next_step: "run a member, or delete the group if it is not needed".to_owned(),
+            cause: "the offsets of an empty group expire after offsets.retention.minutes".to_owned(),
+            stake: format!("{}; the group would start over according to auto.offset.reset", waiting(group)),
+            next_step: "start a consumer, or delete the group if it is not needed".to_owned(),
             record: None,
         })
     };
     facts.groups.iter().filter(|group| is_resting(group)).filter_map(finding).collect()
 }
 
-/// A group may have been stopped on purpose, so this needs no person.
+/// Reports groups without members. The finding is informational, because a group may have been
+/// stopped on purpose.
 pub(super) fn stopped(facts: &Facts) -> Vec<Finding> {
     let finding = |group: &Group| {
         let quiet_ms =
@@ -202,7 +205,7 @@ pub(super) fn stopped(facts: &Facts) -> Vec<Finding> {
     facts.groups.iter().filter(|group| is_resting(group)).filter_map(finding).collect()
 }
 
-/// True for a group without members, unless a tool made it up for one run.
+/// Returns whether a group has no members, ignoring throwaway groups created by command-line tools.
 fn is_resting(group: &Group) -> bool {
     !group.is_active()
         && !["console-consumer-", "perf-consumer-"].iter().any(|made| group.id.starts_with(made))
@@ -210,8 +213,8 @@ fn is_resting(group: &Group) -> bool {
 
 fn waiting(group: &Group) -> String {
     match group.lag().unwrap_or_default() {
-        1 => "1 record waits".to_owned(),
-        lag => format!("{} records wait", count(lag)),
+        1 => "1 record is waiting".to_owned(),
+        lag => format!("{} records are waiting", count(lag)),
     }
 }
 
@@ -225,7 +228,7 @@ mod tests {
     use crate::health::facts::Deletion;
     use crate::health::facts::examples::{NOW_MS, cluster, lines};
 
-    /// A cluster whose group has one member, and a partition that gets 100 records a second.
+    /// Returns a cluster with a one-member group, whose partition receives 100 records per second.
     fn reading(lag: i64, read_rate: f64) -> Facts {
         let position = Position {
             committed: Some(0),

@@ -1,4 +1,4 @@
-//! The rule about background jobs that keep failing. Pure.
+//! Health rule for background jobs that keep failing. No I/O.
 
 use ottla_client::wire::additions::JobFailure;
 
@@ -34,7 +34,7 @@ fn finding(facts: &Facts, job: &JobFailure) -> Finding {
     }
 }
 
-/// The first few subjects in parentheses, or nothing for a job without subjects.
+/// Lists the first few subjects in parentheses. Returns an empty string for a job without subjects.
 fn subjects(job: &JobFailure) -> String {
     let named = &job.subjects[..job.subjects.len().min(NAMES_MAX)];
     match usize::try_from(job.subject_count).unwrap_or(0).saturating_sub(named.len()) {
@@ -44,7 +44,8 @@ fn subjects(job: &JobFailure) -> String {
     }
 }
 
-/// Turns sentences into the form of a finding's text: no final period, and no capital letter that only starts them.
+/// Converts sentences to a finding's style by dropping the final period and lowercasing the first
+/// letter, unless it starts a name or acronym.
 fn clause(sentences: &str) -> String {
     let mut text = sentences.trim_end_matches('.').to_owned();
     let starts_with_name = text.starts_with("Iceberg") || text.starts_with("Kafka");

@@ -1,11 +1,11 @@
-//! Rules about controllers, brokers and their disks. Pure.
+//! Health rules for controllers, brokers and their disks. No I/O.
 
 use super::listed;
 use crate::figures::{bytes, counted, duration};
 use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
 use crate::traffic::{DAY_MS, full_in_ms};
 
-/// A volume is full with less room than this, and than a hundredth of its size.
+/// A volume is considered full when its free space is below both this value and 1% of its size.
 const ROOM_BYTES_MIN: i64 = 256_000_000;
 const CERTIFICATE_NOTICE_MS: i64 = 14 * DAY_MS;
 
@@ -14,10 +14,11 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
         urgency: Urgency::Now,
         rule: "no-majority",
         subject: Subject::Quorum,
-        summary: "has no majority that answers".to_owned(),
+        summary: "has no majority available".to_owned(),
         cause,
         stake:
-            "topics and settings cannot change, and no replica takes over from a broker that fails"
+            "topics and settings cannot be changed, and partitions cannot fail over if a \
+             broker fails"
                 .to_owned(),
         next_step: "start the controllers that are down".to_owned(),
         record: None,
@@ -31,7 +32,7 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
         return Vec::new();
     }
     let finding = no_majority(format!(
-        "the active controller does not hear from controller {}",
+        "the active controller has not heard from controller {}",
         listed(&absent)
     ));
     let present = voters - absent.len();
@@ -41,8 +42,8 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
         rule: "controller-away",
         summary: format!("has {present} of its {voters} voters"),
         stake: match spare {
-            0 => "there is no spare: one more failure ends the majority".to_owned(),
-            spare => format!("the majority outlasts {}", counted(spare, "more failure")),
+            0 => "there is no spare: one more failure loses the majority".to_owned(),
+            spare => format!("the quorum can tolerate {}", counted(spare, "more failure")),
         },
         ..finding
     }]
@@ -59,7 +60,7 @@ pub(super) fn absent_brokers(facts: &Facts) -> Vec<Finding> {
             .map(|ms| format!(" for {}", duration(ms)));
         let cause = node.silence.clone().unwrap_or_else(|| match unheard {
             Some(unheard) => format!("the controllers have not heard from it{unheard}"),
-            None => "it is down, is starting, has a full disk, or does not reach the controllers"
+            None => "it is down, is starting, has a full disk, or cannot reach the controllers"
                 .to_owned(),
         });
         findings.push(Finding {
@@ -69,12 +70,13 @@ pub(super) fn absent_brokers(facts: &Facts) -> Vec<Finding> {
             summary: if node.is_fenced { "is fenced" } else { "does not answer" }.to_owned(),
             cause,
             stake: match held {
-                0 => "it holds no replicas, and gets none".to_owned(),
+                0 => "it holds no replicas and is assigned no new ones".to_owned(),
                 held => format!("a replica is missing in {}", counted(held, "partition")),
             },
             next_step: match held {
                 0 => format!(
-                    "start it; if it is gone for good, run ottla cluster unregister --id {id}"
+                    "start it; if it was removed permanently, run ottla cluster unregister \
+                     --id {id}"
                 ),
                 _ => "start it, or read its log".to_owned(),
             },
@@ -94,8 +96,8 @@ pub(super) fn offline_directories(facts: &Facts) -> Vec<Finding> {
                 subject: Subject::Broker(*id),
                 summary: "has a log directory offline".to_owned(),
                 cause: format!("{path} has failed ({})", error.code.name()),
-                stake: "the replicas in it are neither read nor written".to_owned(),
-                next_step: "mend or replace the disk, and start the broker again".to_owned(),
+                stake: "the replicas in it cannot be read or written".to_owned(),
+                next_step: "repair or replace the disk, then restart the broker".to_owned(),
                 record: None,
             }));
         }
@@ -114,7 +116,7 @@ pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
             Some(ms @ ..DAY_MS) => (
                 Urgency::Soon,
                 "disk-filling",
-                format!("fills its disk in {} at today's rate", duration(ms)),
+                format!("will fill its disk in {} at the current rate", duration(ms)),
             ),
             _ => continue,
         };
@@ -124,8 +126,8 @@ pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
             subject: Subject::Broker(*id),
             summary,
             cause: format!("{} of {} are free", bytes(free), bytes(total)),
-            stake: "its partitions take no writes once the room is gone".to_owned(),
-            next_step: "lower retention.ms or retention.bytes of the largest topics, or add room"
+            stake: "its partitions reject writes once the disk is full".to_owned(),
+            next_step: "lower retention.ms or retention.bytes of the largest topics, or add disk space"
                 .to_owned(),
             record: None,
         });
@@ -149,9 +151,9 @@ pub(super) fn certificates(facts: &Facts) -> Vec<Finding> {
                 rule: "certificate",
                 subject: Subject::Broker(*id),
                 summary,
-                cause: format!("it is that of listener {}", certificate.listener),
-                stake: "clients refuse an expired certificate, so new connections fail".to_owned(),
-                next_step: "replace the key store's file; the node reads it without a restart"
+                cause: format!("the certificate belongs to listener {}", certificate.listener),
+                stake: "clients reject an expired certificate, so new connections fail".to_owned(),
+                next_step: "replace the key store file; the node reloads it without a restart"
                     .to_owned(),
                 record: None,
             });
@@ -192,12 +194,12 @@ pub(super) fn idle_keys(facts: &Facts) -> Vec<Finding> {
             rule: "idle-keys",
             subject: Subject::Broker(*id),
             summary: format!(
-                "has {} without effect in its configuration",
+                "ignores {} in its configuration",
                 counted(keys.len(), "key")
             ),
             cause: listed(keys),
             stake: "the node may not do what the file suggests".to_owned(),
-            next_step: "correct or remove them; the log of its start says why".to_owned(),
+            next_step: "correct or remove them; the startup log explains why they have no effect".to_owned(),
             record: None,
         }));
     }

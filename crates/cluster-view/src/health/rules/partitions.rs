@@ -1,4 +1,4 @@
-//! Rules about leaders and replicas. Pure.
+//! Health rules for leaders and replicas. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,9 +18,10 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
         let (cause, next_step) = match down.is_empty() {
             true => (
                 "no replica that was in sync is online".to_owned(),
-                "bring back the disk that had it; an unclean election gives up the records that only it has".to_owned(),
+                "restore the disk of the last in-sync replica; an unclean election loses the \
+                 records that only that replica has".to_owned(),
             ),
-            false => (format!("broker {} is away", listed(&down)), format!("start broker {}", listed(&down))),
+            false => (format!("broker {} is unavailable", listed(&down)), format!("start broker {}", listed(&down))),
         };
         Finding {
             urgency: Urgency::Now,
@@ -30,7 +31,7 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
             cause,
             stake: match topic {
                 "__consumer_offsets" => {
-                    "the groups that are kept there cannot read, and are not listed".to_owned()
+                    "the groups stored in those partitions cannot consume and are not listed".to_owned()
                 }
                 _ => format!(
                     "partition {} can be neither written nor read",
@@ -46,7 +47,8 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn short_of_replicas(facts: &Facts) -> Vec<Finding> {
     let is_short = |topic: &TopicMetadata, partition: &PartitionMetadata| {
-        // Brokers ask for no more replicas than a partition has without those that it is adding.
+        // Brokers cap the minimum ISR at the partition's replica count, excluding replicas that are
+        // being added.
         let key = TopicPartition::new(&*topic.name, partition.partition);
         let adding = facts.moving.get(&key).copied().unwrap_or(0);
         let replicas = partition.replicas.len().saturating_sub(adding);
@@ -65,11 +67,11 @@ pub(super) fn short_of_replicas(facts: &Facts) -> Vec<Finding> {
             rule: "under-min-in-sync",
             subject: Subject::Topic(topic.to_owned()),
             summary: format!(
-                "has {} short of min.insync.replicas",
+                "has {} below min.insync.replicas",
                 counted(partitions.len(), "partition")
             ),
             cause: format!("broker {} is not in sync", listed(&missing)),
-            stake: "writes with acks=all are refused, and readers see no new records".to_owned(),
+            stake: "writes with acks=all are rejected, and consumers see no new records".to_owned(),
             next_step: format!("bring back broker {}", listed(&missing)),
             record: None,
         }
@@ -77,7 +79,7 @@ pub(super) fn short_of_replicas(facts: &Facts) -> Vec<Finding> {
     by_topic(facts, is_short).into_iter().map(finding).collect()
 }
 
-/// A broker that is away has a finding of its own.
+/// Reports live brokers with out-of-sync replicas. An unavailable broker gets a separate finding.
 pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
     let present = facts.nodes.iter().filter(|(_, node)| !node.is_down());
     let lagging =
@@ -87,9 +89,9 @@ pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
         rule: "out-of-sync",
         subject: Subject::Broker(id),
         summary: format!("has {} out of sync", counted(replicas, "replica")),
-        cause: "it catches up after a start, or copies more slowly than leaders write".to_owned(),
-        stake: "those partitions outlast one failure less".to_owned(),
-        next_step: "if the number does not fall, look at its disk, its network and its log"
+        cause: "it is catching up after a restart, or replicates more slowly than the leaders write".to_owned(),
+        stake: "those partitions can tolerate one fewer failure".to_owned(),
+        next_step: "if the number does not decrease, check its disk, network and log"
             .to_owned(),
         record: None,
     };
@@ -104,7 +106,7 @@ pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
         subject: Subject::Topic(topic.to_owned()),
         summary: "has one replica".to_owned(),
         cause: format!("its replication factor is 1 in a cluster of {brokers} brokers"),
-        stake: "it is away while its broker is, and lost with that broker's disk".to_owned(),
+        stake: "it is unavailable while its broker is down, and is lost if that broker's disk fails".to_owned(),
         next_step: "add replicas with ottla reassign-partitions".to_owned(),
         record: None,
     };
@@ -116,7 +118,7 @@ pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
         .collect()
 }
 
-/// Partitions that have a fault, by the name of their topic.
+/// Returns the partitions that match `has_fault`, grouped by topic name.
 fn by_topic(
     facts: &Facts,
     has_fault: impl Fn(&TopicMetadata, &PartitionMetadata) -> bool,

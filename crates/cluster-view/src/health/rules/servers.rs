@@ -1,4 +1,4 @@
-//! Rules about connectors and queries. Pure.
+//! Health rules for connectors and queries. No I/O.
 
 use ottla_client::TopicPartition;
 
@@ -27,7 +27,7 @@ pub(super) fn failed_connectors(facts: &Facts) -> Vec<Finding> {
             cause: failure.cause.clone(),
             stake: waiting(facts, connector.group.as_deref())
                 .unwrap_or_else(|| "records are not copied".to_owned()),
-            next_step: "remove the cause, then restart the connector with its tasks".to_owned(),
+            next_step: "fix the cause, then restart the connector and its tasks".to_owned(),
             record: record.map(|one| {
                 (TopicPartition::new(one.topic.as_str(), one.partition), *one.offsets.start())
             }),
@@ -50,7 +50,7 @@ pub(super) fn failed_queries(facts: &Facts) -> Vec<Finding> {
             .to_owned(),
         stake: waiting(facts, Some(&query.group))
             .unwrap_or_else(|| "its results are not written".to_owned()),
-        next_step: "remove the cause: the server tries the query again by itself".to_owned(),
+        next_step: "fix the cause; the server retries the query automatically".to_owned(),
         record: None,
     };
     facts.queries.iter().filter(|query| query.has_failed()).map(finding).map(with_repair).collect()
@@ -74,11 +74,11 @@ pub(super) fn passed_records(facts: &Facts) -> Vec<Finding> {
         rule: "records-passed-over",
         subject: Subject::Query(query.clone()),
         summary: format!(
-            "has passed over {} within the last hour",
+            "has skipped {} within the last hour",
             counted(passed.count, "record")
         ),
         cause: passed.reason.clone(),
-        stake: "its results lack them".to_owned(),
+        stake: "the skipped records are missing from its results".to_owned(),
         next_step: "correct the producer, or the columns of the stream".to_owned(),
         record: passed.record.clone(),
     };
@@ -88,7 +88,7 @@ pub(super) fn passed_records(facts: &Facts) -> Vec<Finding> {
 fn waiting(facts: &Facts, group: Option<&str>) -> Option<String> {
     let lag =
         facts.groups.iter().find(|known| Some(known.id.as_str()) == group).and_then(Group::lag)?;
-    (lag > 1).then(|| format!("{} records wait", count(lag)))
+    (lag > 1).then(|| format!("{} records are waiting", count(lag)))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The settings that go when a throttle ends, and those that others still need. Pure.
+//! Determines which settings to remove when a throttle ends, and which are still needed. No I/O.
 
 use std::collections::BTreeSet;
 
@@ -7,27 +7,27 @@ use ottla_client::admin::{AlterConfigOp, ConfigAlteration, ConfigResourceKind};
 
 use super::alteration;
 
-/// A list of throttled replicas as a topic has it.
+/// One of a topic's throttled replica lists.
 pub(super) struct List {
     pub(super) topic: String,
     pub(super) key: String,
-    /// `partition:broker` with commas between them, or `*` for all.
+    /// Comma-separated `partition:broker` pairs, or `*` for all replicas.
     pub(super) value: String,
 }
 
-/// Changes of lists.
+/// Changes to throttled replica lists.
 #[derive(Debug, Default)]
 pub(super) struct Removal {
-    /// One for each topic that has a change.
+    /// One alteration per changed topic.
     pub(super) topics: Vec<ConfigAlteration>,
-    /// Brokers that the remaining lists name.
+    /// Brokers that appear in the remaining lists.
     named: BTreeSet<i32>,
-    /// True if a topic throttles all its replicas, which no move has asked for.
+    /// Whether a topic throttles all its replicas. Reassignments never set this wildcard.
     has_wildcard: bool,
 }
 
 impl Removal {
-    /// Takes the partitions that `go` out of lists, among which those of a topic stand together.
+    /// Removes the partitions that match `go` from `lists`, which must be grouped by topic.
     pub(super) fn of(lists: &[List], go: impl Fn(&TopicPartition) -> bool) -> Self {
         let mut removal = Self::default();
         for List { topic, key, value } in lists {
@@ -57,13 +57,13 @@ impl Removal {
         removal
     }
 
-    /// True if a broker's rate still limits a replica afterwards.
+    /// Returns whether a broker's rate still applies to a replica after the removal.
     pub(super) fn needs_rate(&self, broker: i32) -> bool {
         self.has_wildcard || self.named.contains(&broker)
     }
 }
 
-/// Partition and broker of an entry.
+/// Parses a list entry into partition and broker.
 fn replica(entry: &str) -> Option<(i32, i32)> {
     let (partition, broker) = entry.split_once(':')?;
     partition.parse().ok().zip(broker.parse().ok())

@@ -1,4 +1,4 @@
-//! A connector's configuration: read, checked by the worker, and saved.
+//! Reads, validates and saves a connector's configuration.
 
 use ottla_http_client::{Method, escaped};
 use ottla_java::json::Json;
@@ -9,10 +9,10 @@ use super::secrets::Secrets;
 use crate::Properties;
 use crate::services::{Service, ServiceError, elements, text};
 
-/// Key that names a connector's plugin.
+/// The setting that names a connector's plugin.
 pub const CLASS: &str = "connector.class";
 
-/// A kind of connector that the worker has.
+/// A connector plugin that is installed on the worker.
 #[derive(Clone, Debug)]
 pub struct Plugin {
     pub class: String,
@@ -20,7 +20,7 @@ pub struct Plugin {
     pub kind: String,
 }
 
-/// A key of a plugin.
+/// The definition of a plugin setting.
 #[derive(Clone, Debug)]
 pub struct Key {
     pub name: String,
@@ -30,19 +30,19 @@ pub struct Key {
     pub documentation: String,
 }
 
-/// Plugins for connectors.
+/// Lists the connector plugins.
 ///
 /// # Errors
-/// The worker does not answer, or refuses.
+/// Fails if the worker does not respond or rejects the request.
 pub async fn plugins(service: &Service) -> Result<Vec<Plugin>, ServiceError> {
     let plugin = |one: &Value| Plugin { class: text(&one["class"]), kind: text(&one["type"]) };
     Ok(elements(&service.get("/connector-plugins").await?).map(plugin).collect())
 }
 
-/// Keys of a plugin; none if the worker does not know it.
+/// Lists a plugin's settings. The list is empty if the plugin is unknown.
 ///
 /// # Errors
-/// As [`plugins`].
+/// Same as [`plugins`].
 pub async fn keys(service: &Service, class: &str) -> Result<Vec<Key>, ServiceError> {
     let key = |key: &Value| Key {
         name: text(&key["name"]),
@@ -55,26 +55,27 @@ pub async fn keys(service: &Service, class: &str) -> Result<Vec<Key>, ServiceErr
     Ok(elements(&crate::services::found(answer)?.unwrap_or_default()).map(key).collect())
 }
 
-/// The passwords among the keys of a plugin.
+/// Returns the settings that a plugin declares as passwords.
 #[must_use]
 pub fn secrets(keys: &[Key]) -> Secrets {
     Secrets(keys.iter().filter(|key| key.is_password).map(|key| key.name.clone()).collect())
 }
 
-/// The configuration of a connector, with its secrets.
+/// Fetches a connector's configuration, including secrets.
 ///
 /// # Errors
-/// As [`plugins`], or there is no such connector.
+/// Same as [`plugins`]. Also fails if the connector does not exist.
 pub async fn stored(service: &Service, name: &str) -> Result<Properties, ServiceError> {
     let answer = service.get(&path(name, "/config")).await?;
     let members = answer.as_object().into_iter().flatten();
     Ok(members.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect())
 }
 
-/// Reads JSON as the REST interface takes it: keys with values, alone or as `config` beside a `name`.
+/// Parses JSON in either form that the REST API accepts: a flat object of settings, or an object
+/// with `name` and `config`.
 ///
 /// # Errors
-/// A sentence that names the mistake.
+/// Returns a user-facing message that describes the error.
 pub fn parse(typed: &str) -> Result<Properties, String> {
     let json = Json::parse_as_texts(typed.as_bytes())
         .map_err(|mistake| format!("The configuration is not JSON: {mistake}"))?;
@@ -86,7 +87,7 @@ pub fn parse(typed: &str) -> Result<Properties, String> {
             Json::Boolean(flag) => flag.to_string(),
             _ => {
                 return Err(format!(
-                    "The value of {key} has to be a text, a number, true or false."
+                    "The value of {key} must be a string, a number, true or false."
                 ));
             }
         };
@@ -96,7 +97,7 @@ pub fn parse(typed: &str) -> Result<Properties, String> {
         match (key.as_str(), value) {
             ("name", Json::String(name)) => drop(config.insert(key.clone(), name.clone())),
             ("config", _) => {}
-            _ => return Err(format!("Only name can stand beside config, and {key} does.")),
+            _ => return Err(format!("Only name is allowed alongside config, but found {key}.")),
         }
     }
     match config.get(CLASS).is_some_and(|class| !class.trim().is_empty()) {
@@ -105,10 +106,10 @@ pub fn parse(typed: &str) -> Result<Properties, String> {
     }
 }
 
-/// Has the worker check a configuration. Returns each mistake with its key.
+/// Validates a configuration on the worker. Returns pairs of setting name and error message.
 ///
 /// # Errors
-/// As [`plugins`], or the worker has no such plugin.
+/// Same as [`plugins`]. Also fails if the plugin is not installed.
 pub async fn check(
     service: &Service,
     config: &Properties,
@@ -127,7 +128,7 @@ pub async fn check(
 /// Creates a connector.
 ///
 /// # Errors
-/// As [`plugins`]; the worker refuses a name that is taken.
+/// Same as [`plugins`]. The worker rejects a name that is already in use.
 pub async fn create(
     service: &Service,
     name: &str,
@@ -137,10 +138,10 @@ pub async fn create(
     service.send(Method::POST, "/connectors", Some(&body)).await.map(drop)
 }
 
-/// Replaces the configuration of a connector.
+/// Replaces a connector's configuration.
 ///
 /// # Errors
-/// As [`plugins`].
+/// Same as [`plugins`].
 pub async fn save(service: &Service, name: &str, config: &Properties) -> Result<(), ServiceError> {
     service.send(Method::PUT, &path(name, "/config"), Some(&json!(config))).await.map(drop)
 }

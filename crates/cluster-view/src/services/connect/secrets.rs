@@ -1,4 +1,5 @@
-//! Values of a connector that are not shown, and that stay as they are when its configuration is saved. Pure.
+//! Redacts a connector's secrets for display, and restores them when the configuration is saved. No
+//! I/O.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -8,25 +9,26 @@ use ottla_settings::{is_secret, without_logins};
 use super::configuration::CLASS;
 use crate::Properties;
 
-/// Text that stands in place of a secret.
+/// Placeholder for a redacted secret.
 pub const HIDDEN: &str = "[hidden]";
 
-/// Keys that a plugin declares as passwords. Others are known by their names.
+/// Settings that a plugin declares as passwords. Other secrets are recognized by name.
 #[derive(Clone, Debug, Default)]
 pub struct Secrets(pub BTreeSet<String>);
 
 impl Secrets {
-    /// A configuration as it may be shown.
+    /// Returns the configuration with secrets redacted.
     #[must_use]
     pub fn hide(&self, config: &Properties) -> Properties {
         config.iter().map(|(key, value)| (key.clone(), self.shown(key, value))).collect()
     }
 
-    /// Puts the `stored` values back where a configuration still has them as they were shown.
+    /// Restores the `stored` values of redacted settings that the user left unchanged.
     ///
     /// # Errors
-    /// A value has [`HIDDEN`] in it and was changed, or has no stored one behind it. Another plugin gets no stored
-    /// secret: it may not know the key as a password, and then the value would be shown.
+    /// Fails if a value contains [`HIDDEN`] but was edited or has no stored value. Secrets are
+    /// never restored if the plugin changed, because the new plugin might not declare the setting
+    /// as a password, which would expose the value.
     pub fn restore(
         &self,
         mut typed: Properties,
@@ -39,7 +41,8 @@ impl Secrets {
                 .filter(|stored| is_same_plugin && self.shown(key, stored) == *value);
             let mistake = || {
                 format!(
-                    "{key} has {HIDDEN} in a new value, or for a new plugin. Type the whole value."
+                    "{key} contains {HIDDEN}, but its value or the plugin has changed. Type \
+                     the whole value."
                 )
             };
             value.clone_from(stored.ok_or_else(mistake)?);
@@ -47,11 +50,11 @@ impl Secrets {
         Ok(typed)
     }
 
-    /// A worker's message about a configuration, which may quote any of its values.
+    /// Redacts secrets in a worker's message, which may quote any value of `config`.
     #[must_use]
     pub fn hide_in(&self, message: &str, config: &Properties) -> String {
         let mut values: Vec<_> = config.iter().filter(|(_, value)| !value.is_empty()).collect();
-        // One secret may be a part of another.
+        // Replace the longest values first, because one secret may contain another.
         values.sort_by_key(|(_, value)| Reverse(value.len()));
         let hide = |text: String, (key, value): (&String, &String)| {
             text.replace(value, &self.shown(key, value))
@@ -68,7 +71,8 @@ impl Secrets {
     }
 }
 
-/// True for the name of a secret in any spelling: `api.key`, `API_KEY`, `apiKey`.
+/// Returns whether `name` looks like a secret's name in any naming style: `api.key`, `API_KEY`,
+/// `apiKey`.
 fn names_secret(name: &str) -> bool {
     const ENDS: [&str; 13] = [
         "pwd",
@@ -89,10 +93,10 @@ fn names_secret(name: &str) -> bool {
     is_secret(&name) || ENDS.iter().any(|end| name.ends_with(end))
 }
 
-/// True for keys and HTTP headers, unless they are known to be harmless. Each vendor names its own, so no list of secret
-/// ones can be complete.
+/// Returns true for settings that hold keys or HTTP headers, unless they are known to be harmless.
+/// Every vendor uses different names, so a denylist could never be complete.
 fn may_be_secret(setting: &str, value: &str) -> bool {
-    /// Words before `key` when the key is that of a record or a row.
+    /// Words that precede `key` when it means a record key or row key.
     const DATA_KEYS: [&str; 10] = [
         "primary",
         "partition",
@@ -150,7 +154,7 @@ fn is_harmless_header(name: &str) -> bool {
     )
 }
 
-/// True for JSON such as `{"private_key": …}`, and for headers such as `Authorization: …`.
+/// Returns true for JSON such as `{"private_key": …}` and headers such as `Authorization: …`.
 fn has_secret_member(value: &str) -> bool {
     let is_secret_member = |before: &str| {
         before.trim_end().strip_suffix('"').is_some_and(|name| names_secret(last_name(name)))
@@ -159,13 +163,13 @@ fn has_secret_member(value: &str) -> bool {
     value.rsplit(':').skip(1).any(is_secret_member)
 }
 
-/// The name with which a text ends.
+/// Returns the identifier at the end of `text`.
 fn last_name(text: &str) -> &str {
     let is_of_name = |character: char| character.is_alphanumeric() || "._-".contains(character);
     text.trim_end().rsplit(|character| !is_of_name(character)).next().unwrap_or_default()
 }
 
-/// A text without the logins of its addresses, and without values such as that of `?password=…`.
+/// Redacts credentials in URLs and secret parameters such as `?password=…`.
 pub(super) fn without_secrets(text: &str) -> String {
     text.split_inclusive('\n').map(|line| without_parameters(&without_logins(line))).collect()
 }

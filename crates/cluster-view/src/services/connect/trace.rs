@@ -1,27 +1,27 @@
-//! The cause of a failure and its records, out of a trace. Pure.
+//! Extracts the cause of a failure and the affected records from a stack trace. No I/O.
 
 use std::fmt;
 use std::ops::RangeInclusive;
 
 use super::secrets::without_secrets;
 
-/// Characters of a cause at most; the trace has the rest.
+/// Maximum length of a cause. The full text remains in the trace.
 const CAUSE_CHARACTERS_MAX: usize = 400;
 
-/// Beginnings of the messages that a worker puts around every failure.
+/// Prefixes of the generic messages that a worker wraps around every failure.
 const WRAPPERS: [&str; 2] = ["Exiting WorkerSinkTask", "Tolerance exceeded in error handler"];
 
 /// Failure of a connector or a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Failure {
-    /// One line: the step that failed and its last cause, without the names of their classes.
+    /// One line with the failed step and the root cause, without exception class names.
     pub cause: String,
-    /// Records on which a sink has failed. Apache Kafka's worker names none.
+    /// Records on which a sink failed. Apache Kafka workers do not report them.
     pub records: Vec<FailedRecords>,
     pub trace: String,
 }
 
-/// One record, or the part that a partition has in a batch which a sink has refused as a whole.
+/// A single record, or one partition's share of a batch that a sink rejected as a whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedRecords {
     pub topic: String,
@@ -46,7 +46,7 @@ impl Failure {
             [.., last] => last.to_owned(),
         };
         let mut cause: String = cause.chars().take(CAUSE_CHARACTERS_MAX).collect();
-        // Readers think of the value unless they are told.
+        // Without this note, users assume that the error is in the value.
         if trace.contains("\n\tat stage KEY_CONVERTER,") {
             cause.push_str(" (in the key)");
         }
@@ -55,7 +55,7 @@ impl Failure {
         Self { cause, records, trace }
     }
 
-    /// True if one record is known to be the reason, and no batch.
+    /// Returns whether the failure is attributed to a single record rather than a batch.
     #[must_use]
     pub fn is_of_one_record(&self) -> bool {
         matches!(&self.records[..], [only] if only.offsets.start() == only.offsets.end())
@@ -63,7 +63,7 @@ impl Failure {
 }
 
 impl FailedRecords {
-    /// Reads a line that Ottla's worker adds to a trace.
+    /// Parses a location line that Ottla's worker appends to a trace.
     fn read(line: &str) -> Option<Self> {
         let (topic, rest) = line.strip_prefix("\tat topic ")?.split_once(", partition ")?;
         let (partition, offsets) = rest.split_once(", offset")?;
@@ -86,7 +86,7 @@ impl fmt::Display for FailedRecords {
     }
 }
 
-/// The message in a line such as `java.io.IOException: no space`.
+/// Extracts the message from a line such as `java.io.IOException: no space`.
 fn message(line: &str) -> Option<&str> {
     let is_class = |word: &str| word.contains('.') && !word.contains([' ', '/']);
     let message = match line.split_once(": ") {

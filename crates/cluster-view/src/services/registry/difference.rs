@@ -1,22 +1,23 @@
-//! Lines in which two texts differ, by the algorithm of Myers ("An O(ND) Difference Algorithm"). Pure.
+//! Line diff using Myers' algorithm ("An O(ND) Difference Algorithm"). No I/O.
 
-/// Lines that may differ in a shortest difference; time and memory grow with its square. Beyond it, all between the first
-/// and the last change counts as replaced.
+/// Maximum edit distance for a minimal diff, since time and memory are quadratic in it. Beyond this
+/// limit, everything between the first and last change is shown as replaced.
 const EDITS_MAX: usize = 1000;
-/// Lines that are kept before and after a change.
+/// Lines of context before and after a change.
 const CONTEXT_LINES: usize = 3;
 
-/// A line of a difference.
+/// A line of a diff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Line<'a> {
     Same(&'a str),
     Removed(&'a str),
     Added(&'a str),
-    /// A number of lines that both have, far from any change.
+    /// The number of unchanged lines that were collapsed.
     Skipped(usize),
 }
 
-/// The changes from `old` to `new`, with the lines around them; nothing if they have the same lines.
+/// Returns the diff from `old` to `new` with context, or an empty list if their lines are
+/// identical.
 #[must_use]
 pub fn between<'a>(old: &'a str, new: &'a str) -> Vec<Line<'a>> {
     let (old, new): (Vec<_>, Vec<_>) = (old.lines().collect(), new.lines().collect());
@@ -39,8 +40,8 @@ pub fn between<'a>(old: &'a str, new: &'a str) -> Vec<Line<'a>> {
     folded(&lines)
 }
 
-/// Row `edits` of `reached` has, for each number of removals among that many edits, the most lines of `old` that are
-/// passed.
+/// Finds a minimal diff. `reached[edits][removals]` is the furthest position in `old` that can be
+/// reached with `edits` edits, of which `removals` are removals.
 fn shortest<'a>(old: &[&'a str], new: &[&'a str]) -> Option<Vec<Line<'a>>> {
     let mut reached: Vec<Vec<usize>> = Vec::new();
     for edits in 0..=EDITS_MAX {
@@ -61,7 +62,8 @@ fn shortest<'a>(old: &[&'a str], new: &[&'a str]) -> Option<Vec<Line<'a>>> {
     None
 }
 
-/// The lines of `old` that are passed after the better of two edits, and true if that is a removal.
+/// Returns the position in `old` after the better of the two possible edits, and whether that edit
+/// is a removal.
 fn last_edit(before: &[usize], removals: usize) -> (usize, bool) {
     let by_removal = removals.checked_sub(1).map(|fewer| before[fewer] + 1);
     let by_addition = before.get(removals).copied();
@@ -114,7 +116,7 @@ mod tests {
 
     #[test]
     fn every_difference_of_short_texts_gives_both_back() {
-        // The bits of a number behind its first are the lines.
+        // Each bit after the leading 1 selects a line.
         let text = |bits: u32| -> Vec<&str> {
             (0..bits.ilog2()).map(|bit| if bits >> bit & 1 == 0 { "a" } else { "b" }).collect()
         };

@@ -1,10 +1,12 @@
-//! Subjects and topics that belong together: by the names that serializers give subjects, or by an association.
+//! Maps between subjects and topics, using the serializers' subject name strategies and the
+//! registry's associations.
 
 use ottla_http_client::escaped;
 
 use crate::services::{Service, elements, text};
 
-/// The topic that a subject is named after: `orders-key`, `orders-value` or `orders-com.shop.Order`, in any context.
+/// Returns the topic in a subject name such as `orders-key`, `orders-value` or
+/// `orders-com.shop.Order`, ignoring any context prefix.
 #[must_use]
 pub fn topic_in(subject: &str) -> Option<&str> {
     let in_context = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':'));
@@ -13,7 +15,7 @@ pub fn topic_in(subject: &str) -> Option<&str> {
     (is_record || ["key", "value"].contains(&rest)).then_some(topic)
 }
 
-/// Topics of a subject, whether they exist or not.
+/// Returns a subject's topics, whether or not they exist.
 pub async fn topics_of(service: &Service, subject: &str) -> Vec<String> {
     let path = format!("/associations/subjects/{}?resourceType=topic", escaped(subject));
     associated(
@@ -25,7 +27,7 @@ pub async fn topics_of(service: &Service, subject: &str) -> Vec<String> {
     .await
 }
 
-/// Subjects of a topic, out of `all`.
+/// Returns the subjects in `all` that belong to a topic.
 pub async fn subjects_of(service: &Service, topic: &str, all: &[String]) -> Vec<String> {
     let path = format!("/associations/resources/-/{}?resourceType=topic", escaped(topic));
     let named = all.iter().filter(|subject| topic_in(subject) == Some(topic)).cloned().collect();
@@ -34,7 +36,8 @@ pub async fn subjects_of(service: &Service, topic: &str, all: &[String]) -> Vec<
     subjects
 }
 
-/// Adds a member of each association to `names`. Older registries have none, and refuse the question.
+/// Adds the field `member` of each association to `names`. Older registries do not support
+/// associations and reject the request.
 async fn associated(
     service: &Service,
     path: &str,

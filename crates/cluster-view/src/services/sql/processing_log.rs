@@ -1,4 +1,4 @@
-//! Records that queries have passed over, from the end of the server's processing log.
+//! Finds the records that queries skipped by reading the tail of the SQL server's processing log.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use crate::records::Reader;
 use crate::services::text;
 use crate::topics::{led_partitions, offsets};
 
-/// Entries that are read from the end of the log, over all queries.
+/// Number of entries read from the end of the log, across all queries.
 pub const ENTRIES_MAX: i64 = 1000;
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -26,15 +26,15 @@ pub struct PassedOver {
     pub query: String,
     pub time_ms: i64,
     pub reason: String,
-    /// Partition and offset, where the server tells them.
+    /// Partition and offset, if the server reports them.
     pub record: Option<(TopicPartition, i64)>,
 }
 
-/// The last entries about the queries of `catalog`, the latest first; `None` if the server writes no log that the user
-/// may describe. It is read with the login in `client`.
+/// Returns the latest entries for the queries in `catalog`, newest first, using the credentials in
+/// `client`. Returns `None` if the log topic does not exist or the user may not describe it.
 ///
 /// # Errors
-/// The user may not read the log, or its leader does not answer in time.
+/// Fails if the user may not read the log, or if its leader does not respond in time.
 pub async fn passed_over(
     admin: &Admin,
     client: &Properties,
@@ -62,7 +62,7 @@ async fn read(
     for (key, value) in [("auto.offset.reset", "earliest"), ("fetch.max.wait.ms", "10")] {
         settings.insert(key.to_owned(), value.to_owned());
     }
-    // A reader ends its fetch sessions, also when the page does not wait for it.
+    // `Reader` closes its fetch sessions even if this future is canceled.
     let mut reader = Reader::of(Consumer::new(ConsumerConfig::from_properties(&settings)?.config)?);
     let consumer = reader.consumer();
     let partitions: Vec<_> = unread.keys().cloned().collect();
@@ -87,7 +87,7 @@ async fn read(
 
 impl PassedOver {
     fn read(entry: &Value, queries: &[Query]) -> Option<Self> {
-        // In ksqlDB the name of a step follows that of the query.
+        // ksqlDB appends the step name to the query ID.
         let logger = entry["logger"].as_str()?.strip_prefix("processing.")?;
         let is_of = |query: &&Query| {
             let step = logger.strip_prefix(&query.id);

@@ -1,13 +1,14 @@
-//! Answers to statements as sentences and tables. Pure.
+//! Converts statement responses to messages and tables. No I/O.
 //!
-//! Tables follow the shape of an answer, so every statement of every server has one. Numbers keep their digits.
+//! Tables are derived from the structure of the response, so this works for any statement and any
+//! server. Numbers keep their exact digits.
 
 use ottla_java::json::Json;
 
-/// Rows of a table at most.
+/// Maximum rows per table.
 pub(super) const ROWS_MAX: usize = 500;
 
-/// Members that repeat the statement, or are for programs.
+/// Fields that only repeat the statement or are meant for programs.
 const LEFT_OUT: [&str; 5] =
     ["@type", "commandId", "commandSequenceNumber", "statusCount", "extended"];
 
@@ -16,22 +17,22 @@ const LEFT_OUT: [&str; 5] =
 pub struct Outcome {
     pub statement: String,
     pub tables: Vec<Table>,
-    /// Words of the server, and the reason why rows have ended.
+    /// Messages from the server, and the reason why the rows ended.
     pub remarks: Vec<String>,
-    /// Id of the persistent query that it has started.
+    /// ID of the persistent query that the statement started.
     pub query: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {
-    /// Name of a list within an answer; empty for rows of a query.
+    /// Name of the list in the response. Empty for query results.
     pub name: String,
     pub columns: Vec<String>,
     pub rows: Vec<Vec<String>>,
 }
 
 impl Outcome {
-    /// Adds an entity of an answer of `/ksql`.
+    /// Adds one entity from a `/ksql` response.
     pub(super) fn add(&mut self, entity: &Json) {
         let warnings = entity.get("warnings").map_or(&[][..], Json::elements);
         let status = entity.get("commandStatus").unwrap_or(entity);
@@ -48,7 +49,7 @@ impl Outcome {
         }
     }
 
-    /// Adds a table of the plain members, and behind it those of each list and description.
+    /// Adds a table of the scalar fields, followed by tables for each list and nested description.
     fn add_members<'a>(&mut self, members: impl Iterator<Item = &'a (String, Json)>) {
         let first = self.tables.len();
         let mut rows = Vec::new();
@@ -95,12 +96,12 @@ impl Outcome {
     }
 }
 
-/// A value of a row: a string as it is, all else as JSON.
+/// Formats a row value: strings verbatim, and everything else as JSON.
 pub(super) fn cell(value: &Json) -> String {
     value.as_str().map_or_else(|| format!("{value:#}"), str::to_owned)
 }
 
-/// A value of a description: lists have commas, and the type of a column is written as SQL has it.
+/// Formats a value in a description. Lists are comma-separated, and column types use SQL syntax.
 fn brief(value: &Json) -> String {
     let part = |name| value.get(name).filter(|part| !part.is_null());
     let listed = |items: &[Json]| items.iter().map(brief).collect::<Vec<_>>().join(", ");
@@ -132,7 +133,7 @@ fn is_empty(value: &Json) -> bool {
     }
 }
 
-/// `keyFormat` as `Key format`.
+/// Converts `keyFormat` to `Key format`.
 fn words(name: &str) -> String {
     let mut words = String::new();
     for character in name.chars() {

@@ -1,6 +1,7 @@
-//! Runs the statements that a user has typed, one after another.
+//! Runs a user's SQL statements sequentially.
 //!
-//! Every result is bounded in rows, bytes and time. A query ends on the server when its connection is dropped.
+//! Every result is limited in rows, bytes and time. Dropping a query's connection terminates the
+//! query on the server.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -19,41 +20,42 @@ use crate::Properties;
 use crate::figures::{bytes, duration};
 use crate::services::{Service, ServiceError};
 
-/// Statements of one text at most.
+/// Maximum number of statements in one script.
 pub const STATEMENTS_MAX: usize = 200;
-/// Bytes of all answers to one text at most.
+/// Maximum total size of the responses to one script.
 const BYTES_MAX: usize = 8 << 20;
-/// Longest wait for a result that ends by itself.
+/// Timeout for a statement that completes on its own.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Settings for the queries whose rows are shown. Persistent ones follow `SET` alone.
+/// Options for queries whose rows are displayed. Persistent queries are affected only by `SET`.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Time after which a push query is ended.
+    /// How long a push query runs.
     pub push_time: Duration,
-    /// True to read streams from their oldest record.
+    /// Whether to read streams from the earliest offset.
     pub is_from_oldest: bool,
 }
 
-/// Settings and variables that statements leave for those after them.
+/// Settings and variables that carry over to later statements.
 struct Session<'a> {
     service: &'a Service,
     options: Options,
     properties: Properties,
     variables: HashMap<String, String>,
-    /// Number of the last command: later statements wait for it, whichever server takes them.
+    /// Sequence number of the last command. Later statements wait for that command, whichever
+    /// server receives them.
     command: Option<i64>,
     bytes_left: usize,
 }
 
-/// An answer that is read line by line.
+/// A response body that is read line by line.
 struct Lines {
     body: OpenBody,
     read: Vec<u8>,
     deadline: Instant,
 }
 
-/// The next part of an answer.
+/// The result of reading one line.
 enum Line {
     Text(String),
     End,
@@ -61,7 +63,7 @@ enum Line {
     TooLarge,
 }
 
-/// Runs statements up to the first that fails. Returns the results so far, and that failure.
+/// Runs statements until one fails. Returns the results so far and the error, if any.
 pub async fn run(
     service: &Service,
     text: &str,
@@ -78,7 +80,8 @@ pub async fn run(
     let places = statements(text);
     if places.len() > STATEMENTS_MAX {
         let message = format!(
-            "nothing was run: these are more than {STATEMENTS_MAX} statements. Use ottla sql --file"
+            "nothing was run: the script has more than {STATEMENTS_MAX} statements. Use ottla \
+             sql --file"
         );
         return (Vec::new(), Some(session.refusal(message)));
     }
@@ -110,7 +113,8 @@ impl Session<'_> {
             Some(Command::Request(Request::Print(_), _)) => {
                 return self.print(&text, outcome).await;
             }
-            // The server may know more than this parser, and knows better what is wrong.
+            // The server may support syntax that this parser does not, and it reports better
+            // errors.
             None if text.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("select")) => {
                 return self.select(&text, self.options.push_time, outcome).await;
             }
@@ -129,7 +133,7 @@ impl Session<'_> {
         }
         outcome
             .remarks
-            .push("This holds for the statements that follow it in this text.".to_owned());
+            .push("This applies to the statements that follow it in this script.".to_owned());
         Ok(())
     }
 
@@ -140,7 +144,7 @@ impl Session<'_> {
             match self.next(&mut lines).await? {
                 Line::Text(line) => answer.push_str(&line),
                 Line::End => break,
-                Line::Late => return Err(self.service.unreadable("it does not end")),
+                Line::Late => return Err(self.service.unreadable("it timed out")),
                 Line::TooLarge => return Err(self.service.unreadable("it is too large")),
             }
         }
@@ -218,7 +222,8 @@ impl Session<'_> {
         Ok(Lines::new(self.service.open(path, &body).await?, time))
     }
 
-    /// The next line that is not blank. Where a bound ends the rows, `outcome` says which.
+    /// Returns the next non-blank line. If a limit is reached, adds a remark about that limit to
+    /// `outcome`.
     async fn next_row(
         &mut self,
         lines: &mut Lines,

@@ -1,4 +1,4 @@
-//! One broker: its disks and replicas, its configuration, its log levels.
+//! The page for one broker: disks, replicas, configuration and log levels.
 
 use std::cmp::Reverse;
 
@@ -25,7 +25,7 @@ pub(super) const UNCORDON: &str = "uncordon";
 
 /// Parameter that names the tab.
 const TAB: &str = "show";
-/// Names of the tabs, their values of [`TAB`], and the operation on the cluster without which each is not offered.
+/// Each tab's label, its [`TAB`] value, and the cluster permission that it requires.
 const TABS: [(&str, &str, Option<AclOperation>); 4] = [
     ("Replicas", "", None),
     ("Configuration", "config", Some(AclOperation::DescribeConfigs)),
@@ -50,7 +50,7 @@ pub(super) async fn show(visit: &Visit, id: i32, rights: Rights) -> Answer {
         _ if is_live => {
             later(visit, "settings", "the broker", visit.in_time(keys(visit, id, rights)).await)
         }
-        _ => html! { p.empty { "Only a broker that runs tells this." } },
+        _ => html! { p.empty { "This is available only while the broker is running." } },
     };
     let offered =
         TABS.into_iter().filter(|(_, _, needed)| needed.is_none_or(|needed| rights.offers(needed)));
@@ -84,7 +84,7 @@ pub(super) async fn save(visit: &Visit, id: i32) -> Answer {
 pub(super) async fn cordon(visit: &Visit, id: i32, is_cordoned: bool) -> Answer {
     within("IncrementalAlterConfigs", moves::cordon(visit.admin(), id, is_cordoned)).await?;
     settle(|| async {
-        // No partition is asked for: only the directories matter.
+        // Request no partitions, because only the directories are needed.
         let answers = visit.admin().describe_log_dirs(&[id], Some(&[])).await.unwrap_or_default();
         let directories = answers.into_iter().filter_map(|(_, answer)| answer.ok()).flatten();
         directories
@@ -94,18 +94,18 @@ pub(super) async fn cordon(visit: &Visit, id: i32, is_cordoned: bool) -> Answer 
     .await;
     let (result, option, value) = match is_cordoned {
         true => (
-            "is cordoned: it keeps its replicas, and gets no new ones",
+            "is cordoned: it keeps its replicas but receives no new ones",
             "--add-config",
             format!("{CORDONED}=*"),
         ),
-        false => ("takes new replicas again", "--delete-config", CORDONED.to_owned()),
+        false => ("accepts new replicas again", "--delete-config", CORDONED.to_owned()),
     };
     let command =
         visit.command("configs", &["--alter", "--broker", &id.to_string(), option, &value]);
     visit.done(&visit.here(), format!("Broker {id} {result}."), Some(command))
 }
 
-/// The configuration or the log levels, as the tab says.
+/// Returns the config resource for the current tab: the broker or its loggers.
 fn resource(visit: &Visit, id: i32) -> ConfigResource {
     let kind = match visit.text(TAB) {
         "logs" => ConfigResourceKind::BrokerLogger,
@@ -121,13 +121,14 @@ async fn keys(visit: &Visit, id: i32, rights: Rights) -> Result<Markup, Refusal>
     let entries = timeout(PATIENCE, entries).await.map_err(silent)??;
     Ok(html! {
         @if resource.kind == ConfigResourceKind::BrokerLogger {
-            p.soft { "Levels are TRACE, DEBUG, INFO, WARN, ERROR and FATAL. They hold until the broker restarts." }
+            p.soft { "Levels are TRACE, DEBUG, INFO, WARN, ERROR and FATAL. Changes last until the \
+                 broker restarts." }
         }
         (entries)
     })
 }
 
-/// Directories and replicas.
+/// Renders the log directories and replicas.
 async fn contents(visit: &Visit, placement: &mut Placement, id: i32, rights: Rights) -> Markup {
     let is_late = match placement.brokers.get_mut(&id) {
         Some(broker)
@@ -141,7 +142,7 @@ async fn contents(visit: &Visit, placement: &mut Placement, id: i32, rights: Rig
     html! {
         div #directories data-late[is_late] {
             @if is_late { p.soft { "Waiting for the broker's disks." } }
-            @if let Some(error) = &broker.silence { p.warn { "Its disks are missing: " (visible(&error.to_string())) } }
+            @if let Some(error) = &broker.silence { p.warn { "Disk information is unavailable: " (visible(&error.to_string())) } }
             @if broker.answers() { (directories(broker)) (cordon_form(visit, broker, rights)) }
         }
         h2 { "Replicas" }
@@ -178,14 +179,14 @@ fn directory_cells(directory: &LogDirDescription) -> Markup {
             @if let Some((free, total)) = directory.usable_bytes.zip(directory.total_bytes) {
                 meter.wide value=(free) max=(total) aria-label="Disk free" {}
                 " " (bytes(free)) " of " (bytes(total))
-            } @else { span.soft { "This broker cannot tell" } }
+            } @else { span.soft { "Not reported by this broker" } }
         }
     }
 }
 
 fn cordon_form(visit: &Visit, broker: &Broker, rights: Rights) -> Markup {
     let (action, button, effect) = match broker.online().any(|directory| directory.is_cordoned) {
-        true => (UNCORDON, "Uncordon", "Lets new replicas come to all its directories again."),
+        true => (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again."),
         false => (CORDON, "Cordon", "Keeps new replicas off this broker. Nothing moves."),
     };
     let fields = html! { button { (button) } span.soft { (effect) } };
@@ -222,7 +223,7 @@ fn replicas(visit: &Visit, placement: &Placement, id: i32) -> Markup {
     };
     html! {
         @if is_empty { p.empty { "This broker holds no replica." } }
-        @else if shown.is_empty() { p.empty { "No topic on this broker has such a name." } }
+        @else if shown.is_empty() { p.empty { "No topic on this broker matches the filter." } }
         @else { (table("Replicas", head, rows)) (pager) }
     }
 }

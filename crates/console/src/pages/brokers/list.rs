@@ -1,4 +1,4 @@
-//! All brokers with their load and disks, the moves under way, and the quorum.
+//! The broker list with load and disk usage, reassignments in progress, and the quorum.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ use crate::parts::values::or_dash;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Seconds between two loads of the page while replicas move.
+/// Page refresh interval while replicas are moving.
 const REFRESH_SECONDS: u8 = 2;
 
-/// Facts beside the placement, for which the controller and each broker have to answer.
+/// Details that require responses from the controller and from every broker.
 struct Details {
     moves: Result<(), Error>,
     quorum: Result<QuorumInfo, Error>,
@@ -51,7 +51,7 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Answer {
             (brokers(visit, &placement, quorum))
             @for broker in placement.brokers.values() {
                 @if let Some(error) = &broker.silence {
-                    p.warn { "The disks of broker " (broker.node.id) " are missing: " (visible(&error.to_string())) }
+                    p.warn { "Disk information for broker " (broker.node.id) " is unavailable: " (visible(&error.to_string())) }
                 }
             }
             @if let Some(Details { moves, quorum, rates }) = &details {
@@ -99,7 +99,7 @@ fn brokers(visit: &Visit, placement: &Placement, quorum: Option<&QuorumInfo>) ->
     let replicas: usize = loads.values().map(|load| load.replicas).sum();
     let head = html! {
         th { "Broker" } th { "State" } th.wide { "Address" } th.wide { "Rack" } th.wide { "Roles" }
-        th.number { "Leads" } th.number { "Replicas" } th.number.wide { "Size" } th.number.wide { "Disk free" }
+        th.number { "Leaders" } th.number { "Replicas" } th.number.wide { "Size" } th.number.wide { "Disk free" }
     };
     let rows = html! {
         @for (id, broker) in &placement.brokers {
@@ -128,12 +128,12 @@ fn roles(id: i32, quorum: Option<&QuorumInfo>) -> &'static str {
     }
 }
 
-/// A broker's share of a total, behind its distance from an even share.
+/// Renders a broker's share of a total, preceded by its deviation from an even share.
 fn with_skew(placement: &Placement, broker: &Broker, share: usize, total: usize) -> Markup {
     let skew = placement.skew_percent(share, total).filter(|_| broker.state == BrokerState::Live);
     html! {
         @if let Some(skew) = skew {
-            span.skew.wide title="Distance from an even share" { (format!("{skew:+}%")) } " "
+            span.skew.wide title="Deviation from an even share" { (format!("{skew:+}%")) } " "
         }
         (count(share))
     }

@@ -1,6 +1,7 @@
-//! A drain of a broker, and a move of a topic's partitions: the preview of each, and its start.
+//! Previews and starts a broker drain or a reassignment of a topic's partitions.
 //!
-//! A start plans anew. If replicas were placed since the preview, so that the plan is another, it is refused.
+//! Starting recomputes the plan. If the placement has changed so that the plan differs from the
+//! preview, the request is rejected.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -24,7 +25,7 @@ use crate::visit::{Answer, Visit};
 
 pub(super) const DRAIN: &str = "drain";
 pub(super) const MOVE: &str = "move";
-/// Field with the digest of the plan that the preview has shown.
+/// Form field with the digest of the previewed plan.
 const SHOWN: &str = "shown";
 
 pub(super) async fn drain_preview(
@@ -37,12 +38,13 @@ pub(super) async fn drain_preview(
         placement.moving().filter(|(_, partition)| partition.removing.contains(&id)).count();
     Ok(html! {
         p {
-            "A drain cordons this broker, and gives each of its replicas to the broker that has fewest, in another "
-            "rack than the partition's other replicas where there is one."
+            "Draining cordons this broker and moves each of its replicas to the broker with \
+             the fewest replicas, preferring a "
+            "rack that has no other replica of the partition."
         }
         @if placement.on_broker(id).next().is_none() { p.empty { "This broker holds no replica." } }
         @if leaving > 0 {
-            p { a href=(visit.to().page(&["brokers"])) { "Under way already: " (counted(leaving, "move")) } }
+            p { a href=(visit.to().page(&["brokers"])) { "Already in progress: " (counted(leaving, "move")) } }
         }
         (preview(visit, &plan, rights, DRAIN, &format!("Drain broker {id}")))
     })
@@ -57,7 +59,7 @@ pub(super) async fn drain(visit: &Visit, id: i32) -> Answer {
             .await
         {
             Ok(()) => format!(" Broker {id} is cordoned."),
-            Err(error) => format!(" Broker {id} is not cordoned, and may get new topics: {error}"),
+            Err(error) => format!(" Broker {id} is not cordoned and may receive new replicas: {error}"),
         };
     }
     let (id, rate) = (id.to_string(), rate.map(|rate| rate.to_string()));
@@ -92,7 +94,8 @@ pub(super) async fn show_topic(visit: &Visit, topic: &str, rights: Rights) -> An
             span { "on broker" @if holders.len() > 1 { "s" } " " (some_of(&holders)) }
         }
         @if rights.offers(AclOperation::Alter) {
-            p { "The partitions are spread evenly over the brokers that you name, keeping racks apart." }
+            p { "The partitions are spread evenly across the brokers that you list, with replicas \
+                 in different racks where possible." }
             form {
                 input type="hidden" name="topic" value=(topic);
                 (visit.field("Partitions: 0, 4-7; empty for all", "partitions", ""))
@@ -149,7 +152,7 @@ async fn plan_topic(visit: &Visit, topic: &str) -> Result<(Placement, Plan), Ref
     Ok((placement, plan))
 }
 
-/// Starts a plan, and returns the result in words.
+/// Starts a plan and returns a confirmation message.
 async fn start(
     visit: &Visit,
     placement: &Placement,
@@ -161,7 +164,7 @@ async fn start(
     }
     if visit.given(SHOWN).is_some_and(|shown| shown != digest(plan)) {
         return Err(Refusal::mistake(
-            "Nothing was started: the plan has changed. Look at it again.",
+            "Nothing was started: the plan has changed. Review it again.",
         ));
     }
     moves::start(visit.admin(), placement, plan, rate).await?;
@@ -172,18 +175,18 @@ async fn start(
     Ok(format!("Started {} with {}{pace}.", counted(plan.moves.len(), "move"), bytes(plan.bytes())))
 }
 
-/// The moves of a plan, what it leaves out, and the form that starts it.
+/// Renders a plan's moves, its warnings, and the form that starts it.
 fn preview(visit: &Visit, plan: &Plan, rights: Rights, action: &str, button: &str) -> Markup {
     let closer = plan.moves.iter().filter(|one| one.loses_rack).map(|one| &one.partition);
     let warnings = [
-        ("For want of a broker in another rack, these get fewer racks", some_of(closer)),
-        ("These have no leader, and cannot move", some_of(&plan.leaderless)),
+        ("These partitions will span fewer racks, because no broker is available in another rack", some_of(closer)),
+        ("These partitions have no leader and cannot move", some_of(&plan.leaderless)),
         (
-            "These are on their way to this broker, and their moves are cancelled",
+            "These partitions are moving to this broker, and their moves will be canceled",
             some_of(&plan.cancelled),
         ),
         (
-            "These stay until their present moves have ended; drain again then",
+            "Drain again after the current moves of these partitions have finished",
             some_of(&plan.awaited),
         ),
     ];
@@ -199,7 +202,7 @@ fn preview(visit: &Visit, plan: &Plan, rights: Rights, action: &str, button: &st
     };
     let fields = html! {
         @if rights.offers(AclOperation::AlterConfigs) {
-            (visit.field("Throttle a second, such as 50MB; empty for none", "throttle", ""))
+            (visit.field("Throttle per second, such as 50MB; empty for none", "throttle", ""))
         }
         input type="hidden" name=(SHOWN) value=(digest(plan));
         button.primary { (button) }
@@ -215,7 +218,7 @@ fn preview(visit: &Visit, plan: &Plan, rights: Rights, action: &str, button: &st
     }
 }
 
-/// A number for the partitions of a plan and their brokers. Sizes are left out: they change all the time.
+/// Hashes a plan's partitions and brokers. Sizes are excluded because they change constantly.
 fn digest(plan: &Plan) -> String {
     let mut hasher = DefaultHasher::new();
     plan.cancelled.hash(&mut hasher);
@@ -235,11 +238,11 @@ fn partitions_of(placement: &Placement, topic: &str) -> Result<BTreeSet<TopicPar
 
 fn rate(visit: &Visit) -> Result<Option<i64>, Refusal> {
     let text = visit.text("throttle").trim();
-    let mistake = || Refusal::mistake(format!("Throttle: {text} is no rate such as 50MB."));
+    let mistake = || Refusal::mistake(format!("Throttle: {text} is not a valid rate, such as 50MB."));
     (!text.is_empty()).then(|| throttle::rate(text).ok_or_else(mistake)).transpose()
 }
 
-/// The numbers of a list such as `0, 4-7`. `label` names the field in a refusal.
+/// Parses a list such as `0, 4-7`. `label` is the field name for error messages.
 fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
     const NUMBERS_MAX: usize = 100_000;
     let (mut numbers, mut room) = (BTreeSet::new(), NUMBERS_MAX);
@@ -252,7 +255,7 @@ fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
             }
             _ => {
                 return Err(Refusal::mistake(format!(
-                    "{label}: {item} is no number or range that fits here."
+                    "{label}: {item} is not a valid number or range."
                 )));
             }
         }
@@ -263,7 +266,7 @@ fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
 impl From<Obstacle> for Refusal {
     fn from(obstacle: Obstacle) -> Self {
         let hint = obstacle.hint().replace('`', "");
-        Self::mistake(format!("Nothing moves: {obstacle}.")).hint(format!("Next step: {hint}."))
+        Self::mistake(format!("Cannot move replicas: {obstacle}.")).hint(format!("Next step: {hint}."))
     }
 }
 

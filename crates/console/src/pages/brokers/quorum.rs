@@ -1,4 +1,4 @@
-//! The replicas of the metadata log, and how far each is behind the active controller.
+//! The replicas of the metadata log, and their lag behind the active controller.
 
 use maud::{Markup, html};
 use ottla_client::Uuid;
@@ -9,13 +9,14 @@ use crate::parts::table::table;
 use crate::parts::values::or_dash;
 use crate::visit::Visit;
 
-/// Time without a fetch from which a replica is marked. One that runs fetches twice a second.
+/// Time without a fetch after which a replica is flagged. A healthy replica fetches twice per
+/// second.
 const SILENCE_MS: i64 = 10_000;
 
 pub(super) fn show(visit: &Visit, quorum: &QuorumInfo) -> Markup {
     let leader = quorum.voters.iter().find(|voter| voter.id == quorum.leader_id);
     let end = leader.map_or(quorum.high_watermark, |leader| leader.log_end_offset);
-    // The times are those of the leader's clock.
+    // The timestamps come from the leader's clock.
     let now_ms = leader.and_then(|leader| leader.last_fetch_ms).unwrap_or_else(|| visit.now_ms());
     let row = |replica: &QuorumReplica, role: &str| {
         let silence_ms = replica.last_fetch_ms.map(|fetch_ms| now_ms - fetch_ms);
@@ -41,7 +42,7 @@ pub(super) fn show(visit: &Visit, quorum: &QuorumInfo) -> Markup {
         }
     };
     let head = html! {
-        th { "Node" } th { "Role" } th.number { "Lag, records" } th.number { "Last fetch" } th.wide { "Directory id" }
+        th { "Node" } th { "Role" } th.number { "Lag (records)" } th.number { "Last fetch" } th.wide { "Directory id" }
     };
     let rows = html! {
         @for voter in &quorum.voters { (row(voter, if voter.id == quorum.leader_id { "leader" } else { "voter" })) }

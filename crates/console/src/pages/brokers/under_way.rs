@@ -1,4 +1,4 @@
-//! Moves under way: their progress, cancelling them, and the end of their throttle.
+//! Reassignments in progress: showing progress, canceling, and removing throttles.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,12 +24,13 @@ use crate::visit::{Answer, Visit};
 
 pub(super) const CANCEL: &str = "cancel";
 pub(super) const UNTHROTTLE: &str = "unthrottle";
-/// Field that names the partition whose move is cancelled; without it, all are.
+/// Form field with the partition whose move to cancel. If it is absent, all moves are canceled.
 const PARTITION: &str = "partition";
 
-/// Partitions that a command line in a notice names.
+/// Maximum number of partitions for which a notice shows the equivalent command.
 const PARTITIONS_OF_COMMAND_MAX: usize = 20;
-/// Tasks that wait for the end of moves, and the time between their looks. Any one of them removes all throttles.
+/// Maximum number of tasks that wait for moves to finish, and their poll interval. A single task is
+/// enough to remove all throttles.
 const WATCHERS_MAX: usize = 16;
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -48,23 +49,24 @@ pub(super) fn show(
     let may_cancel = rights.offers(AclOperation::Alter);
     let (shown, pager) = visit.paged(&moving);
     let head = html! {
-        th { "Partition" } th.wide { "From" } th { "To" } th.number { "Copied" } th.number.wide { "Of" }
+        th { "Partition" } th.wide { "From" } th { "To" } th.number { "Copied" } th.number.wide { "Total" }
         @if may_cancel { th { span.unseen { "Action" } } }
     };
     let rows = html! { @for (key, partition) in shown { (row(visit, placement, key, partition, may_cancel)) } };
     let cancel_all = html! {
-        p.full { "All partitions that move keep the replicas that they had. What was copied for them is deleted." }
+        p.full { "All moving partitions keep their original replicas. The data copied so far is deleted." }
         button.danger { "Cancel all moves" }
     };
     html! {
         @if moving.is_empty() {
-            p.soft { "No replica is moving. A broker's page drains it, a topic's partitions lead to their move." }
+            p.soft { "No replica is moving. Drain a broker from its page, or move partitions from a \
+                 topic's Partitions tab." }
         } @else {
             p {
                 (counted(moving.len(), "move")) " under way: "
                 b { (all.percent()) "%" } " of " (bytes(all.total_bytes)) " copied."
             }
-            @for id in &absent { p.bad { "Moves to broker " (id) " wait, because it is down." } }
+            @for id in &absent { p.bad { "Moves to broker " (id) " are stalled because it is down." } }
             div.rows-with-buttons { (table("Moves", head, rows)) }
             (pager)
             @if may_cancel && moving.len() > 1 { (visit.folded_form("Cancel all", CANCEL, cancel_all)) }
@@ -87,7 +89,7 @@ pub(super) async fn cancel(visit: &Visit) -> Answer {
     let assignments: Vec<_> = moving.iter().map(|(key, one)| (key, &one.replicas[..])).collect();
     let mut result = format!("Cancelled the move of {}.", some_of(&keys));
     if let Err(error) = unthrottled {
-        result += &format!(" Its throttle may be left: {error}");
+        result += &format!(" Its throttle may still be set: {error}");
     }
     visit.done(&visit.here(), result, command(visit, &["--cancel"], &assignments))
 }
@@ -106,8 +108,8 @@ pub(super) async fn remove_throttle(visit: &Visit) -> Answer {
     visit.done(&visit.here(), "Removed the throttle.", Some(commands.join("; ")))
 }
 
-/// Removes the throttle when all moves have ended, as the user and for as long as the session lasts. After that the page
-/// offers it.
+/// Spawns a task that removes the throttle, with the user's credentials, once all moves have
+/// finished. If the session ends first, the throttle can be removed from the page.
 pub(super) fn remove_throttle_at_end(visit: &Visit) {
     let Ok(permit) = WATCHERS.try_acquire() else { return };
     let session = Arc::clone(&visit.session);
@@ -118,7 +120,7 @@ pub(super) fn remove_throttle_at_end(visit: &Visit) {
                 match throttle::remove_if_idle(&session.admin).await {
                     Ok(true) => return,
                     Err(Error::Api(refusal)) if !refusal.code.is_retriable() => {
-                        return tracing::warn!("the throttle of moves is not removed: {refusal}");
+                        return tracing::warn!("cannot remove the reassignment throttle: {refusal}");
                     }
                     Ok(false) | Err(_) => {}
                 }
@@ -132,7 +134,8 @@ pub(super) fn remove_throttle_at_end(visit: &Visit) {
     });
 }
 
-/// A command line of `ottla reassign-partitions` with its file, for few partitions.
+/// Returns the equivalent `ottla reassign-partitions` command with its JSON file, or `None` if
+/// there are too many partitions.
 pub(super) fn command(
     visit: &Visit,
     options: &[&str],
@@ -171,7 +174,7 @@ fn row(
             td { (ids(&partition.target())) }
             td.number {
                 @if partition.leader.is_none() { span.bad { "no leader" } } @else {
-                    progress.wide value=(progress.percent()) max="100" aria-label={ "Copied of " (name) } {}
+                    progress.wide value=(progress.percent()) max="100" aria-label={ "Progress of " (name) } {}
                     " " span.percent { (progress.percent()) "%" }
                 }
             }
@@ -188,10 +191,11 @@ fn throttles(visit: &Visit, rates: &BTreeMap<i32, i64>, rights: Rights) -> Marku
     }
     let removal = html! {
         p.full {
-            "All brokers lose their limits for replication. Each move under way goes on at full speed, and so does "
-            "each topic that an operator has throttled."
+            "This removes the replication limits from all brokers. Moves in progress continue \
+             at full speed, and so does "
+            "replication of any topic that an operator has throttled."
         }
-        button.danger { "Remove it for all" }
+        button.danger { "Remove from all brokers" }
     };
     html! {
         @for (rate, brokers) in &by_rate {

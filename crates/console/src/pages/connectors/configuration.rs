@@ -1,5 +1,5 @@
-//! A connector's settings, and `/connectors?new=`. The worker checks a configuration before it is saved. Stored secrets
-//! never reach a page.
+//! A connector's settings, and `/connectors?new=`. The worker validates a configuration before it
+//! is saved. Stored secrets are never sent to the browser.
 
 use futures_util::future::try_join;
 use maud::{Markup, html};
@@ -39,10 +39,10 @@ pub(super) async fn show(
     let fields = html! {
         (editor(visit, &shown))
         button.primary { "Save" }
-        span.soft { "Values with " (HIDDEN) " stay as they are. Saving starts the tasks anew." }
+        span.soft { "Values with " (HIDDEN) " are kept unchanged. Saving restarts the tasks." }
     };
     Ok(html! {
-        div.settings { (table("Settings", html! { th { "Key" } th { "Value" } }, rows)) }
+        div.settings { (table("Settings", html! { th { "Setting" } th { "Value" } }, rows)) }
         (visit.folded_form("Edit", SAVE, fields))
     })
 }
@@ -51,7 +51,7 @@ pub(super) async fn show_new(visit: &Visit, service: &Service, class: &str) -> A
     let plugins = configuration::plugins(service).await?;
     let chosen = plugins.iter().find(|plugin| plugin.class == class).or(plugins.first());
     let chosen =
-        chosen.ok_or_else(|| Refusal::not_found("The worker has no plugins for connectors."))?;
+        chosen.ok_or_else(|| Refusal::not_found("The worker has no connector plugins."))?;
     let keys = configuration::keys(service, &chosen.class).await?;
     let needed = keys.iter().filter(|key| key.is_required).map(|key| key.name.as_str());
     let needed = needed.chain([NAME]).chain((chosen.kind == "sink").then_some("topics"));
@@ -65,11 +65,11 @@ pub(super) async fn show_new(visit: &Visit, service: &Service, class: &str) -> A
     visit.page(
         "New connector",
         html! {
-            form { (visit.select("Plugin", "new", &options)) button { "Show its keys" } }
+            form { (visit.select("Plugin", "new", &options)) button { "Show its settings" } }
             (visit.form(&visit.here(), CREATE, html! {
                 (editor(visit, &template))
                 button.primary { "Create" }
-                span.soft { "The worker checks it first." }
+                span.soft { "The worker validates the configuration first." }
             }))
             (documentation(&keys))
         },
@@ -87,8 +87,8 @@ pub(super) async fn create(visit: &Visit, service: &Service) -> Answer {
 pub(super) async fn save(visit: &Visit, service: &Service, name: &str) -> Answer {
     let mut typed = typed(visit)?;
     if *typed.entry(NAME.to_owned()).or_insert_with(|| name.to_owned()) != name {
-        return Err(Refusal::mistake("A connector keeps its name.")
-            .hint("Create a new one under the other name."));
+        return Err(Refusal::mistake("A connector cannot be renamed.")
+            .hint("Create a new connector with the new name."));
     }
     let config = checked(service, typed, &configuration::stored(service, name).await?).await?;
     configuration::save(service, name, &config).await?;
@@ -99,13 +99,13 @@ fn typed(visit: &Visit) -> Result<Properties, Refusal> {
     configuration::parse(visit.text(CONFIG)).map_err(Refusal::mistake)
 }
 
-/// A configuration with its `stored` secrets, in which the worker finds no mistake.
+/// Restores the `stored` secrets, validates the configuration on the worker, and returns it.
 async fn checked(
     service: &Service,
     typed: Properties,
     stored: &Properties,
 ) -> Result<Properties, Refusal> {
-    // The form has hidden the passwords of the plugin that it was shown with.
+    // The form redacted passwords according to the plugin that it was rendered for.
     let class = stored.get(CLASS).or(typed.get(CLASS)).map_or("", |class| class.trim());
     let secrets = configuration::secrets(&configuration::keys(service, class).await?);
     let config = secrets.restore(typed, stored).map_err(Refusal::mistake)?;
@@ -118,7 +118,7 @@ async fn checked(
         return Ok(config);
     }
     let mut lines = vec![format!(
-        "Nothing was saved: the worker finds {}.",
+        "Nothing was saved: the worker found {}.",
         counted(mistakes.len(), "mistake")
     )];
     lines.extend(
@@ -146,7 +146,7 @@ fn editor(visit: &Visit, config: &Properties) -> Markup {
 }
 
 fn documentation(keys: &[Key]) -> Markup {
-    let head = html! { th { "Key" } th.wide { "Default" } th { "Meaning" } };
+    let head = html! { th { "Setting" } th.wide { "Default" } th { "Description" } };
     let rows = html! {
         @for key in keys {
             tr {
@@ -156,5 +156,5 @@ fn documentation(keys: &[Key]) -> Markup {
             }
         }
     };
-    html! { @if !keys.is_empty() { h2 { "Keys of the plugin" } (table("Keys of the plugin", head, rows)) } }
+    html! { @if !keys.is_empty() { h2 { "Plugin settings" } (table("Plugin settings", head, rows)) } }
 }

@@ -1,4 +1,5 @@
-//! `/connectors?name=`: one connector. The cause of a failure comes first, with the record on which it happened.
+//! `/connectors?name=`: one connector. The cause of a failure is shown first, with a link to the
+//! affected record.
 
 use futures_util::future::join;
 use maud::{Markup, html};
@@ -15,7 +16,7 @@ use crate::parts::table::table;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Failures that are shown with their traces, and tasks that are listed, at most.
+/// Maximum number of failures shown with stack traces, and of tasks listed.
 const FAILURES_MAX: usize = 10;
 const TASKS_MAX: usize = 500;
 
@@ -38,8 +39,9 @@ pub(super) async fn show(visit: &Visit, service: &Service, name: &str) -> Answer
                 @match settings { Ok(settings) => (settings), Err(refusal) => (refusal) }
                 (visit.folded_form("Delete", DELETE, html! {
                     p.full {
-                        "This ends the connector and deletes its configuration. Its topics stay, and so do its "
-                        "offsets: a new connector of this name goes on from there."
+                        "This stops the connector and deletes its configuration. Its topics \
+                         are kept, and so are its "
+                        "offsets: a new connector with the same name resumes from them."
                     }
                     (visit.confirmation(name, "Delete the connector"))
                 }))
@@ -56,7 +58,7 @@ pub(super) async fn show(visit: &Visit, service: &Service, name: &str) -> Answer
     )
 }
 
-/// All that changes by itself.
+/// Renders the part of the page that refreshes automatically.
 async fn status(visit: &Visit, service: &Service, connector: &Connector) -> Markup {
     let used = connect::used_topics(service, connector).await;
     let (is_late, lag) = match &connector.group {
@@ -80,7 +82,7 @@ async fn status(visit: &Visit, service: &Service, connector: &Connector) -> Mark
             (tasks(connector))
             (lag)
             @if let Some(topic) = &connector.dead_letters {
-                p { "Dead letters go to " (topic_links(visit, std::slice::from_ref(topic), "")) }
+                p { "Dead-letter records go to " (topic_links(visit, std::slice::from_ref(topic), "")) }
             }
         }
     }
@@ -124,8 +126,8 @@ fn failure(visit: &Visit, task: Option<i64>, failure: &Failure) -> Markup {
             }
             @if failure.is_of_one_record() {
                 p {
-                    "The task stops at it again until the cause is removed. With " code { "errors.tolerance=all" }
-                    " it passes such records over."
+                    "The task will keep failing on this record until the cause is fixed. With " code { "errors.tolerance=all" }
+                    " it skips such records."
                 }
             }
             details { summary { "Trace" } pre { (visible_lines(&failure.trace)) } }
@@ -155,7 +157,7 @@ async fn offsets(
     let offsets = connect::offsets(service, &connector.name).await?;
     if offsets.is_empty() {
         return Ok(
-            html! { p.empty { "It has committed no offsets, and begins at the beginning." } },
+            html! { p.empty { "The connector has committed no offsets and will start from the beginning." } },
         );
     }
     let (shown, pager) = visit.paged(&offsets);
@@ -165,8 +167,8 @@ async fn offsets(
         }
     };
     let effect = match connector.group {
-        Some(_) => "delivers again all records that its topics still have",
-        None => "reads its source from the beginning, and writes those records again",
+        Some(_) => "redelivers all records that are still in its topics",
+        None => "reads its source from the beginning and writes those records again",
     };
     let reset = html! {
         p.full { "This removes " (counted(offsets.len(), "offset")) ". Once resumed, the connector " (effect) "." }

@@ -1,4 +1,5 @@
-//! Changes of a group without members: a reset with its preview, the deletion of offsets, and of the group.
+//! Actions on an inactive group: previewing and resetting offsets, deleting offsets, and deleting
+//! the group.
 
 use std::collections::BTreeSet;
 
@@ -16,11 +17,11 @@ const RESET: &str = "reset";
 const DELETE_OFFSETS: &str = "delete-offsets";
 const DELETE: &str = "delete";
 
-/// Values and names of the radio buttons.
+/// Values and labels of the radio buttons.
 const PLACES: [(&str, &str); 4] =
     [("oldest", "Oldest"), ("newest", "Newest"), ("time", "Time"), ("offset", "Offset")];
 
-/// The forms that the user may send.
+/// Renders the forms that the user is authorized to submit.
 pub(super) async fn forms(visit: &Visit, group: &Group, preview: Option<&Plan>) -> Markup {
     let with_offset = group.positions.iter().filter(|position| position.committed.is_some());
     let topics: BTreeSet<&str> = with_offset.map(|position| &*position.partition.topic).collect();
@@ -31,7 +32,8 @@ pub(super) async fn forms(visit: &Visit, group: &Group, preview: Option<&Plan>) 
     let (may_read, may_delete) =
         (group.rights.offers(AclOperation::Read), group.rights.offers(AclOperation::Delete));
     let deletion = html! {
-        p.full { "This deletes the group with its offsets. A member that comes later begins by auto.offset.reset." }
+        p.full { "This deletes the group and its offsets. A consumer that joins later starts according \
+             to auto.offset.reset." }
         (visit.confirmation(&group.id, "Delete the group"))
     };
     html! {
@@ -55,7 +57,7 @@ fn reset_fields(visit: &Visit, group: &Group, topics: &BTreeSet<&str>, preview: 
         [("", "All topics")].into_iter().chain(topics.iter().map(|name| (*name, *name))).collect();
     html! {
         fieldset {
-            legend { "Go on from" }
+            legend { "Reset to" }
             @for (value, name) in PLACES {
                 label.choice {
                     input type="radio" name="to" value=(value) checked[visit.text("to") == value] required;
@@ -64,14 +66,14 @@ fn reset_fields(visit: &Visit, group: &Group, topics: &BTreeSet<&str>, preview: 
             }
         }
         label.field.of-time {
-            span { "Date and hour" }
+            span { "Date and time" }
             input name="time" value=(visit.text("time")) placeholder="2026-03-01 14:30"
                 autocomplete="off" data-local-time;
         }
         div.of-offset { (visit.field("Next offset to read", "offset", "")) }
         (visit.select("Topic", "topic", &options))
         (visit.field("Partitions, such as 0,2; empty for all", "partitions", ""))
-        // Enter in a field presses the first button.
+        // Pressing Enter in a field triggers the first button.
         button name="preview" value="" { "Preview" }
         button.primary disabled[group.is_active()] { "Reset offsets" }
         p.preview.soft role="status" { (preview) }
@@ -82,13 +84,14 @@ fn reset_fields(visit: &Visit, group: &Group, topics: &BTreeSet<&str>, preview: 
 fn offsets_fields(visit: &Visit, group: &Group, topics: &BTreeSet<&str>) -> Markup {
     let options: Vec<_> = topics.iter().map(|name| (*name, *name)).collect();
     html! {
-        p.full { "The group forgets its place in a topic. A member that reads it later begins by auto.offset.reset." }
+        p.full { "This deletes the group's offsets for a topic. A consumer that reads the topic later \
+             starts according to auto.offset.reset." }
         (visit.select("Offsets in", "offsets-topic", &options))
         (visit.confirmation(&group.id, "Delete the offsets"))
     }
 }
 
-/// The effects of the two choices that need no further field.
+/// Describes the effects of Oldest and Newest, which need no further input.
 async fn first_preview(visit: &Visit, group: &Group) -> String {
     let positions = reset::scope(visit.admin(), group, None).await;
     let oldest = reset::plan(visit.admin(), &positions, Place::Oldest).await;
@@ -116,7 +119,8 @@ fn has_members(group: &Group) -> String {
         members => counted(members, "member"),
     };
     format!(
-        "The group has {members}. Stop its consumers first: Kafka refuses this change while a group reads."
+        "The group has {members}. Stop its consumers first: Kafka rejects this change while a \
+         group is active."
     )
 }
 
@@ -140,12 +144,12 @@ async fn planned(visit: &Visit, group: &Group) -> Result<(Place, Plan), Refusal>
         "oldest" => Place::Oldest,
         "newest" => Place::Newest,
         "time" => Place::at(visit.text("time"))
-            .ok_or_else(|| Refusal::mistake("Give a time such as 2026-03-01 14:30."))?,
+            .ok_or_else(|| Refusal::mistake("Enter a time such as 2026-03-01 14:30."))?,
         "offset" => {
             let offset = visit.number("offset", "Offset")?.filter(|offset| *offset >= 0);
-            Place::Offset(offset.ok_or_else(|| Refusal::mistake("Give an offset, from 0 on."))?)
+            Place::Offset(offset.ok_or_else(|| Refusal::mistake("Enter an offset of 0 or greater."))?)
         }
-        _ => return Err(Refusal::mistake("Choose where the group goes on from.")),
+        _ => return Err(Refusal::mistake("Choose what to reset the offsets to.")),
     };
     let topic = Some(visit.text("topic")).filter(|topic| !topic.is_empty());
     let positions =
@@ -153,7 +157,7 @@ async fn planned(visit: &Visit, group: &Group) -> Result<(Place, Plan), Refusal>
     Ok((place, reset::plan(visit.admin(), &positions, place).await?))
 }
 
-/// The positions in the partitions that a field names, or all for an empty one.
+/// Returns the positions in the listed partitions, or all positions if the list is empty.
 fn chosen(mut positions: Vec<Position>, numbers: &str) -> Result<Vec<Position>, Refusal> {
     let mut wanted = BTreeSet::new();
     for number in numbers.split([',', ' ']).filter(|number| !number.is_empty()) {
@@ -235,7 +239,7 @@ fn topic_option(group: &Group) -> &'static str {
 }
 
 fn command(visit: &Visit, group: &Group, arguments: &[String]) -> String {
-    // With `=`, an id that begins with a dash is not taken for an option.
+    // The `=` keeps an ID that starts with a dash from being parsed as an option.
     let named = format!("--group={}", group.id);
     let words: Vec<&str> = arguments.iter().chain([&named]).map(String::as_str).collect();
     visit.command(group.kind.verb(), &words)

@@ -1,4 +1,4 @@
-//! The page of one group: lag by partition, members, and the expiry of its offsets.
+//! The page for one group: lag per partition, members, and offset expiration.
 
 use maud::{Markup, html};
 use ottla_cluster_view::figures::{count, counted, duration, rate};
@@ -12,14 +12,14 @@ use crate::parts::values::{link, or_dash, time};
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Members that are listed, those with most lag first.
+/// Maximum number of members listed, highest lag first.
 const MEMBERS_MAX: usize = 100;
 
-/// The page, with the `preview` of a reset if one was asked for.
+/// Renders the page, including the `preview` of a reset if one was requested.
 pub(super) async fn page(visit: &Visit, group: &Group, preview: Option<&Plan>) -> Answer {
     let partitions = partitions(visit, group).await;
     let forms = changes::forms(visit, group, preview).await;
-    // After a change, the address alone would not bring the same page.
+    // After a form submission, reloading the URL would not reproduce this page.
     let refresh = (!visit.asked.is_change).then_some(REFRESH_SECONDS);
     visit.page(
         &group.id,
@@ -31,7 +31,7 @@ pub(super) async fn page(visit: &Visit, group: &Group, preview: Option<&Plan>) -
                 (members(group))
                 (rebalances::rebalances(group))
             }
-            // The forms come on by themselves once the members have gone.
+            // Refreshing enables the forms once the group is empty.
             div #changes data-refresh=[refresh.filter(|_| group.is_active())] { (forms) }
         },
     )
@@ -49,7 +49,7 @@ fn facts(visit: &Visit, group: &Group) -> Markup {
             @match group.expires_at_ms().map(|at_ms| at_ms.saturating_sub(visit.now_ms())) {
                 Some(left_ms) if left_ms > 0 => { span { "offsets expire in " b { (duration(left_ms)) } } }
                 Some(_) => { span.warn { "offsets are about to expire" } }
-                None => { @if has_offsets { span { "offsets are kept while it reads" } } }
+                None => { @if has_offsets { span { "offsets are kept while the group is active" } } }
             }
         }
     }
@@ -60,7 +60,7 @@ async fn partitions(visit: &Visit, group: &Group) -> Markup {
     let ages = visit.in_time(waiting_times(visit.admin(), shown)).await;
     let head = html! {
         th { "Topic" } th.number { "Partition" } th.number.wide { "Offset" } th.number.wide { "End" }
-        th.number { "Lag" } th.number { "In time" } th.number.wide { "Reads/s" } th.wide { "Committed" }
+        th.number { "Lag" } th.number { "Time lag" } th.number.wide { "Reads/s" } th.wide { "Committed" }
         th.wide { "Member" }
     };
     let age = |position: &Position| ages.as_ref()?.get(&position.partition).copied();
@@ -69,7 +69,7 @@ async fn partitions(visit: &Visit, group: &Group) -> Markup {
     html! {
         h2 { "Partitions" }
         div #partitions data-late[ages.is_none()] {
-            @if shown.is_empty() { p.soft { "It has no offsets, and no partitions are assigned." } }
+            @if shown.is_empty() { p.soft { "The group has no offsets and no assigned partitions." } }
             @else { (table("Partitions", head, rows)) (pager) }
         }
     }
@@ -77,7 +77,7 @@ async fn partitions(visit: &Visit, group: &Group) -> Markup {
 
 fn partition(visit: &Visit, group: &Group, position: &Position, age_ms: Option<i64>) -> Markup {
     let key = &position.partition;
-    // The search is not more exact than that.
+    // The search is not precise enough to show smaller values.
     let age = age_ms
         .map(|ms| if ms < 2000 { "under 2 s".to_owned() } else { duration(ms / 1000 * 1000) });
     let next = position.committed.filter(|_| position.lag() > Some(0) && position.missed() == 0);
@@ -128,6 +128,6 @@ fn members(group: &Group) -> Markup {
     };
     html! {
         @if !members.is_empty() { h2 { "Members" } (table("Members", head, rows)) }
-        @if members.len() > MEMBERS_MAX { p.soft { "And " (count(members.len() - MEMBERS_MAX)) " with less lag." } }
+        @if members.len() > MEMBERS_MAX { p.soft { "And " (count(members.len() - MEMBERS_MAX)) " more with less lag." } }
     }
 }

@@ -1,4 +1,4 @@
-//! The last rebalances of a group, with their causes. Pure.
+//! A group's recent rebalances and their causes. No I/O.
 
 use maud::{Markup, html};
 use ottla_client::wire::group_explanation::{Cause, Rebalance};
@@ -14,9 +14,9 @@ pub(super) fn rebalances(group: &Group) -> Markup {
         @if group.kind != GroupKind::Share && group.refusal.is_none() {
             h2 { "Why it rebalanced" }
             @match &group.history {
-                None => { p.soft { "This broker cannot tell." } }
+                None => { p.soft { "This broker does not report rebalances." } }
                 Some(history) if history.rebalances.is_empty() => {
-                    p.soft { "It has not since " (time(history.since_ms)) ", when its coordinator was loaded." }
+                    p.soft { "No rebalances since " (time(history.since_ms)) ", when the coordinator was loaded." }
                 }
                 Some(history) => { ol.causes { @for one in history.rebalances.iter().rev() { (rebalance(one)) } } }
             }
@@ -32,7 +32,7 @@ fn rebalance(rebalance: &Rebalance) -> Markup {
             @if untold > 0 { p { "And " (counted(untold, "more cause")) "." } }
             p.soft {
                 (time(rebalance.began_at_ms)) " · "
-                @if rebalance.is_superseded { "the next began before it was over" }
+                @if rebalance.is_superseded { "superseded by the next rebalance" }
                 @else if rebalance.took_ms < 0 { "under way" }
                 @else { "took " (duration(rebalance.took_ms)) ", then " (counted(rebalance.members, "member")) }
             }
@@ -46,15 +46,15 @@ fn cause(cause: &Cause) -> Markup {
         "member-rejoined" => "joined again",
         "member-replaced" => "restarted",
         "member-left" => "left",
-        "session-expired" => "sent no more heartbeats",
-        "rebalance-timed-out" => "did not follow the rebalance in time",
+        "session-expired" => "stopped sending heartbeats",
+        "rebalance-timed-out" => "did not complete the rebalance in time",
         "sync-timed-out" => "did not fetch its assignment in time",
         "subscription-changed" => "changed its subscription",
         "assignor-changed" => "the assignor changed",
         "topics-changed" => "topics or their partitions changed",
         "group-too-large" => "the group is larger than group.max.size",
-        "protocol-upgraded" => "the group went over to the consumer protocol",
-        "protocol-downgraded" => "the group went back to the classic protocol",
+        "protocol-upgraded" => "the group was upgraded to the consumer protocol",
+        "protocol-downgraded" => "the group was downgraded to the classic protocol",
         other => other,
     };
     let client = if cause.client_id.is_empty() { &cause.member_id } else { &cause.client_id };

@@ -1,9 +1,10 @@
-//! A login at the provider of OpenID Connect, in three steps below `/login`.
+//! OpenID Connect login, in three steps under `/login`.
 //!
-//! 1. `openid`, a link, sends the browser to the provider. The policy of all pages lets no form lead there.
-//! 2. `callback` is where the provider sends it back. A request that another site has begun comes without the cookie, so
-//!    this page only leads on.
-//! 3. `finish` has the cookie, and exchanges the code.
+//! 1. `openid` redirects the browser to the provider. It is reached through a link, because the
+//!    Content Security Policy does not let forms lead to other sites.
+//! 2. `callback` receives the redirect from the provider. This cross-site request carries no
+//!    cookie, so the page only forwards the browser to the next step.
+//! 3. `finish` receives the cookie and exchanges the authorization code.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -25,17 +26,17 @@ pub(super) const BEGIN: [&str; 2] = ["login", "openid"];
 pub(crate) const CALLBACK: [&str; 2] = ["login", "callback"];
 pub(super) const FINISH: [&str; 2] = ["login", "finish"];
 
-/// Longest address that is remembered for a visitor without a login.
+/// Maximum length of a URL that is stored for an unauthenticated visitor.
 const ADDRESS_BYTES_MAX: usize = 4096;
 
-/// A login that waits for its user.
+/// A login that is waiting for the user to return from the provider.
 pub(crate) struct Waiting {
     attempt: Attempt,
-    /// Page that the user has asked for.
+    /// The page that the user originally requested.
     next: String,
 }
 
-/// Sends the browser to the provider. `origin` is that of the console, as browsers see it.
+/// Redirects the browser to the provider. `origin` is the console's origin as seen by browsers.
 pub(super) async fn begin(
     console: &Console,
     provider: &Provider,
@@ -44,10 +45,10 @@ pub(super) async fn begin(
 ) -> Answer {
     let redirect_uri = format!("{origin}{}", console.addresses.page(&CALLBACK));
     if redirect_uri.len() > ADDRESS_BYTES_MAX {
-        return Err(Refusal::mistake("The name of this console is too long."));
+        return Err(Refusal::mistake("The URL of this console is too long."));
     }
     let _place = console.discoveries.try_acquire().map_err(|_| {
-        Refusal::new(StatusCode::TOO_MANY_REQUESTS, "Too many logins wait for the provider.")
+        Refusal::new(StatusCode::TOO_MANY_REQUESTS, "Too many logins are waiting for the provider.")
             .hint("Try again in a moment.")
     })?;
     let endpoints = provider.issuer.discover().await.map_err(|error| refusal(provider, error))?;
@@ -64,8 +65,9 @@ pub(super) async fn begin(
     Ok(response)
 }
 
-/// Leads on to the last step. The code travels with the browser: if it were kept here under its state, a visitor could
-/// begin a login, have another user follow its link, and finish it as that user.
+/// Forwards the browser to the last step, passing the code along in the URL. If the code were
+/// stored on the server under its `state`, an attacker could start a login, get a victim to follow
+/// the link, and then finish the login as the victim.
 pub(crate) fn callback(to: &Addresses, asked: &Asked) -> Response {
     let given = ["state", "code", "error", "error_description"].into_iter();
     let given = given.filter(|name| !asked.text(name).is_empty());
@@ -73,13 +75,13 @@ pub(crate) fn callback(to: &Addresses, asked: &Asked) -> Response {
     layout::leading_on(to, "Logging in", &finish)
 }
 
-/// Ends a login that this browser has begun, with a session or with the reason why there is none.
+/// Completes a login that this browser started, by creating a session or showing an error.
 pub(super) async fn finish(console: &Arc<Console>, provider: &Provider, asked: &Asked) -> Response {
     let waiting =
         console.pending.lock().take(asked.text("state"), &asked.browser_id, Instant::now());
     let Some(Waiting { attempt, next }) = waiting else {
         let refusal =
-            Refusal::forbidden("This login is too old, or was not begun in this browser.");
+            Refusal::forbidden("This login is too old or was not started in this browser.");
         return page(console, asked, "", Some(refusal.hint("Log in again.")));
     };
     match log_in(console, provider, asked, attempt).await {
@@ -104,8 +106,8 @@ async fn log_in(
     let session = bearer::log_in(console, &grant.access_token, grant.lifetime).await?;
     let session = settle(console, asked, session).ok_or_else(|| {
         let host = &provider.issuer.host;
-        Refusal::forbidden(format!("The token of {host} has expired, or the cluster refuses it."))
-            .hint("The broker's log has the reason, such as another audience than it expects.")
+        Refusal::forbidden(format!("The token from {host} has expired or was rejected by the cluster."))
+            .hint("Check the broker's log for the reason, such as an unexpected audience.")
     })?;
     let endpoints = attempt.endpoints;
     Ok((session, grant.refresh_token.map(|refresh_token| Renewal { endpoints, refresh_token })))

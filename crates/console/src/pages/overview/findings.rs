@@ -1,4 +1,4 @@
-//! The findings of a look at the cluster, with links to their subjects.
+//! Health check findings, with links to their subjects.
 
 use maud::{Markup, html};
 use ottla_cluster_view::figures::count;
@@ -9,24 +9,24 @@ use crate::parts::address::Address;
 use crate::parts::values::{link, time};
 use crate::visit::Visit;
 
-/// Findings of one rule that are written out; of the others only names follow.
+/// Number of findings per rule that are shown in full. The rest are listed by name only.
 const WHOLE_MAX: usize = 3;
 const NAMES_MAX: usize = 20;
 
 pub(super) fn findings(visit: &Visit, health: &Health) -> Markup {
     let (urgent, other): (Vec<_>, Vec<_>) =
         health.by_rule().partition(|same| same[0].urgency < Urgency::Look);
-    let looked = html! { span.soft { " · looked at " (time(health.facts.now_ms)) } };
+    let looked = html! { span.soft { " · checked " (time(health.facts.now_ms)) } };
     html! {
-        @if health.needs_person() { h2 { "Needs a person" (looked) } }
+        @if health.needs_person() { h2 { "Needs attention" (looked) } }
         @else { p.verdict { b.good[health.facts.gaps.is_empty()] { (health.verdict()) } (looked) } }
         @if !urgent.is_empty() || !health.facts.gaps.is_empty() {
             ul.findings {
                 @for same in urgent { (of_rule(visit, same, WHOLE_MAX)) }
                 @for gap in &health.facts.gaps {
                     li {
-                        span.urgency.warn[gap.is_fault] { "Unseen" }
-                        p { "Could not look at " (visible(&gap.part)) ": " (visible(&gap.reason)) "." }
+                        span.urgency.warn[gap.is_fault] { "Not checked" }
+                        p { "Could not check " (visible(&gap.part)) ": " (visible(&gap.reason)) "." }
                     }
                 }
             }
@@ -40,7 +40,7 @@ pub(super) fn findings(visit: &Visit, health: &Health) -> Markup {
 
 fn of_rule(visit: &Visit, findings: &[Finding], whole_max: usize) -> Markup {
     let (whole, others) = findings.split_at(findings.len().min(whole_max));
-    // Each failed connector is named.
+    // Failed connectors are always listed, regardless of the limit.
     let named = others.iter().enumerate();
     let named = named.take_while(|(index, one)| {
         *index < NAMES_MAX || matches!(one.subject, Subject::Connector(_))
@@ -75,7 +75,7 @@ fn line(visit: &Visit, finding: &Finding) -> Markup {
                             (visible(&key.topic)) " " (key.partition) ", offset " (offset)
                         }
                     }
-                    ". At stake: " (visible(stake)) "."
+                    ". Impact: " (visible(stake)) "."
                 }
                 p.soft { "Next: " (visible(next_step)) "." }
             }

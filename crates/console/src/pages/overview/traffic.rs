@@ -1,4 +1,4 @@
-//! Traffic of the cluster, its nodes, and the topics that grow fastest.
+//! Traffic of the cluster, its nodes, and the fastest-growing topics.
 
 use maud::{Markup, html};
 use ottla_cluster_view::figures::{bytes, count, rate};
@@ -15,13 +15,14 @@ use crate::visit::Visit;
 const CHART_MINUTES: usize = 120;
 const GROWING_TOPICS_MAX: usize = 5;
 
-/// Rates of two hours beside yesterday's; nothing where no broker tells them.
+/// Renders the rates of the last two hours alongside yesterday's, or nothing if no broker reports
+/// rates.
 pub(super) fn charts(facts: &Facts) -> Markup {
     let reports: Vec<_> = facts.nodes.values().filter_map(|node| node.report.as_ref()).collect();
     let of = |title: &str, figure: fn(&Point) -> f64, text: fn(f64) -> String| {
         let [mut values, yesterday] =
             [0, DAY_MS].map(|ago| series(&reports, figure, facts.now_ms - ago, CHART_MINUTES));
-        // The chart names its last value, which should be that of the table below.
+        // The chart labels its last value, which should match the table below.
         values[CHART_MINUTES - 1] = Some(reports.iter().map(|report| figure(&report.now)).sum());
         chart(&Chart { title, since: "2 h ago", values: &values, yesterday: &yesterday, text })
     };
@@ -40,8 +41,8 @@ pub(super) fn charts(facts: &Facts) -> Markup {
 
 pub(super) fn nodes(visit: &Visit, facts: &Facts) -> Markup {
     let head = html! {
-        th { "Node" } th { "Role" } th.number { "Leads" } th.number.wide { "Out of sync" } th.number { "Disk free" }
-        th.number.wide { "In" } th.number.wide { "Out" } th.number.wide { "Slow writes, ms" }
+        th { "Node" } th { "Role" } th.number { "Leaders" } th.number.wide { "Out of sync" } th.number { "Disk free" }
+        th.number.wide { "In" } th.number.wide { "Out" } th.number.wide { "Produce p99 (ms)" }
     };
     let rows = html! { @for (id, known) in &facts.nodes { (node(visit, facts, *id, known)) } };
     html! { h2 { "Nodes" } (table("Nodes", head, rows)) }
@@ -72,7 +73,8 @@ fn node(visit: &Visit, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
     }
 }
 
-/// The topics with most bytes a second; nothing while none is written to.
+/// Renders the topics with the highest write rate in bytes per second, or nothing if there are no
+/// writes.
 pub(super) async fn growth(visit: &Visit, facts: &Facts) -> Markup {
     let answers = |leader: Option<i32>| {
         leader.and_then(|id| facts.nodes.get(&id)).is_some_and(|node| !node.is_down())
@@ -93,7 +95,7 @@ pub(super) async fn growth(visit: &Visit, facts: &Facts) -> Markup {
     topics.sort_by(|left, right| {
         right.1.bytes_in.total_cmp(&left.1.bytes_in).then_with(|| left.0.cmp(&right.0))
     });
-    let head = html! { th { "Topic" } th.number { "Records/s" } th.number.wide { "In" } th.number { "In a day" } };
+    let head = html! { th { "Topic" } th.number { "Records/s" } th.number.wide { "In" } th.number { "Per day" } };
     let rows = html! {
         @for (name, rates) in topics.iter().take(GROWING_TOPICS_MAX) {
             tr {
@@ -104,7 +106,7 @@ pub(super) async fn growth(visit: &Visit, facts: &Facts) -> Markup {
             }
         }
     };
-    html! { @if !topics.is_empty() { h2 { "Topics that grow fastest" } (table("Fastest growth", head, rows)) } }
+    html! { @if !topics.is_empty() { h2 { "Fastest-growing topics" } (table("Fastest growth", head, rows)) } }
 }
 
 fn byte_rate(per_second: f64) -> String {

@@ -1,4 +1,5 @@
-//! Runs statements and shows their results. An address can fill the editor, and only a form runs it.
+//! Runs statements and shows their results. A URL can prefill the editor, but only a form
+//! submission runs a statement.
 
 use std::time::Duration;
 
@@ -19,10 +20,10 @@ const STATEMENT: &str = "statement";
 
 /// Seconds for which a push query may run; the first is the default.
 const PUSH_SECONDS: [u64; 3] = [5, 15, 60];
-/// Characters of a value that are shown before the rest is unfolded.
+/// Number of characters shown in a cell. The rest is collapsed.
 const CELL_CHARACTERS_MAX: usize = 2000;
 
-/// Address of the editor with a statement in it.
+/// Returns the URL of the editor, prefilled with `statement`.
 pub(super) fn with_statement(visit: &Visit, statement: &str) -> Address {
     visit.to().page(&["queries"]).with(STATEMENT, statement)
 }
@@ -37,7 +38,8 @@ pub(super) fn form(visit: &Visit) -> Markup {
     })
 }
 
-/// Results of the statements that were typed. A failure follows the results of those before it.
+/// Runs the submitted statements and renders their results, followed by the error if a statement
+/// failed.
 pub(super) async fn run(visit: &Visit, service: &Service) -> Result<Markup, Refusal> {
     let seconds =
         visit.number("seconds", "Seconds")?.filter(|seconds| PUSH_SECONDS.contains(seconds));
@@ -65,7 +67,8 @@ pub(super) async fn run(visit: &Visit, service: &Service) -> Result<Markup, Refu
     })
 }
 
-/// `tables` counts those of the page, which need names of their own.
+/// Renders one statement's result. `tables` counts the page's tables, so that each gets a unique
+/// label.
 fn result(visit: &Visit, outcome: &Outcome, tables: &mut usize) -> Markup {
     let first = *tables + 1;
     *tables += outcome.tables.len();

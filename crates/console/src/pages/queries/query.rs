@@ -18,12 +18,12 @@ use crate::parts::values::{link, time};
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Actions of forms.
+/// Form actions.
 const PAUSE: &str = "pause";
 const RESUME: &str = "resume";
 const TERMINATE: &str = "terminate";
 
-/// Records passed over that are listed at most.
+/// Maximum number of skipped records listed.
 const PASSED_MAX: usize = 50;
 const REFRESH_SECONDS: u8 = 10;
 
@@ -45,14 +45,15 @@ pub(super) async fn show(visit: &Visit, catalog: &Catalog, id: &str) -> Answer {
                 (visit.form(&visit.here(), action, html! { button { (name) } }))
             }
             (failures(query))
-            h2 { "Records passed over" }
+            h2 { "Skipped records" }
             (passed_over(visit, id, passed))
             (backlog(visit, &query.group, positions, Position::lag))
         }
         (visit.folded_form("Terminate", TERMINATE, html! {
             p.full {
-                "This ends the query for good, and deletes its state and its offsets. The stream or table that it "
-                "writes stays, and gets no more rows from it."
+                "This permanently stops the query and deletes its state and offsets. The \
+                 stream or table that it "
+                "writes to is kept, but receives no more rows from it."
             }
             (visit.confirmation(id, "Terminate the query"))
         }))
@@ -69,7 +70,7 @@ pub(super) async fn change(visit: &Visit, service: &Service, id: &str) -> Answer
         }
         _ => return Err(Refusal::no_action()),
     };
-    // In a statement ALL would stand for every query.
+    // Check that the query exists, because an ID of `ALL` would affect every query.
     find(&sql::catalog(service).await?, id)?;
     let statement = sql::order(verb, id);
     sql::send(service, &statement).await?;
@@ -108,7 +109,7 @@ fn failures(query: &Query) -> Markup {
     }
 }
 
-/// The first line of a message, with the others folded away.
+/// Renders the first line of a message, with the remaining lines collapsed.
 fn folded(message: &str) -> Markup {
     let (first, rest) = message.trim().split_once('\n').unwrap_or((message, ""));
     html! {
@@ -127,7 +128,7 @@ fn passed_over(
         Some(Ok(None)) => {
             return html! {
                 p.soft {
-                    "The server writes no processing log that you may see. It does with "
+                    "The server writes no processing log that you may see. Enable it with "
                     code { "ksql.logging.processing.topic.auto.create=true" } "."
                 }
             };
@@ -145,7 +146,7 @@ fn passed_over(
                         a href=(visit.to().record(&key.topic, key.partition, *offset)) {
                             (visible(&key.topic)) " " (key.partition) ", offset " (offset)
                         }
-                    } @else { span.soft { "not told" } }
+                    } @else { span.soft { "not reported" } }
                 }
                 td.name { (visible_lines(&entry.reason)) }
             }
@@ -158,6 +159,6 @@ fn passed_over(
             " among the last " (count(ENTRIES_MAX)) " entries of the processing log."
             @if passed.len() > PASSED_MAX { " The latest " (PASSED_MAX) " are shown." }
         }
-        @if !passed.is_empty() { (table("Records passed over", head, rows)) }
+        @if !passed.is_empty() { (table("Skipped records", head, rows)) }
     }
 }

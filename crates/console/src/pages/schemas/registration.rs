@@ -1,4 +1,4 @@
-//! Checks a schema against the versions of its subject, and registers it.
+//! Checks a schema for compatibility with its subject, and registers it.
 
 use maud::{Markup, html};
 use ottla_cluster_view::services::Service;
@@ -11,12 +11,12 @@ use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
 pub(super) const REGISTER: &str = "register";
-/// Field with the name of a subject that has no page yet.
+/// Form field with the name of a new subject.
 const NEW_SUBJECT: &str = "new";
-/// Name of the button that registers nothing.
+/// Name of the button that only checks compatibility.
 const CHECK: &str = "check";
 
-/// The form, which begins with the text of `schema`.
+/// Renders the form, prefilled with `schema`.
 pub(super) fn form(visit: &Visit, summary: &str, schema: &Schema) -> Markup {
     let mut types = TYPES.map(|kind| (kind, kind));
     types.sort_by_key(|(kind, _)| *kind != schema.kind);
@@ -32,7 +32,7 @@ pub(super) fn form(visit: &Visit, summary: &str, schema: &Schema) -> Markup {
         button name=(CHECK) { "Check" }
         button.primary { "Register" }
     };
-    // The page of a topic without schemas links here with the name of its subject.
+    // The page of a topic without schemas links here with a suggested subject name.
     match visit.given(NEW_SUBJECT) {
         Some(_) => html! { div.full { (visit.form(&visit.here(), REGISTER, fields)) } },
         None => visit.folded_form(summary, REGISTER, fields),
@@ -43,7 +43,7 @@ pub(super) async fn register(visit: &Visit, service: &Service) -> Answer {
     let subject = visit.given(SUBJECT).unwrap_or_else(|| visit.text(NEW_SUBJECT).trim());
     if subject.is_empty() {
         return Err(Refusal::mistake(
-            "Name a subject, such as orders-value for the values of the topic orders.",
+            "Enter a subject, such as orders-value for the values of the topic orders.",
         ));
     }
     let schema = typed(visit)?;

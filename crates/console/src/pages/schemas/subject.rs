@@ -1,4 +1,4 @@
-//! `/schemas?subject=`: a version of a subject, and its difference to another.
+//! `/schemas?subject=`: one version of a subject, and its diff against another version.
 
 use futures_util::future::{join, try_join};
 use maud::{Markup, html};
@@ -18,14 +18,14 @@ use crate::parts::values::link;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Actions of forms.
+/// Form actions.
 pub(super) const LEVEL: &str = "level";
 pub(super) const DELETE: &str = "delete";
 
-/// Lines of a schema that are shown unless the address has [`ALL_LINES`], and lines of a difference at most.
+/// Maximum lines shown of a diff, and of a schema unless the URL has [`ALL_LINES`].
 const LINES_MAX: usize = 1000;
 const ALL_LINES: &str = "all";
-/// Versions that are offered at most, the latest first.
+/// Maximum number of versions offered, newest first.
 const VERSIONS_MAX: usize = 500;
 
 pub(super) async fn show(
@@ -67,7 +67,7 @@ pub(super) async fn show(
 
 pub(super) async fn set_level(visit: &Visit, service: &Service) -> Answer {
     let (subject, level) = (visit.text(SUBJECT), visit.text("compatibility"));
-    // Without a subject the request would set the level of all.
+    // Check that the subject exists, because an empty subject would set the global level.
     registry::versions(service, subject).await?;
     registry::set_level(service, subject, level).await?;
     let body = serde_json::json!({ "compatibility": level }).to_string();
@@ -89,7 +89,7 @@ pub(super) async fn delete(visit: &Visit, service: &Service) -> Answer {
     visit.done(&next, format!("Deleted {deleted} of {subject}."), Some(command))
 }
 
-/// The text of a version, with links to the schemas that it refers to.
+/// Renders a version's schema with links to its references.
 pub(in crate::pages) fn text(visit: &Visit, version: &Version) -> Markup {
     let text = version.schema.lines();
     let end = text.match_indices('\n').nth(LINES_MAX - 1).map(|(end, _)| end);
@@ -116,7 +116,7 @@ async fn topics(visit: &Visit, service: &Service, subject: &str) -> Result<Marku
     let image = within("Metadata", refreshed).await?;
     let topics: Vec<_> = named.iter().filter(|name| image.topic(name).is_some()).cloned().collect();
     Ok(html! {
-        @if topics.is_empty() { p.soft { "No topic that you may see belongs to it by name or association." } }
+        @if topics.is_empty() { p.soft { "No topic that you can see matches this subject by name or association." } }
         @else { p { "Used by " (topic_links(visit, &topics, "")) } }
     })
 }
@@ -124,7 +124,7 @@ async fn topics(visit: &Visit, service: &Service, subject: &str) -> Result<Marku
 fn choice(visit: &Visit, subject: &str, numbers: &[i64]) -> Markup {
     let latest = numbers.iter().rev().take(VERSIONS_MAX);
     let versions: Vec<_> = latest.map(|number| (number.to_string(), number.to_string())).collect();
-    let others = [&[(String::new(), "the one before".to_owned())][..], &versions[..]].concat();
+    let others = [&[(String::new(), "the previous version".to_owned())][..], &versions[..]].concat();
     html! {
         form {
             input type="hidden" name=(SUBJECT) value=(subject);
@@ -145,7 +145,7 @@ fn changes(old: &Version, new: &Version) -> Markup {
             "Difference from version " (old.number) " to " (new.number) " "
             span.soft { (counted(added, "line")) " added, " (count(removed)) " removed" }
         }
-        @if lines.is_empty() { p.soft { "The texts are the same." } } @else {
+        @if lines.is_empty() { p.soft { "The schemas are the same." } } @else {
             pre.difference {
                 @for line in lines.iter().take(LINES_MAX) {
                     @match line {
@@ -157,7 +157,7 @@ fn changes(old: &Version, new: &Version) -> Markup {
                 }
             }
         }
-        @if lines.len() > LINES_MAX { p.soft { (counted(lines.len() - LINES_MAX, "further line")) " are not shown." } }
+        @if lines.len() > LINES_MAX { p.soft { (counted(lines.len() - LINES_MAX, "more line")) " not shown." } }
     }
 }
 
@@ -166,8 +166,9 @@ fn level_form(visit: &Visit, level: &Level) -> Markup {
     levels.sort_by_key(|(name, _)| *name != level.name);
     visit.folded_form("Compatibility", LEVEL, html! {
         p.full {
-            "BACKWARD: a new version reads the records of the one before. FORWARD: the one before reads those of the "
-            "new one. FULL: both. TRANSITIVE: with all earlier versions."
+            "BACKWARD: the new version can read records of the previous version. FORWARD: the \
+             previous version can read records of the "
+            "new version. FULL: both. TRANSITIVE: checked against all earlier versions."
         }
         (visit.select("Level", "compatibility", &levels))
         button.primary { "Save" }
@@ -180,7 +181,8 @@ fn deletion(visit: &Visit, subject: &str, number: i64, versions: usize) -> Marku
         (String::new(), format!("The subject with {}", counted(versions, "version"))),
     ];
     let fields = html! {
-        p.full { "Records that were written with a deleted version can still be read: its id stays." }
+        p.full { "Records that were written with a deleted version can still be read, because its \
+             schema ID is kept." }
         fieldset.full {
             legend { "Delete" }
             @for (index, (value, label)) in options.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! ACLs: their table, adding one and removing one. With a `topic`, on that topic's page.
+//! Lists, adds and removes ACLs. Functions that are given a `topic` serve that topic's page.
 
 use maud::{Markup, html};
 use ottla_client::ErrorCode;
@@ -14,10 +14,11 @@ use crate::visit::{Answer, Visit};
 
 const ADD: &str = "add-acl";
 const REMOVE: &str = "remove-acl";
-/// Beginning of the names of the hidden fields of an entry, so that a refused removal fills no other form.
+/// Prefix for the hidden fields of the removal form, so that a failed removal does not prefill
+/// another form.
 const OLD: &str = "old.";
 
-/// The ACLs that pass a filter; `None` where the brokers have no authorizer.
+/// Fetches the ACLs that match `filter`. Returns `None` if the brokers have no authorizer.
 pub(in crate::pages) async fn read(
     visit: &Visit,
     filter: &AclFilter,
@@ -57,7 +58,7 @@ pub(in crate::pages) fn show(
     };
     html! {
         @if has_none { p.soft { @if topic.is_some() { "No ACL applies to this topic." } @else { "No ACLs yet." } } }
-        @else if shown.is_empty() { p.soft { "No ACL has such a name." } }
+        @else if shown.is_empty() { p.soft { "No ACL matches the filter." } }
         @else { div.rows-with-buttons { (table("ACLs", head, rows)) } (pager) }
         @if may_alter { (visit.folded_form("New ACL", ADD, fields(visit, topic))) }
     }
@@ -71,14 +72,14 @@ pub(in crate::pages) async fn change(visit: &Visit, topic: Option<&str>) -> Answ
     }
 }
 
-/// An entry in words: `Allow User:bob to Write on Topic orders`.
+/// Describes an ACL: `Allow User:bob to Write on Topic orders`.
 pub(super) fn sentence(acl: &Acl) -> String {
     let host = if &*acl.host == "*" { String::new() } else { format!(" from {}", acl.host) };
     let (permission, operation) = (permission(acl.permission), title(acl.operation));
     format!("{permission} {} to {operation} on {}{host}", acl.principal, resource(acl))
 }
 
-/// A principal as it was typed: a name without a type is that of a user.
+/// Normalizes an entered principal. A name without a type gets the `User:` prefix.
 pub(super) fn principal(typed: &str) -> String {
     let kind = typed.split_once(':').map(|(kind, _)| kind);
     match kind.is_some_and(|kind| kind.chars().all(char::is_alphabetic)) {
@@ -87,29 +88,30 @@ pub(super) fn principal(typed: &str) -> String {
     }
 }
 
-/// Choices of a field for the type of a resource.
+/// Returns the options for the resource type field.
 pub(super) fn resource_types() -> Vec<(&'static str, &'static str)> {
     ResourceType::ALL.iter().map(|kind| (kind.name(), kind.title())).collect()
 }
 
-/// Choices of a field for an operation: those on a topic, or all.
+/// Returns the options for the operation field: topic operations if `topic` is set, otherwise all
+/// operations.
 pub(super) fn operations(topic: Option<&str>) -> Vec<(&'static str, String)> {
     let all = if topic.is_some() { ResourceType::Topic.operations() } else { AclOperation::ALL };
     let single = all.iter().filter(|operation| **operation != AclOperation::All);
     single.map(|operation| (operation.name(), title(*operation))).collect()
 }
 
-/// The one of `all` whose name a field has.
+/// Returns the item of `all` that a form field selects.
 pub(super) fn chosen<T: Copy + ToString>(
     visit: &Visit,
     field: &str,
     all: &[T],
 ) -> Result<T, Refusal> {
     let found = all.iter().copied().find(|one| one.to_string() == visit.text(field));
-    found.ok_or_else(|| Refusal::mistake(format!("The field {field} has none of its choices.")))
+    found.ok_or_else(|| Refusal::mistake(format!("The field {field} has an invalid value.")))
 }
 
-/// Refuses an operation that no request asks for on such a resource.
+/// Rejects an operation that does not apply to the resource type.
 pub(super) fn check_operation(
     operation: AclOperation,
     resource: ResourceType,
@@ -148,7 +150,8 @@ async fn remove(visit: &Visit, acl: Acl) -> Answer {
     visit.done(&visit.here(), format!("Removed: {}.", sentence(&acl)), Some(command))
 }
 
-/// `None` if the user may not ask, which this very change may have caused.
+/// Returns whether the ACL exists, or `None` if the user may not list ACLs, possibly as a result of
+/// this change.
 async fn exists(visit: &Visit, acl: &Acl) -> Option<bool> {
     visit.admin().describe_acls(&exactly(acl)).await.ok().map(|found| !found.is_empty())
 }
@@ -192,7 +195,7 @@ fn removal(acl: &Acl) -> Markup {
     }
 }
 
-/// The entry that the fields with this prefix name, letter by letter.
+/// Builds an ACL verbatim from the form fields with this prefix.
 fn of_fields(visit: &Visit, prefix: &str, topic: Option<&str>) -> Result<Acl, Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     let (resource, name, pattern) = match topic {
@@ -214,7 +217,7 @@ fn of_fields(visit: &Visit, prefix: &str, topic: Option<&str>) -> Result<Acl, Re
     })
 }
 
-/// The entry that was typed, with what goes without saying.
+/// Builds and validates the ACL that the user entered, filling in defaults.
 fn typed(visit: &Visit, topic: Option<&str>) -> Result<Acl, Refusal> {
     let acl = of_fields(visit, "", topic)?;
     check_operation(acl.operation, acl.resource)?;
@@ -224,12 +227,12 @@ fn typed(visit: &Visit, topic: Option<&str>) -> Result<Acl, Refusal> {
     };
     if acl.principal.trim().is_empty() || name.is_empty() {
         return Err(Refusal::mistake(
-            "An ACL needs a principal and the name of a resource; * stands for all.",
+            "An ACL needs a principal and a resource name. Use * to match all.",
         ));
     }
     if name.len() > 1 && name.ends_with('*') || name == "*" && pattern == PatternType::Prefixed {
-        return Err(Refusal::mistake("Name: * stands for all only by itself, as the whole name.")
-            .hint("For all names with a beginning, give that beginning without * as a prefix."));
+        return Err(Refusal::mistake("Name: * is a wildcard only when it is the whole name.")
+            .hint("To match by prefix, enter the prefix without * and select the prefix option."));
     }
     let host = Some(acl.host.trim()).filter(|host| !host.is_empty()).unwrap_or("*");
     let principal = principal(acl.principal.trim()).into();
@@ -243,7 +246,7 @@ fn permission(permission: AclPermission) -> &'static str {
     }
 }
 
-/// The resources of an entry in words.
+/// Describes an ACL's resource pattern.
 fn resource(acl: &Acl) -> String {
     let kind = acl.resource.title();
     match (acl.pattern, &*acl.name) {

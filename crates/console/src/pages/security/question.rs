@@ -1,4 +1,5 @@
-//! "May Bob write there?": the form, and the answer with the ACL that decides. The question is part of the address.
+//! The permission checker: a form, and the result with the deciding ACL. The inputs are URL
+//! parameters.
 
 use maud::{Markup, html};
 use ottla_client::admin::{Acl, AclOperation, ResourceType};
@@ -11,7 +12,8 @@ use super::acls::{check_operation, chosen, operations, principal, resource_types
 use crate::refusal::Refusal;
 use crate::visit::Visit;
 
-/// The form, and the answer of these ACLs if it was sent. With a `topic`, the question is about that.
+/// Renders the form and, if it was submitted, the decision for `acls`. If `topic` is set, the check
+/// applies to that topic.
 pub(in crate::pages) async fn show(
     visit: &Visit,
     acls: &[Acl],
@@ -51,14 +53,14 @@ fn question(visit: &Visit, topic: Option<&str>) -> Result<Option<Question>, Refu
         },
     };
     if user.is_empty() || name.is_empty() {
-        return Err(Refusal::mistake("The question needs a user and the name of a resource."));
+        return Err(Refusal::mistake("Enter a user and a resource name."));
     }
     let operation = chosen(visit, "do", AclOperation::ALL)?;
     check_operation(operation, resource)?;
     let address = visit.text("from").trim();
     let parsed = (!address.is_empty()).then(|| address.parse()).transpose();
     let address = parsed
-        .map_err(|_| Refusal::mistake(format!("From the address: {address} is no IP address.")))?;
+        .map_err(|_| Refusal::mistake(format!("From the address: {address} is not a valid IP address.")))?;
     Ok(Some(Question {
         principal: principal(user),
         address,
@@ -68,7 +70,7 @@ fn question(visit: &Visit, topic: Option<&str>) -> Result<Option<Question>, Refu
     }))
 }
 
-/// `set` has the keys that the broker has values for, if it has told.
+/// Renders the decision. `set` lists the authorizer settings that are set on the broker, if known.
 fn answer(question: &Question, decision: &Decision, set: Option<&[String]>) -> Markup {
     let may_be_set = |key: &str| set.is_none_or(|set| set.iter().any(|known| known == key));
     let is_uncertain = decision.is_unguarded && may_be_set(ALLOW_WITHOUT_ACL);
@@ -80,7 +82,7 @@ fn answer(question: &Question, decision: &Decision, set: Option<&[String]>) -> M
         false => ("bad", "No", "may not"),
     };
     let hidden = if set.is_some() {
-        "which is set; brokers do not tell its value"
+        "which is set, but brokers do not reveal its value"
     } else {
         "which you cannot see"
     };
@@ -90,9 +92,9 @@ fn answer(question: &Question, decision: &Decision, set: Option<&[String]>) -> M
             @if let Some(acl) = &decision.acl {
                 p { "This ACL decides: " (visible(&sentence(acl))) "." }
             } @else if is_uncertain {
-                p { "No ACL names this resource, so the answer is " code { (ALLOW_WITHOUT_ACL) } ", " (hidden) "." }
+                p { "No ACL matches this resource, so the answer depends on " code { (ALLOW_WITHOUT_ACL) } ", " (hidden) "." }
             } @else { p { "No ACL allows it." } }
-            @if decision.depends_on_host { p { "ACLs for single hosts count only when you give an address." } }
+            @if decision.depends_on_host { p { "Host-specific ACLs are considered only if you enter an address." } }
             @if !decision.is_allowed && may_be_set(SUPER_USERS) {
                 p.soft { "The answer is yes for a user in " code { (SUPER_USERS) } ", " (hidden) "." }
             }

@@ -1,4 +1,4 @@
-//! Quotas of users, client ids and addresses.
+//! Quotas for users, client IDs and IP addresses.
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, QuotaAlteration, QuotaEntity, QuotaFilter};
@@ -16,7 +16,7 @@ use crate::visit::{Answer, Visit};
 pub(super) const SET: &str = "set-quota";
 pub(super) const REMOVE: &str = "remove-quota";
 
-/// Types of an entity: Kafka's name, the label of its field, and its name on the command line.
+/// Each entity type's Kafka name, field label and command-line name.
 const TYPES: [(&str, &str, &str); 3] = [
     ("user", "For the user", "users"),
     ("client-id", "For the client id", "clients"),
@@ -29,7 +29,7 @@ const KEYS: [&str; 5] = [
     "controller_mutation_rate",
     "connection_creation_rate",
 ];
-/// Name that stands for all who have no quota of their own.
+/// The name of the default entity, which covers entities that have no quota of their own.
 const DEFAULT: &str = "<default>";
 
 /// One limit of an entity.
@@ -63,13 +63,13 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Result<Markup, Refusa
         (visit.field("Limit", "limit", ""))
         button.primary { "Set the quota" }
         p.full.soft {
-            "Name a user, a client id, both, or an address; " code { (DEFAULT) } " stands for each one without a quota "
-            "of its own. Limits hold on each broker, and bytes may have a unit: 10MB."
+            "Enter a user, a client ID, both, or an IP address. " code { (DEFAULT) } " applies to each entity without a quota "
+            "of its own. Limits apply per broker, and byte rates may have a unit, such as 10MB."
         }
     };
     Ok(html! {
-        @if has_none { p.soft { "No client is limited." } }
-        @else if shown.is_empty() { p.soft { "No quota has such a name." } }
+        @if has_none { p.soft { "No quotas are set." } }
+        @else if shown.is_empty() { p.soft { "No quota matches the filter." } }
         @else { div.rows-with-buttons { (table("Quotas", head, rows)) } (more) }
         @if may_alter { (visit.folded_form("New quota", SET, fields)) }
     })
@@ -90,7 +90,7 @@ pub(super) async fn set(visit: &Visit) -> Answer {
         false => typed.parse().ok().filter(|value: &f64| value.is_finite()),
     };
     let value = value
-        .ok_or_else(|| Refusal::mistake(format!("Limit: {typed} is no number that fits here.")))?;
+        .ok_or_else(|| Refusal::mistake(format!("Limit: {typed} is not a valid number.")))?;
     alter(visit, entity, key, Some(value)).await
 }
 
@@ -136,7 +136,7 @@ async fn alter(visit: &Visit, entity: QuotaEntity, key: &str, value: Option<f64>
     visit.done(&visit.here(), result, Some(visit.command("configs", &arguments)))
 }
 
-/// All quotas, by entity; the parts of each in the order of [`TYPES`].
+/// Fetches all quotas, sorted by entity. An entity's components are in the order of [`TYPES`].
 async fn read(visit: &Visit) -> Result<Vec<Quota>, Refusal> {
     let mut quotas = Vec::new();
     for mut found in visit.admin().describe_client_quotas(&QuotaFilter::default()).await? {
@@ -159,7 +159,7 @@ fn removal(entity: &QuotaEntity, key: &str) -> Markup {
     }
 }
 
-/// An entity in words: `user bob, client-id <default>`.
+/// Describes an entity: `user bob, client-id <default>`.
 fn words(entity: &QuotaEntity) -> String {
     let parts =
         entity.iter().map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or(DEFAULT)));

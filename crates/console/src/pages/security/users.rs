@@ -1,4 +1,4 @@
-//! Users with a password for SCRAM. A password goes from its field to the client, which hashes it, and nowhere else.
+//! SCRAM users. A submitted password is passed only to the admin client, which hashes it.
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ScramAlteration, ScramCredentialInfo, ScramMechanism};
@@ -25,7 +25,7 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Result<Markup, Refusa
     users.sort_by(|(left, _), (right, _)| left.cmp(right));
     let (shown, more) = first_rows(&users);
     let (may_alter, page) = (rights.offers(AclOperation::Alter), visit.to().page(&["security"]));
-    let head = html! { th { "User" } th { "Passwords for" } @if may_alter { th { span.unseen { "Action" } } } };
+    let head = html! { th { "User" } th { "Mechanisms" } @if may_alter { th { span.unseen { "Action" } } } };
     let rows = html! {
         @for (user, credentials) in shown {
             tr {
@@ -40,14 +40,15 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Result<Markup, Refusa
     };
     Ok(html! {
         @if has_none {
-            p.soft { "No user has a password for SCRAM. Users of PLAIN, tokens and certificates are not listed." }
-        } @else if shown.is_empty() { p.soft { "No user has such a name." } }
+            p.soft { "There are no SCRAM users. Users who authenticate with PLAIN, tokens or \
+                 certificates are not listed." }
+        } @else if shown.is_empty() { p.soft { "No user matches the filter." } }
         @else { div.rows-with-buttons { (table("Users", head, rows)) } (more) }
         @if may_alter { (visit.folded_form("New user or password", SET, fields(visit))) }
     })
 }
 
-/// The page that asks before a user is deleted.
+/// Renders the confirmation page for deleting a user.
 pub(super) fn deletion(visit: &Visit, user: &str, rights: Rights) -> Answer {
     let page = visit.to().page(&["security"]);
     let fields = html! {
@@ -56,7 +57,8 @@ pub(super) fn deletion(visit: &Visit, user: &str, rights: Rights) -> Answer {
     };
     visit.page(&format!("Delete the user {user}"), html! {
         p {
-            "This deletes the user's passwords for SCRAM, so that new logins fail. Open connections stay, and so do "
+            "This deletes the user's SCRAM credentials, so new logins will fail. Open \
+             connections remain, and so do "
             a href=(page.clone().with("filter", user)) { "the user's ACLs and quotas" } "."
         }
         @if visit.session.user.as_deref() == Some(user) { p.bad { "You are logged in as this user." } }
@@ -69,7 +71,7 @@ pub(super) async fn set(visit: &Visit) -> Answer {
     let (user, password) = (visit.text("user").trim(), visit.text("password"));
     let mechanism = ScramMechanism::from_name(visit.text("mechanism"));
     let mechanism =
-        mechanism.ok_or_else(|| Refusal::mistake("Mechanism: choose one of the list."))?;
+        mechanism.ok_or_else(|| Refusal::mistake("Mechanism: choose one from the list."))?;
     if user.is_empty() || password.is_empty() {
         return Err(Refusal::mistake("A user needs a name and a password."));
     }
@@ -80,7 +82,7 @@ pub(super) async fn set(visit: &Visit) -> Answer {
     settle(|| async { credentials(visit, user).await.is_ok_and(has_it) }).await;
     let name = mechanism.name();
     let result = match is_new {
-        true => format!("Added the user {user}, who logs in by {name}."),
+        true => format!("Added the user {user}, who logs in with {name}."),
         false => format!("Set the password of {user} for {name}."),
     };
     let config = format!("{name}=[password=…]");
@@ -94,7 +96,7 @@ pub(super) async fn delete(visit: &Visit) -> Answer {
     let known = credentials(visit, user).await?;
     if known.is_empty() {
         return Err(Refusal::not_found(format!(
-            "There is no user {user} with a password for SCRAM."
+            "There is no user {user} with SCRAM credentials."
         )));
     }
     // A request may name a user only once.
@@ -117,7 +119,7 @@ pub(super) async fn delete(visit: &Visit) -> Answer {
 }
 
 fn fields(visit: &Visit) -> Markup {
-    // The mechanism of the user's own login is one that the listener has.
+    // Default to the current user's mechanism, which the listener is known to support.
     let own = visit.client().get("sasl.mechanism").and_then(|name| ScramMechanism::from_name(name));
     let mut choices = [ScramMechanism::Sha512, ScramMechanism::Sha256];
     choices.sort_by_key(|mechanism| Some(*mechanism) != own);
@@ -133,7 +135,7 @@ fn mechanisms(credentials: &[ScramCredentialInfo]) -> String {
     credentials.iter().map(|one| one.mechanism.name()).collect::<Vec<_>>().join(", ")
 }
 
-/// The credentials of a user; none of an unknown one.
+/// Fetches a user's credentials. The list is empty for an unknown user.
 async fn credentials(visit: &Visit, user: &str) -> Result<Vec<ScramCredentialInfo>, Refusal> {
     let described = visit.admin().describe_user_scram_credentials(&[user.to_owned()]).await?;
     Ok(described.into_iter().filter_map(|(_, credentials)| credentials.ok()).flatten().collect())

@@ -1,4 +1,5 @@
-//! `/topics/NAME/flow`: writers, the topic, its readers and their topics. Also the way of one record through them.
+//! `/topics/NAME/flow`: a topic's writers and readers, and their topics. Also renders the path of
+//! one record through the readers.
 
 use std::cmp::Reverse;
 
@@ -19,7 +20,7 @@ use crate::parts::services::{state, topic_links};
 use crate::parts::values::{exact_time, link, time};
 use crate::visit::{Answer, Visit};
 
-/// Writers and readers that are listed at most, and producers.
+/// Maximum number of writers or readers listed, and of producers listed.
 const NEIGHBOURS_MAX: usize = 100;
 const PRODUCERS_MAX: usize = 5;
 
@@ -28,15 +29,16 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
     topic.page(visit, later(visit, "flow", "groups, queries and connectors", picture.map(Ok)))
 }
 
-/// The way of a record through the groups, queries and connectors that read its topic, without a heading; then the
-/// records that came of it.
+/// Renders a record's path through the groups, queries and connectors that read its topic, followed
+/// by its derived records. The caller adds the heading.
 pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -> Markup {
     let mut flow = flow(visit, topic).await;
     let (passed, derived) =
         join(passed_over(visit, &flow), flow.derived(visit.admin(), record)).await;
     let passed = passed.unwrap_or_else(|error| {
         flow.gaps.push(format!(
-            "A query may have passed it over: the processing log cannot be read: {error}."
+            "A query may have skipped this record, but the processing log cannot be read: \
+             {error}."
         ));
         Vec::new()
     });
@@ -50,14 +52,14 @@ pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -
     if !visit.config().masks.of(&topic.name).is_empty() {
         for (_, fate) in &mut steps {
             if let Fate::Failed { cause: reason, .. } | Fate::PassedOver { reason } = fate {
-                "the reason is hidden, for it may quote masked fields".clone_into(reason);
+                "the reason is hidden because it may quote masked fields".clone_into(reason);
             }
         }
     }
     let timestamp_ms = record.timestamp;
     html! {
         ol.way {
-            li { "Written" @if timestamp_ms >= 0 { small { "with the time " (exact_time(timestamp_ms)) } } }
+            li { "Written" @if timestamp_ms >= 0 { small { "with timestamp " (exact_time(timestamp_ms)) } } }
             @for (reader, fate) in steps.iter().take(NEIGHBOURS_MAX) { (step(visit, reader, fate)) }
         }
         @if steps.is_empty() { p.soft { "No group, query or connector that you may see reads this topic." } }
@@ -76,7 +78,7 @@ async fn passed_over(visit: &Visit, flow: &Flow) -> Result<Vec<PassedOver>, Erro
 
 fn derived_records(visit: &Visit, DerivedRecords { found, remarks }: &DerivedRecords) -> Markup {
     html! {
-        @if found.len() + remarks.len() > 0 { h3 { "Records that came of it" } }
+        @if found.len() + remarks.len() > 0 { h3 { "Derived records" } }
         @for one in found {
             p {
                 a href=(visit.to().record(&one.topic, one.partition, one.offset)) {
@@ -131,7 +133,7 @@ async fn picture(visit: &Visit, topic: &Topic) -> Markup {
     }
 }
 
-/// Producers that the leaders remember, the latest first.
+/// Renders the producers known to the partition leaders, most recently active first.
 async fn producers(visit: &Visit, topic: &Topic) -> Markup {
     if !topic.rights.offers(AclOperation::Read) {
         return html! { span.soft { "Producers are shown to users with Read on the topic." } };
@@ -145,7 +147,7 @@ async fn producers(visit: &Visit, topic: &Topic) -> Markup {
     {
         Ok(told) => told,
         Err(error) => {
-            return html! { span.soft { "Producers are missing: " (visible(&error.to_string())) } };
+            return html! { span.soft { "Cannot list producers: " (visible(&error.to_string())) } };
         }
     };
     let all = told.into_iter().filter_map(|(_, producers)| producers.ok()).flatten();
@@ -159,7 +161,7 @@ async fn producers(visit: &Visit, topic: &Topic) -> Markup {
         @for (id, Reverse(last_ms)) in producers.iter().take(PRODUCERS_MAX) {
             small { "id " (id) @if *last_ms >= 0 { ", last record at " (time(*last_ms)) } }
         }
-        small { "Brokers keep no list of other producers." }
+        small { "Brokers do not track other producers." }
     }
 }
 
@@ -193,9 +195,9 @@ fn step(visit: &Visit, reader: &Neighbour, fate: &Fate) -> Markup {
             ("failed", html! { "failed here: " (visible(cause)) })
         }
         Fate::Failed { cause, .. } => {
-            ("failed", html! { "failed on a batch with it: " (visible(cause)) })
+            ("failed", html! { "failed on a batch that contains it: " (visible(cause)) })
         }
-        Fate::PassedOver { reason } => ("failed", html! { "passed it over: " (visible(reason)) }),
+        Fate::PassedOver { reason } => ("failed", html! { "skipped it: " (visible(reason)) }),
         Fate::Unknown => ("waits", html! { "has committed no offset in this partition" }),
     };
     html! {

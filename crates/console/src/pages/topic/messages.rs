@@ -1,10 +1,15 @@
-//! `/topics/NAME`: the topic's records, and the further steps that have to do with them.
+//! `/topics/NAME`: a topic's records, and related subpages.
 //!
 //! # Layout
-//! - `query`: the search that an address asks for
-//! - `list`: the page; `events`: its search goes on, or it is live; `rows`: parts of both; `timeline`: its bars
-//! - `record`: one record; `produce`: writing, also of a record again
-//! - `export`: all that match as a file; `delete`: records before an offset
+//! - `query`: parses the search from the URL
+//! - `list`: the record list page
+//! - `events`: server-sent events for long searches and the live view
+//! - `rows`: markup shared by `list` and `events`
+//! - `timeline`: the histogram
+//! - `record`: a single record
+//! - `produce`: produces new records and copies of existing records
+//! - `export`: downloads all matching records
+//! - `delete`: deletes the records before an offset
 
 mod delete;
 mod events;
@@ -46,7 +51,7 @@ pub(super) async fn change(visit: &Visit, topic: &Topic, page: &str) -> Answer {
     }
 }
 
-/// Address of a further step.
+/// Returns the URL of a subpage.
 fn step(visit: &Visit, topic: &Topic, step: &str) -> Address {
     visit.to().page(&["topics", &topic.name, step])
 }

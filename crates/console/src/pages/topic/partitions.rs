@@ -27,10 +27,10 @@ use crate::visit::{Answer, Visit};
 const ADD: &str = "add";
 const ELECT: &str = "elect";
 
-/// Producers, and partitions without a leader, that are listed.
+/// Maximum number of producers or leaderless partitions listed.
 const LISTED_MAX: usize = 20;
 
-/// Figures by partition. A user may see a topic and lack the permission for some of them.
+/// Statistics per partition. A user who can see a topic may lack permission for some statistics.
 #[derive(Default)]
 struct Figures {
     offsets: BTreeMap<TopicPartition, Range<i64>>,
@@ -61,8 +61,8 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
         div #partitions data-late[is_late] {
             (list(visit, topic, shown, &figures))
             (pager)
-            @if !figures.rates.is_empty() { p.soft { "Rates are those of the last 30 to 60 seconds." } }
-            @else if !figures.offsets.is_empty() { p.soft { "This broker cannot tell rates." } }
+            @if !figures.rates.is_empty() { p.soft { "Rates cover the last 30 to 60 seconds." } }
+            @else if !figures.offsets.is_empty() { p.soft { "This broker does not report rates." } }
         }
         h2 { "Producers" }
         (later(visit, "producers", "the producers", producers))
@@ -114,7 +114,7 @@ fn list(visit: &Visit, topic: &Topic, shown: &[PartitionMetadata], figures: &Fig
                         Some(leader) => { a href=(visit.to().broker(leader)) { "broker " (leader) } }
                         None => { span.bad { "none" } }
                     }
-                    @if awaits_preferred_leader(partition) { span.soft { ", not the preferred one" } }
+                    @if awaits_preferred_leader(partition) { span.soft { ", not the preferred leader" } }
                 }
                 td.wide { (replicas(partition)) }
                 td.number.wide { (or_dash(range.map(|range| count(range.start)))) }
@@ -183,9 +183,9 @@ async fn producers(
     Ok(html! {
         @if !writers.is_empty() { (table("Producers", head, rows)) }
         p.soft {
-            "The leaders of these partitions remember " (counted(writers.len(), "producer")) "."
+            "The leaders of these partitions track " (counted(writers.len(), "producer")) "."
             @if writers.len() > LISTED_MAX { " The latest are shown." }
-            " They know only those that are idempotent or use transactions."
+            " Only idempotent and transactional producers are tracked."
         }
     })
 }
@@ -193,20 +193,21 @@ async fn producers(
 fn addition(visit: &Visit, topic: &Topic) -> Markup {
     visit.folded_form("Add partitions", ADD, html! {
         p.full {
-            "The topic has " (counted(topic.metadata.partitions.len(), "partition")) ". With more, keys will move: "
-            "new records of a key may go to another partition than its old ones, and be read before them. "
-            "Partitions cannot be removed again."
+            "The topic has " (counted(topic.metadata.partitions.len(), "partition")) ". If you add partitions, keys will move: "
+            "new records for a key may go to a different partition than its old records, and \
+             be read before them. "
+            "Partitions cannot be removed later."
             @if is_internal(&topic.metadata) { " " b.bad { "A server keeps its state in this topic." } }
         }
-        (visit.field("Partitions in all", "total", ""))
+        (visit.field("Total partitions", "total", ""))
         button.primary { "Add" }
     })
 }
 
 async fn add(visit: &Visit, topic: &Topic) -> Answer {
-    let total: Option<i32> = visit.number("total", "Partitions in all")?;
+    let total: Option<i32> = visit.number("total", "Total partitions")?;
     let total = total.ok_or_else(|| {
-        Refusal::mistake("Type the number of partitions that the topic is to have.")
+        Refusal::mistake("Enter the total number of partitions that the topic should have.")
     })?;
     let additions = [NewPartitions { topic: topic.name.to_string(), total, assignments: None }];
     for (_, added) in visit.admin().create_partitions(&additions, false).await? {
@@ -224,7 +225,7 @@ async fn add(visit: &Visit, topic: &Topic) -> Answer {
     )
 }
 
-/// The form that elects preferred leaders, where there are some to elect and the user may.
+/// Renders the preferred leader election form, if an election is needed and the user is authorized.
 async fn election(visit: &Visit, topic: &Topic) -> Markup {
     let waiting = keys(topic, &topic.metadata.partitions, awaits_preferred_leader);
     let waiting: Vec<i32> = waiting.iter().map(|key| key.partition).collect();
@@ -236,8 +237,8 @@ async fn election(visit: &Visit, topic: &Topic) -> Markup {
         @if is_offered {
             (visit.folded_form("Elect preferred leaders", ELECT, html! {
                 p.full {
-                    "The first replica takes over the lead of " (counted(waiting.len(), "partition")) ": "
-                    (first_of(&waiting, LISTED_MAX)) ". No record is copied or lost, and clients follow by themselves."
+                    "The preferred replica becomes the leader of " (counted(waiting.len(), "partition")) ": "
+                    (first_of(&waiting, LISTED_MAX)) ". No records are copied or lost, and clients switch over automatically."
                 }
                 button.primary { "Elect" }
             }))
@@ -248,7 +249,7 @@ async fn election(visit: &Visit, topic: &Topic) -> Markup {
 async fn elect(visit: &Visit, topic: &Topic) -> Answer {
     let waiting = keys(topic, &topic.metadata.partitions, awaits_preferred_leader);
     let Some(first) = waiting.first() else {
-        return visit.done(&visit.here(), "No partition waits for its preferred leader.", None);
+        return visit.done(&visit.here(), "No partition needs a preferred leader election.", None);
     };
     for (_, elected) in visit.admin().elect_leaders(ElectionKind::Preferred, Some(&waiting)).await?
     {
@@ -260,13 +261,13 @@ async fn elect(visit: &Visit, topic: &Topic) -> Answer {
     let partition = first.partition.to_string();
     let arguments: [&str; 6] =
         ["--election-type", "preferred", "--topic", &topic.name, "--partition", &partition];
-    let others = if waiting.len() > 1 { " The command does so for the first of them." } else { "" };
+    let others = if waiting.len() > 1 { " The command below covers only the first partition." } else { "" };
     let result =
         format!("Elected the preferred leader of {}.{others}", counted(waiting.len(), "partition"));
     visit.done(&visit.here(), result, Some(visit.command("leader-election", &arguments)))
 }
 
-/// True if the topic is so, as the broker that answers knows it.
+/// Returns whether the responding broker's metadata for the topic satisfies `is_so`.
 async fn shows(visit: &Visit, topic: &Topic, is_so: impl Fn(&TopicMetadata) -> bool) -> bool {
     let names = [&*topic.name];
     let image =

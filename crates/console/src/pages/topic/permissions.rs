@@ -1,4 +1,5 @@
-//! `/topics/NAME/permissions`: what the user may do, and the ACLs that apply to the topic by its name, a prefix or `*`.
+//! `/topics/NAME/permissions`: the user's authorized operations, and the ACLs that match the topic
+//! by name, prefix or `*`.
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclFilter, AclOperation, ResourceType};
@@ -34,13 +35,13 @@ pub(super) async fn change(visit: &Visit, topic: &Topic) -> Answer {
 
 async fn entries(visit: &Visit, name: &str, rights: Rights) -> Result<Markup, Refusal> {
     let applying = applying_to(ResourceType::Topic, name);
-    // An ACL on the cluster may decide a question as well.
+    // A permission check can also be decided by a cluster ACL.
     let needed = if visit.given("may").is_some() { AclFilter::ANY } else { applying.clone() };
     let Some(mut found) = acls::read(visit, &needed).await? else {
         return Ok(html! {
             p.empty {
-                "The brokers have no authorizer: each client may do everything with this topic. "
-                a href=(visit.to().page(&["security"])) { "The way to a secured cluster" }
+                "The brokers have no authorizer: any client can do anything with this topic. "
+                a href=(visit.to().page(&["security"])) { "How to secure this cluster" }
             }
         });
     };

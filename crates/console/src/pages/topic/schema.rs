@@ -12,7 +12,7 @@ use crate::parts::values::link;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Subjects whose text is shown at most, and further ones that are named.
+/// Maximum number of subjects shown in full, and of additional subjects listed by name.
 const TEXTS_MAX: usize = 10;
 const NAMES_MAX: usize = 200;
 
@@ -30,13 +30,14 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
     topic.page(visit, html! {
         @if subjects.is_empty() {
             p.empty {
-                "The registry has no subject for this topic. Producers register theirs, or "
+                "The registry has no subject for this topic. Producers register their own \
+                 schemas, or you can "
                 a href=(new) { "register one" } "."
             }
         }
         @for part in parts { (part) }
         @for subject in named.iter().take(NAMES_MAX) { p { (link(&visit.to().subject(subject), subject)) } }
-        @if named.len() > NAMES_MAX { p.soft { "The page of schemas lists " (named.len() - NAMES_MAX) " more." } }
+        @if named.len() > NAMES_MAX { p.soft { "The Schemas page lists " (named.len() - NAMES_MAX) " more." } }
     })
 }
 

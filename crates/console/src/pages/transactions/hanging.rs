@@ -1,5 +1,5 @@
-//! Transactions that hang: open in a partition, and unknown to all coordinators. `?topic=&partition=&offset=` is one of
-//! them, and the preview of its abort.
+//! Hanging transactions, which are open in a partition but unknown to all coordinators.
+//! `?topic=&partition=&offset=` shows one transaction and previews aborting it.
 
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
@@ -19,7 +19,7 @@ use crate::visit::{Answer, Visit};
 
 pub(super) const ABORT: &str = "abort-hanging";
 
-/// Transactions that are listed. The others come up as these are aborted.
+/// Maximum number of transactions listed. The rest appear as these are aborted.
 const LISTED_MAX: usize = 100;
 
 pub(super) async fn list(visit: &Visit) -> Result<Markup, Refusal> {
@@ -37,21 +37,22 @@ pub(super) async fn list(visit: &Visit) -> Result<Markup, Refusal> {
         @if !hanging.is_empty() { (table("Hanging transactions", head, rows)) }
         @if hanging.len() > LISTED_MAX { p.soft { "And " (count(hanging.len() - LISTED_MAX)) " more." } }
         @if let Some(gap) = found.gap { (unsure(gap)) }
-        @else if hanging.is_empty() { p.empty { "None hangs in the partitions whose leaders answer." } }
+        @else if hanging.is_empty() { p.empty { "No hanging transactions in the partitions whose leaders responded." } }
     })
 }
 
 pub(super) async fn preview(visit: &Visit) -> Result<Markup, Refusal> {
     let Some(QuietTransaction { part, end_offset, .. }) = named(visit).await? else {
-        return Ok(html! { p.empty { "No transaction hangs at this offset." } });
+        return Ok(html! { p.empty { "No transaction is hanging at this offset." } });
     };
     let Part { partition: key, producer, start_offset } = &part;
     let may_abort = Rights::on_cluster(visit.admin()).await?.offers(AclOperation::Alter);
     let first = visit.to().record(&key.topic, key.partition, *start_offset);
     let abort = html! {
         p.full {
-            "This discards what the transaction has written to " (key.to_string()) ", and lets readers go on. "
-            "It does so in this partition alone, even if the transaction was committed in others."
+            "This discards what the transaction has written to " (key.to_string()) " and unblocks consumers. "
+            "It affects only this partition, even if the transaction was committed in other \
+             partitions."
         }
         button.danger { "Abort the transaction" }
     };
@@ -64,12 +65,12 @@ pub(super) async fn preview(visit: &Visit) -> Result<Markup, Refusal> {
             dt { "Producer id" } dd { (producer.producer_id) }
         }
         @if may_abort { (visit.folded_form("Abort", ABORT, abort)) }
-        @else { p.soft { "Its abort needs Alter on the cluster." } }
+        @else { p.soft { "Aborting it needs Alter on the cluster." } }
     })
 }
 
 pub(super) async fn abort(visit: &Visit) -> Answer {
-    let ended = || Refusal::mistake("Nothing was aborted: no transaction hangs at this offset.");
+    let ended = || Refusal::mistake("Nothing was aborted: no transaction is hanging at this offset.");
     let part = named(visit).await?.ok_or_else(ended)?.part;
     within("WriteTxnMarkers", visit.admin().abort_transaction(&part.to_abort())).await?;
     settle(|| async { matches!(named(visit).await, Ok(None)) }).await;
@@ -82,13 +83,13 @@ pub(super) async fn abort(visit: &Visit) -> Answer {
     visit.done(&visit.to().page(&["transactions"]), result, Some(command))
 }
 
-/// The transaction that the address names, if it hangs now.
+/// Returns the transaction that the URL identifies, if it is still hanging.
 async fn named(visit: &Visit) -> Result<Option<QuietTransaction>, Refusal> {
     let index = visit.number::<i32>("partition", "Partition")?;
     let Some((index, offset)) = index.zip(visit.number::<i64>("offset", "Offset")?) else {
         return Ok(None);
     };
-    // The search also looks at the topic of the coordinators.
+    // The search also needs the metadata of `__transaction_state`.
     visit.admin().cluster().refresh(Topics::All).await?;
     let found = quiet(visit.admin(), vec![TopicPartition::new(visit.text("topic"), index)]).await?;
     let is_named =
@@ -114,7 +115,7 @@ fn row(visit: &Visit, one: &QuietTransaction) -> Markup {
 
 fn unsure(gap: Error) -> Refusal {
     Refusal::from(gap).hint(
-        "To tell whether a transaction hangs takes Read on its topic, Describe on all transactional ids, and an \
-         answer from each coordinator.",
+        "Detecting a hanging transaction requires Read on its topic, Describe on all \
+         transactional ids, and a response from every coordinator.",
     )
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-// The randomness is the caller's.
+// The caller supplies the randomness.
 use ring::rand as randomness;
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, RSA_PKCS1_SHA256, RsaKeyPair,
@@ -15,10 +15,11 @@ use crate::oauth::jwt::encode;
 use crate::stores::private_key;
 
 impl AssertionSigner {
-    /// Signs an assertion. `key` and `template` are the contents of the two files, and no other assertion has this `id`.
+    /// Signs an assertion. `key` and `template` are the contents of the two files, and `id` must be
+    /// unique.
     ///
     /// # Errors
-    /// One of the files has another form, or the key is none of the algorithm's.
+    /// Fails if either file is malformed or the key does not match the algorithm.
     pub fn sign(
         &self,
         key: &str,
@@ -31,7 +32,7 @@ impl AssertionSigner {
             serde_json::from_str(template.unwrap_or("{}")).map_err(|error| {
                 let path = self.template_file.as_deref().unwrap_or_default();
                 JaasError(format!(
-                    "the template of assertions in {path} is not valid JSON: {error}"
+                    "the assertion template in {path} is not valid JSON: {error}"
                 ))
             })?;
         let mut part = |name: &str| match template.get_mut(name).map(Value::take) {

@@ -1,4 +1,5 @@
-//! `/topics/NAME/delete`: deletes the records before an offset. The form has the offsets that its preview has counted.
+//! `/topics/NAME/delete`: deletes the records before an offset. The form submits the exact offsets
+//! that the preview counted.
 
 use maud::{Markup, html};
 use ottla_client::TopicPartition;
@@ -19,7 +20,7 @@ pub(super) const DELETE: &str = "delete";
 pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
     if !topic.rights.offers(AclOperation::Delete) {
         return Err(Refusal::forbidden(
-            "Deleting records takes the permission Delete on the topic.",
+            "Deleting records requires the Delete permission on the topic.",
         ));
     }
     let preview = preview(visit, topic).await;
@@ -31,7 +32,7 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
                 (visit.select("Partition", "partition", &list::partitions(topic, "All")))
                 (visit.field("Before offset", "before", ""))
                 button { "Preview" }
-                span.soft { "Without an offset all records go that are there now." }
+                span.soft { "Leave the offset empty to delete all current records." }
             }
             @match preview { Ok(preview) => (preview), Err(refusal) => (refusal) }
         },
@@ -103,7 +104,7 @@ async fn preview(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
         (visit.confirmation(&topic.name, "Delete the records"))
     };
     Ok(html! {
-        @if silent > 0 { p.warn { "Left out, for no leader answers: " (counted(silent, "partition")) "." } }
+        @if silent > 0 { p.warn { "Skipped because the leader did not respond: " (counted(silent, "partition")) "." } }
         @if going == 0 { p.empty { "There are no such records." } }
         @else { div.action { (visit.form(&visit.here(), DELETE, fields)) } }
     })

@@ -1,4 +1,5 @@
-//! `/topics/NAME/events`: rows for a page that is open. Each event has the position behind its rows.
+//! `/topics/NAME/events`: streams rows to an open page. Each event carries the position after its
+//! rows.
 
 use std::time::Duration;
 
@@ -15,12 +16,12 @@ use crate::refusal::Refusal;
 use crate::streams::{Edit, Outlet};
 use crate::visit::{Answer, Visit};
 
-/// Time between two events of a search, and of a live view.
+/// Interval between events for a search and for the live view.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 const LIVE_INTERVAL: Duration = Duration::from_millis(250);
-/// Rows in one event of a live view.
+/// Maximum rows per live view event.
 const LIVE_ROWS_MAX: usize = 200;
-/// Time between two changes of the line above a live view, which screen readers speak.
+/// Minimum interval between updates of the live view's status line, which screen readers announce.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
@@ -31,7 +32,7 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
     }
 }
 
-/// The line above a live view.
+/// Renders the live view's status line.
 pub(super) fn live_progress(tally: Tally, lag: i64) -> Markup {
     html! {
         span {
@@ -43,7 +44,7 @@ pub(super) fn live_progress(tally: Tally, lag: i64) -> Markup {
     }
 }
 
-/// Searches until the page is full, or the topic is at its end.
+/// Searches until the page is full or the topic is exhausted.
 async fn search(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
     let start = query.start;
     let (mut search, mut selector) = query.open().await?;
@@ -63,7 +64,7 @@ async fn search(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal>
     }
 }
 
-/// Sends records as they come, the newest on top, until the browser leaves.
+/// Streams records as they arrive, newest on top, until the browser disconnects.
 async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
     let Query { source, cursor, mut selector, .. } = query;
     let mut live = Live::open(&source, cursor).await?;
@@ -96,7 +97,7 @@ fn newest_first(sample: &Sample<Markup>) -> Markup {
     html! {
         @if sample.stride > 1 {
             tr { td.warn.record-value colspan="6" {
-                "1 of " (count(sample.stride)) " shown: " (counted(sample.offered, "record")) " came at once"
+                "1 of " (count(sample.stride)) " shown: " (counted(sample.offered, "record")) " arrived at once"
             } }
         }
         @for row in sample.kept.iter().rev() { (row) }

@@ -1,4 +1,4 @@
-//! `/topics/NAME/export`: all records of a search as a file.
+//! `/topics/NAME/export`: downloads all records that match a search.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::refusal::Refusal;
 use crate::streams::Outlet;
 use crate::visit::{Answer, Visit};
 
-/// Records in a piece of the file, and the time in which they are looked for.
+/// Maximum records per chunk of the file, and the time allowed for finding them.
 const PIECE_RECORDS_MAX: usize = 1000;
 const PIECE_PATIENCE: Duration = Duration::from_secs(1);
 
-/// A kind of file.
+/// An export format.
 struct Kind {
     extension: &'static str,
     media_type: &'static str,
@@ -39,16 +39,16 @@ const JSON: Kind =
 pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
     if !visit.config().exports {
         return Err(Refusal::forbidden(
-            "This console saves no records: ottla.console.export.enable is false.",
+            "Exporting records is disabled: ottla.console.export.enable is false.",
         ));
     }
     let kind = match visit.text("as") {
         "csv" => CSV,
         "json" => JSON,
-        _ => return Err(Refusal::mistake("Records are saved as csv or as json.")),
+        _ => return Err(Refusal::mistake("The export format must be csv or json.")),
     };
     let (mut search, mut selector) = Query::of(visit, topic)?.open().await?;
-    // A refusal of the first fetch can still be a page.
+    // Fetch the first chunk before responding, so that its error can still be shown as a page.
     let first = kind.head.to_owned() + &piece(&mut search, &mut selector, &kind).await?;
     let headers = [
         (CONTENT_TYPE, kind.media_type.to_owned()),
@@ -75,7 +75,8 @@ async fn send(
     Ok(())
 }
 
-/// The next lines. A file with gaps would look whole, so there is none.
+/// Returns the next chunk. Fails if any records were skipped, because an incomplete file would look
+/// complete.
 async fn piece(
     search: &mut Search,
     selector: &mut Selector,
@@ -85,7 +86,7 @@ async fn piece(
     if let Some(gap) = search.gaps().pop() {
         let refusal = Refusal::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("The file would not be whole. {gap}"),
+            format!("The file would be incomplete. {gap}"),
         );
         return Err(refusal.hint("Save the other partitions one by one, or try again later."));
     }

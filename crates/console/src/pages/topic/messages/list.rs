@@ -1,4 +1,5 @@
-//! The page of records. It has the rows that are found in a moment; events bring the others.
+//! The record list page. It includes the rows that are found quickly, and server-sent events
+//! deliver the rest.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ use crate::parts::values::time;
 use crate::refusal::Refusal;
 use crate::visit::{Answer, Visit};
 
-/// Time for the rows in the page itself: with a filter, and without one, when only slow brokers use it up.
+/// Time budget for the initial rows, with and without a filter. Without a filter, only slow brokers
+/// exhaust the budget.
 const SEARCH_PATIENCE: Duration = Duration::from_millis(300);
 const LIST_PATIENCE: Duration = Duration::from_secs(3);
 
@@ -36,7 +38,7 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
             }
         }
         false => {
-            html! { p.empty { "You may not read this topic's records: that takes the permission Read." } }
+            html! { p.empty { "You may not read this topic's records: that requires the Read permission." } }
         }
     };
     let is_producing =
@@ -58,11 +60,11 @@ fn search_form(visit: &Visit, topic: &Topic) -> Markup {
                 input.mono type="search" name="filter" value=(visit.text("filter")) aria-label="Filter messages"
                     placeholder="words, or value.total > 200 and value.country = 'AT'"
                     autocomplete="off" spellcheck="false";
-                // Enter takes the first button.
+                // Pressing Enter triggers the first button.
                 button { "Search" }
                 button name="live" value=(if is_live { "" } else { "on" }) data-key="l"
                     aria-pressed=(if is_live { "true" } else { "false" }) { "Live" }
-                // The button's own value comes first, and counts.
+                // The button's own value comes first and takes precedence.
                 @if is_live { input type="hidden" name="live" value="on"; }
             }
             @if topic.rights.offers(AclOperation::Write) {
@@ -87,12 +89,12 @@ fn choices(visit: &Visit, topic: &Topic) -> Markup {
         @if visit.config().masks.of(&topic.name).is_empty() { (visit.select("Show as", "format", &FORMATS)) }
         label.choice {
             input type="checkbox" name="uncommitted" checked[!visit.text("uncommitted").is_empty()];
-            "Also uncommitted and aborted"
+            "Include uncommitted and aborted"
         }
     }
 }
 
-/// Options for a choice of a partition, behind one for no choice.
+/// Returns the options of a partition selector, starting with an empty option labeled `none`.
 pub(super) fn partitions(topic: &Topic, none: &str) -> Vec<(String, String)> {
     let numbers = topic.metadata.partitions.iter().map(|known| known.partition.to_string());
     [(String::new(), none.to_owned())]
@@ -121,7 +123,7 @@ async fn found(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
             .with("resume", query::position(Tally::default(), search.ends()));
         return Ok(html! {
             p.facts id=(PROGRESS) role="status" data-events=(stream) { (events::live_progress(Tally::default(), 0)) }
-            noscript { p { "Live needs the browser's script." } }
+            noscript { p { "The live view requires JavaScript." } }
             (table)
         });
     }
@@ -139,7 +141,7 @@ async fn found(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
     })
 }
 
-/// The reason why there was nothing to read.
+/// Explains why there were no records to read.
 async fn no_records(
     visit: &Visit,
     topic: &Topic,
@@ -162,12 +164,12 @@ async fn no_records(
             Start::Offset(offset) => { "No records from offset " (count(offset)) " on." }
             _ => { "No records." }
         }
-        " The last came at "
+        " The latest record is from "
         a href=(visit.to().record(&topic.name, last.partition, last.offset)) { (time(last.timestamp)) } "."
     })
 }
 
-/// Links to the actions on many records.
+/// Renders links to bulk actions.
 fn further(visit: &Visit, topic: &Topic) -> Markup {
     let may_read = topic.rights.offers(AclOperation::Read);
     let file = |kind| with_search(visit, step(visit, topic, "export")).with("as", kind);

@@ -1,4 +1,4 @@
-//! Writing records: from the form, and a record again.
+//! Produces records from the form, or a copy of an existing record.
 
 use std::time::Duration;
 
@@ -21,12 +21,14 @@ use crate::visit::{Answer, Visit};
 pub(super) const PRODUCE: &str = "produce";
 pub(super) const REPEAT: &str = "repeat";
 
-/// Records of one form, and their bytes with the key and the headers that each of them gets.
+/// Maximum records per submission, and maximum total bytes of the key and headers that are repeated
+/// on each record.
 const RECORDS_MAX: usize = 100_000;
 const BYTES_MAX: usize = 32 << 20;
-/// Time for which a person waits for brokers to take records.
+/// How long to wait for the brokers to acknowledge the records.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Beginnings of headers that tell of a record's first way: traces, replication, dead letters.
+/// Prefixes of headers that describe a record's original delivery: tracing, replication and
+/// dead-letter metadata.
 const OF_FIRST_WAY: [&str; 8] = [
     "traceparent",
     "tracestate",
@@ -51,11 +53,11 @@ pub(super) fn form(visit: &Visit, topic: &Topic) -> Markup {
         (visit.select("Write as", "write-as", &formats))
         label.choice { input type="checkbox" name="tombstone" checked[visit.given("tombstone").is_some()]; "Tombstone" }
         (visit.text_area("Value", "value", "", 4))
-        (visit.text_area("Headers, a name=text on each line", "headers", "", 2))
+        (visit.text_area("Headers, one name=text per line", "headers", "", 2))
         details.full open[!visit.text("lines").is_empty()] {
             summary { "Many records" }
             label.field { span { "File" } input type="file" data-into="field-lines"; }
-            (visit.text_area("Lines, a record for each", "lines", "", 4))
+            (visit.text_area("Lines, one record per line", "lines", "", 4))
         }
         button.primary { "Send" }
         a.button href=(here) { "Cancel" }
@@ -75,7 +77,7 @@ pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
     let key = match visit.text("key") {
         "" => None,
         key => {
-            // JSON and hex are choices for values. With any choice the registry is left alone.
+            // JSON and hex apply only to values. Any explicit format bypasses the registry.
             let format = if format == Format::Auto { format } else { Format::Text };
             Some(
                 encoder(visit, topic, Field::Key, format)
@@ -90,9 +92,9 @@ pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
     let shared = visit.text("key").len() + visit.text("headers").len() + size_of_val(&headers[..]);
     if values.len() > RECORDS_MAX || shared.saturating_mul(values.len()) > BYTES_MAX {
         return Err(Refusal::mistake(
-            "Nothing was written: these are too many records for a form.",
+            "Nothing was written: there are too many records for this form.",
         )
-        .hint("ottla console-producer takes files of any size."));
+        .hint("ottla console-producer accepts files of any size."));
     }
     let template = ProducerRecord {
         topic: topic.name.to_string(),
@@ -104,7 +106,7 @@ pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
     let records =
         values.into_iter().map(|value| ProducerRecord { value, ..template.clone() }).collect();
     let result = write(visit, records).await?;
-    let schema = encoder.schema().map(|name| format!(", in {name}")).unwrap_or_default();
+    let schema = encoder.schema().map(|name| format!(", using {name}")).unwrap_or_default();
     let list = visit.to().topic(&topic.name);
     let command =
         schema.is_empty().then(|| visit.command("console-producer", &["--topic", &topic.name]));
@@ -115,7 +117,7 @@ pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
     )
 }
 
-/// The form that writes the bytes of a record again.
+/// Renders the form that produces a byte-for-byte copy of a record.
 pub(super) fn repeat_form(visit: &Visit, topic: &Topic, record: &Record) -> Markup {
     let is_masked = !visit.config().masks.of(&topic.name).is_empty();
     let may_write = topic.rights.offers(AclOperation::Write);
@@ -141,7 +143,7 @@ pub(super) fn repeat_form(visit: &Visit, topic: &Topic, record: &Record) -> Mark
             }
         }
         button.primary { "Send" }
-        span.soft { "The bytes stay as they are; the time is new." }
+        span.soft { "The bytes are copied unchanged, with a new timestamp." }
     })
 }
 
@@ -150,7 +152,7 @@ pub(super) async fn repeat(visit: &Visit, topic: &Topic) -> Answer {
     let is_same = target == &*topic.name;
     if !is_same && !visit.config().masks.of(&topic.name).is_empty() {
         return Err(Refusal::forbidden(
-            "Nothing was written: another topic would show the fields that masks hide here.",
+            "Nothing was written: another topic would show the fields that are masked here.",
         ));
     }
     if target.is_empty() {
@@ -174,7 +176,7 @@ pub(super) async fn repeat(visit: &Visit, topic: &Topic) -> Answer {
     visit.done(&visit.to().topic(target), format!("{result}."), None)
 }
 
-/// An encoder for the chosen format, or for the topic's schema.
+/// Returns an encoder for the chosen format or the topic's schema.
 async fn encoder(
     visit: &Visit,
     topic: &Topic,
@@ -188,7 +190,7 @@ async fn encoder(
         Ok(encoder) => return Ok(encoder),
         Err(error) => error,
     };
-    // A topic whose last record has no schema does not depend on the registry.
+    // If the topic's last record has no schema, assume that the topic does not use the registry.
     if matches!(error, EncodeError::RegistryAway(_)) {
         let isolation = IsolationLevel::ReadCommitted;
         let source = Source {
@@ -203,10 +205,11 @@ async fn encoder(
         }
     }
     Err(Refusal::mistake(format!("Nothing was written: {error}."))
-        .hint("The page Schemas tells more, and takes a login. To write without a schema, choose Write as: Text."))
+        .hint("See the Schemas page for details, or to log in to the registry. To write without a \
+             schema, choose Write as: Text."))
 }
 
-/// The values of the form. All are checked before the first is written.
+/// Encodes the submitted values. All values are validated before any is written.
 fn values(visit: &Visit, encoder: &Encoder) -> Result<Vec<Option<Bytes>>, Refusal> {
     let (value, lines) = (visit.text("value").replace("\r\n", "\n"), visit.text("lines"));
     let encode = |label: &str, text: &str| {
@@ -223,7 +226,7 @@ fn values(visit: &Visit, encoder: &Encoder) -> Result<Vec<Option<Bytes>>, Refusa
             lines.map(|(number, line)| encode(&format!("Line {number}"), line)).collect()
         }
         _ => Err(Refusal::mistake(
-            "Nothing was written: give only one of Value, Lines and Tombstone.",
+            "Nothing was written: use only one of Value, Lines and Tombstone.",
         )),
     }
 }
@@ -245,7 +248,7 @@ fn unfit(label: &str, reason: &str) -> Refusal {
     Refusal::mistake(format!("{label}: {reason}.")).hint("Nothing was written.")
 }
 
-/// Writes as the user, and says so in a sentence without its full stop.
+/// Produces the records as the user. Returns a confirmation sentence without the final period.
 async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Refusal> {
     let client = visit.admin().cluster().config().clone();
     let config = ProducerConfig {
@@ -253,7 +256,7 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
         create_topics: false,
         max_block: PATIENCE,
         delivery_timeout: PATIENCE,
-        // The topic's own limit decides.
+        // Leave size enforcement to the topic's own limit.
         request_size_max: BYTES_MAX,
         buffer_memory: BYTES_MAX,
         ..ProducerConfig::new("")
@@ -276,7 +279,7 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
             Err(error) => failure = failure.or(Some(error)),
         }
     }
-    // Each record has its outcome already.
+    // Every delivery has already completed, so a close error is irrelevant.
     let _ = producer.close(PATIENCE).await;
     match (failure, &written[..]) {
         (Some(error), []) => Err(error.into()),

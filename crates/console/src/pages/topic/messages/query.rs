@@ -1,4 +1,4 @@
-//! The search that an address asks for.
+//! Parses a record search from the URL.
 
 use ottla_client::admin::IsolationLevel;
 use ottla_cluster_view::records::{Cursor, Filter, Format, Search, Selector, Source, Start, Tally};
@@ -14,7 +14,7 @@ const PARAMETERS: [&str; 5] = ["filter", "from", "partition", "format", "uncommi
 /// Parameter with the cursor at which a page begins.
 pub(super) const CURSOR: &str = "cursor";
 
-/// Records that are asked for.
+/// A parsed search request.
 pub(super) struct Query {
     pub(super) source: Source,
     pub(super) start: Start,
@@ -26,8 +26,8 @@ impl Query {
     pub(super) fn of(visit: &Visit, topic: &Topic) -> Result<Self, Refusal> {
         let filter = Filter::parse(visit.text("filter"), visit.now_ms()).map_err(|reason| {
             Refusal::mistake(format!("Filter: {reason}.")).hint(
-                "A condition reads like value.total > 200 and value.country = 'AT'. To search for the words \
-                 themselves, put them in double quotes.",
+                "A condition looks like value.total > 200 and value.country = 'AT'. To search \
+                 for the literal text, put it in double quotes.",
             )
         })?;
         let start = Start::parse(visit.text("from"), visit.now_ms());
@@ -47,7 +47,7 @@ impl Query {
         Ok(query)
     }
 
-    /// Its search, and the selector for the steps of that.
+    /// Opens the search and returns it with its selector.
     pub(super) async fn open(self) -> Result<(Search, Selector), Refusal> {
         Ok((Search::open(&self.source, self.start, &self.cursor).await?, self.selector))
     }
@@ -57,7 +57,7 @@ pub(super) fn is_live(visit: &Visit) -> bool {
     !visit.text("live").is_empty()
 }
 
-/// The partitions that the address names.
+/// Returns the partitions that the URL selects.
 pub(super) fn source(visit: &Visit, topic: &Topic) -> Result<Source, Refusal> {
     let partition = visit.number("partition", "Partition")?;
     let isolation = match visit.text("uncommitted") {
@@ -78,7 +78,7 @@ pub(super) fn source(visit: &Visit, topic: &Topic) -> Result<Source, Refusal> {
     }
 }
 
-/// The only selector of these pages, so none lacks the masks.
+/// Builds a selector. All record pages use this function, so masks are always applied.
 pub(super) fn selector(visit: &Visit, topic: &Topic, filter: Filter) -> Result<Selector, Refusal> {
     let format = Format::parse(visit.text("format"));
     let format = format.map_err(|reason| Refusal::mistake(format!("Show as: {reason}.")))?;
@@ -86,25 +86,26 @@ pub(super) fn selector(visit: &Visit, topic: &Topic, filter: Filter) -> Result<S
     Ok(Selector::new(&topic.name, registry, format, visit.config().masks.of(&topic.name), filter))
 }
 
-/// An address with the search of this request.
+/// Copies this request's search parameters to `address`.
 pub(super) fn with_search(visit: &Visit, address: Address) -> Address {
     let given = PARAMETERS.into_iter().filter(|name| !visit.text(name).is_empty());
     given.fold(address, |address, name| address.with(name, visit.text(name)))
 }
 
-/// The position from which a stream of events goes on.
+/// Encodes the position from which an event stream resumes.
 pub(super) fn position(Tally { read, matched, undecoded }: Tally, cursor: &Cursor) -> String {
     format!("{read}-{matched}-{undecoded}-{cursor}")
 }
 
 fn resumed(position: &str) -> Option<(Tally, Cursor)> {
     let mut parts = position.splitn(4, '-');
-    // Counts that are no negative numbers of 64 bits have room to grow.
+    // Parsing the counts as `i64` leaves headroom in the `u64`, so incrementing them cannot
+    // overflow.
     let mut count = || parts.next()?.parse().ok().map(i64::unsigned_abs);
     let tally = Tally { read: count()?, matched: count()?, undecoded: count()? };
     Some((tally, Cursor::parse(parts.next()?)?))
 }
 
 fn no_place() -> Refusal {
-    Refusal::mistake("The address names no place in the topic.").hint("Search again.")
+    Refusal::mistake("The URL has an invalid position in the topic.").hint("Search again.")
 }

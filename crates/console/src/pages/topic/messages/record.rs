@@ -1,4 +1,4 @@
-//! `/topics/NAME/record`: one record as a whole, and its way.
+//! `/topics/NAME/record`: one record in full, and its path through the topic's readers.
 
 use axum::http::StatusCode;
 use futures_util::future::join;
@@ -32,24 +32,25 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
         h2 { "Partition " (record.partition) ", offset " (count(record.offset)) }
         (facts(visit, topic, &record))
         @if !is_committed {
-            p.warn { "This record is not committed: its transaction was aborted, or it waits for one that is open." }
+            p.warn { "This record is not committed: its transaction was aborted, or it is blocked by an \
+                 open transaction." }
         }
         div.record {
             div { (value) (formats(visit, topic)) }
             div { (key) (headers(&record)) }
         }
-        h3 { "Its way" }
-        (later(visit, "way", "the way of the record", way.map(Ok)))
+        h3 { "Record path" }
+        (later(visit, "way", "the record path", way.map(Ok)))
         (produce::repeat_form(visit, topic, &record))
     })
 }
 
-/// The record that the address names, and whether consumers with `read_committed` get it.
+/// Returns the record that the URL identifies, and whether `read_committed` consumers can see it.
 pub(super) async fn find(visit: &Visit, topic: &Topic) -> Result<(ConsumerRecord, bool), Refusal> {
     let source = source(visit, topic)?;
     let Some((partition, offset)) = source.partition.zip(visit.number::<i64>("offset", "Offset")?)
     else {
-        return Err(Refusal::mistake("The address of a record has a partition and an offset."));
+        return Err(Refusal::mistake("A record URL must have a partition and an offset."));
     };
     for isolation in [IsolationLevel::ReadCommitted, IsolationLevel::ReadUncommitted] {
         let source = Source { isolation, ..source.clone() };
@@ -67,7 +68,8 @@ pub(super) async fn find(visit: &Visit, topic: &Topic) -> Result<(ConsumerRecord
             Err(error) => return Err(error.into()),
         }
     }
-    let hint = "It was deleted or compacted, is not written yet, or the offset is that of a transaction's marker.";
+    let hint = "It was deleted or compacted, has not been written yet, or the offset belongs to a \
+         transaction marker.";
     Err(Refusal::not_found(format!(
         "Partition {partition} has no record at offset {}.",
         count(offset)
@@ -104,14 +106,15 @@ async fn part(visit: &Visit, topic: &Topic, field: Field, part: &Part) -> Markup
         @if let Some(problem) = &part.problem { p.warn { "Not decoded: " (visible(problem)) "." } }
         @match &part.content {
             Content::Null => {}
-            Content::Hidden => { p.soft { "The topic has masks, and data that cannot be masked field by field is hidden whole." } }
+            Content::Hidden => { p.soft { "The topic has masks, and data that cannot be masked field by field is hidden \
+                 entirely." } }
             // HTML drops a line feed that follows the tag.
             content => { pre { "\n" (visible_lines(&content.lines())) } }
         }
     }
 }
 
-/// The subject and version of a schema: that of the topic if it is among those that have it.
+/// Renders a schema's subject and version, preferring the topic's own subject.
 async fn schema(visit: &Visit, own_subject: &str, id: i32) -> Markup {
     let versions = match visit.registry_for_records() {
         Some(registry) => {

@@ -1,4 +1,4 @@
-//! The rows of records, and the lines around them: the same in the page and in its events.
+//! Markup for record rows and status lines, shared by the page and its event stream.
 
 use maud::{Markup, html};
 use ottla_cluster_view::figures::{bytes, count, counted};
@@ -11,9 +11,9 @@ use crate::parts::address::{Address, Addresses};
 use crate::parts::values::{exact_time, time};
 use crate::visit::Visit;
 
-/// Rows of a page.
+/// Maximum rows per page.
 pub(super) const ROWS_MAX: usize = 100;
-/// Bytes of a key or a value in a row.
+/// Keys and values in a row are truncated to this size.
 const CELL_BYTES_MAX: usize = 2000;
 
 /// Ids of the elements that events change.
@@ -21,7 +21,8 @@ pub(super) const ROWS: &str = "records";
 pub(super) const PROGRESS: &str = "progress";
 pub(super) const ONWARD: &str = "onward";
 
-/// The parts of a request that rows need. A stream of events outlives its request.
+/// The request data needed to render rows. It is copied because an event stream outlives its
+/// request.
 pub(super) struct Rows {
     to: Addresses,
     topic: String,
@@ -61,12 +62,12 @@ impl Rows {
         }
     }
 
-    /// The way on from a search that has stopped, or is under way.
+    /// Renders the link that continues a stopped or running search.
     pub(super) fn onward(&self, search: &Search, selector: &Selector, start: Start) -> Markup {
         let is_full = selector.tally.matched >= ROWS_MAX as u64;
         let next = html! {
             a.button href=(self.list.clone().with(CURSOR, search.cursor())) {
-                @if !is_full { "Search on" } @else if start == Start::Newest { "Older" } @else { "Newer" }
+                @if !is_full { "Continue searching" } @else if start == Start::Newest { "Older" } @else { "Newer" }
             }
         };
         html! {
@@ -78,7 +79,7 @@ impl Rows {
     }
 }
 
-/// The table, whose body events may add to.
+/// Renders the table. Events may add rows to its body.
 pub(super) fn table(rows: Markup) -> Markup {
     html! {
         table.records aria-label="Messages" {
@@ -91,7 +92,7 @@ pub(super) fn table(rows: Markup) -> Markup {
     }
 }
 
-/// A line on how far a search has read.
+/// Renders a search's progress line.
 pub(super) fn progress(search: &Search, selector: &Selector, start: Start) -> Markup {
     let tally = selector.tally;
     let goes_on = !search.is_done() && tally.matched < ROWS_MAX as u64;
@@ -110,7 +111,7 @@ pub(super) fn progress(search: &Search, selector: &Selector, start: Start) -> Ma
     }
 }
 
-/// Reasons why records may be missing.
+/// Renders the reasons why records may be missing.
 pub(super) fn warnings(gaps: Vec<String>, selector: &Selector) -> Markup {
     html! { @for sentence in gaps.into_iter().chain(selector.doubts()) { " " span.warn { (cut(&sentence)) } } }
 }
@@ -130,7 +131,7 @@ fn cell(part: &Part, whole: &Address) -> Markup {
     }
 }
 
-/// A text of a user, on one line and of bounded length.
+/// Sanitizes user-supplied text and truncates it to one short line.
 fn cut(text: &str) -> String {
     let end = (0..=CELL_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or_default();
     format!("{}{}", visible(&text[..end]), if end < text.len() { "…" } else { "" })

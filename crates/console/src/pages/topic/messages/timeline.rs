@@ -1,4 +1,4 @@
-//! Bars of records over time. A click on one shows the records from its time on.
+//! A histogram of records over time. Clicking a bar shows the records starting at that time.
 
 use maud::{Markup, html};
 use ottla_cluster_view::figures::{count, counted, duration, moment};
@@ -10,11 +10,11 @@ use crate::parts::values::time;
 use crate::refusal::Refusal;
 use crate::visit::Visit;
 
-/// Width of a bar with its gap, and height of the highest.
+/// Width of a bar including its gap, and height of the tallest bar.
 const WIDTH: usize = 10;
 const HEIGHT: i64 = 40;
 
-/// Nothing where there is none: the search below it says what is wrong.
+/// Renders the histogram, or nothing if it is unavailable. The search below it reports any error.
 pub(super) async fn bars(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
     let found = match source(visit, topic) {
         Ok(source) if !is_live(visit) => timeline(&source, visit.now_ms()).await,
@@ -37,7 +37,7 @@ fn figure(
             matches!(chosen, Ok(Start::Time(time)) if (from_ms..from_ms + step_ms).contains(&time));
         let height = (records.saturating_mul(HEIGHT) / most).max(2);
         html! {
-            // The field From does the same by keyboard, without a stop for each bar.
+            // Keyboard users have the From field instead, which avoids a tab stop on every bar.
             a href=(list.clone().with("from", moment(from_ms).unwrap_or_default())) tabindex="-1" {
                 title { (counted(*records, "record")) }
                 rect.column x=(index * WIDTH) width=(WIDTH) height=(HEIGHT) {}
@@ -53,7 +53,7 @@ fn figure(
             }
             figcaption {
                 span { (time(*start_ms)) } " "
-                span { (duration(*step_ms)) " a bar, the highest " (count(most)) } " "
+                span { (duration(*step_ms)) " per bar, peak " (count(most)) } " "
                 span { "now" }
             }
         }
